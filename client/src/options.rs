@@ -112,8 +112,8 @@ impl ConnectOptions {
     ///
     /// # Errors
     /// `InvalidArgument`: the directory cannot be read, or lacks a file.
-    pub fn from_profile(folder: impl AsRef<Path>) -> Result<ConnectOptions> {
-        let profile = Profile::read(folder.as_ref())?;
+    pub fn from_profile(dir: impl AsRef<Path>) -> Result<ConnectOptions> {
+        let profile = Profile::read(dir.as_ref())?;
         let identity = profile.identity;
         Ok(ConnectOptions {
             tls: Tls {
@@ -148,7 +148,7 @@ impl ConnectOptions {
     pub fn try_from_env() -> Result<ConnectOptions> {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let base = match std::env::var_os(profile::VARIABLE).filter(|it| !it.is_empty()) {
-            Some(folder) => ConnectOptions::from_profile(folder)?,
+            Some(dir) => ConnectOptions::from_profile(dir)?,
             None => ConnectOptions::default(),
         };
         let endpoints = set("ETCDCTL_ENDPOINTS").map_or(base.endpoints, |text| vec![text]);

@@ -36,22 +36,19 @@ pub(crate) struct Profile {
 }
 
 impl Profile {
-    pub(crate) fn read(folder: &Path) -> Result<Profile> {
+    pub(crate) fn read(dir: &Path) -> Result<Profile> {
         let unusable = |why: &dyn Display| {
-            Error::invalid(format!(
-                "cannot use the profile {}: {why}",
-                folder.display()
-            ))
+            Error::invalid(format!("cannot use the profile {}: {why}", dir.display()))
         };
-        let folder = path::absolute(folder).map_err(|error| unusable(&error))?;
-        let text = text_file::read(&folder.join(ENDPOINTS)).map_err(|error| match error.kind() {
+        let dir = path::absolute(dir).map_err(|error| unusable(&error))?;
+        let text = text_file::read(&dir.join(ENDPOINTS)).map_err(|error| match error.kind() {
             io::ErrorKind::NotFound | io::ErrorKind::NotADirectory => unusable(&format!(
                 "it is not a directory with a file `{ENDPOINTS}`, such as the directory `admin` of `keystead init`"
             )),
             _ => unusable(&format!("{ENDPOINTS}: {error}")),
         })?;
         // A link without a target counts, so that it causes an error and not a connection without the file.
-        let present = |name| Some(folder.join(name)).filter(|it| it.symlink_metadata().is_ok());
+        let present = |name| Some(dir.join(name)).filter(|it| it.symlink_metadata().is_ok());
         let pair = |one, other| match (present(one), present(other)) {
             (Some(_), None) => Err(unusable(&format!("it lacks {other}"))),
             (None, Some(_)) => Err(unusable(&format!("it lacks {one}"))),
@@ -59,7 +56,7 @@ impl Profile {
         };
         let identity = pair(CERTIFICATE, KEY)?;
         let line = |name| {
-            let read = text_file::read_secret(&folder.join(name));
+            let read = text_file::read_secret(&dir.join(name));
             read.map_err(|error| unusable(&format!("{name}: {error}")))
         };
         let login = match pair(USER, PASSWORD)? {
@@ -100,11 +97,11 @@ mod tests {
     use super::*;
 
     fn read(files: &[(&str, &[u8])]) -> Result<Vec<String>> {
-        let folder = tempfile::tempdir().expect("a directory");
+        let dir = tempfile::tempdir().expect("a directory");
         for (name, contents) in files {
-            fs::write(folder.path().join(name), contents).expect("written");
+            fs::write(dir.path().join(name), contents).expect("written");
         }
-        Profile::read(folder.path()).map(|profile| profile.endpoints)
+        Profile::read(dir.path()).map(|profile| profile.endpoints)
     }
 
     #[test]

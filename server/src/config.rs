@@ -256,8 +256,8 @@ impl Config {
             consensus.ring_bytes = defaults.ring_bytes.min(budget_bytes / 4);
         }
         if consensus.unflushed_limit_bytes == defaults.unflushed_limit_bytes {
-            let most_bytes = budget_bytes as u64 / 2;
-            consensus.unflushed_limit_bytes = defaults.unflushed_limit_bytes.min(most_bytes);
+            let max_bytes = budget_bytes as u64 / 2;
+            consensus.unflushed_limit_bytes = defaults.unflushed_limit_bytes.min(max_bytes);
         }
     }
 

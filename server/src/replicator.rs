@@ -41,12 +41,12 @@ pub struct Report {
     /// The client URLs of another standby to which the source has handed over.
     pub other_successor: Option<String>,
     /// The old source of a promoted cluster, if it accepts writes too.
-    pub rival: Option<Rival>,
+    pub other_primary: Option<OtherPrimary>,
 }
 
 /// Another primary with the same history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Rival {
+pub enum OtherPrimary {
     /// This cluster has taken over from it.
     Older,
     /// An operator has promoted or resumed it since this cluster took over.

@@ -8,7 +8,7 @@ use clap::{Subcommand, ValueEnum};
 use keystead_client::relay::client_among;
 use keystead_client::{Access, Client, ConnectOptions, KeyRange, Permission};
 use keystead_setup::{
-    Changed, ClusterFolder, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked, RotationStep,
+    Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked, RotationStep,
     certificates,
 };
 use keystead_status::{Member, Report, Role, State, Status, split_brain};
@@ -221,7 +221,7 @@ impl Cert {
                 change_site(&folder, site, remove, globals, &printer).await
             }
             Cert::Admin { folder, validity } => {
-                let profile = ClusterFolder::open(&folder)?.reissue_admin(validity.or_default())?;
+                let profile = ClusterDir::open(&folder)?.reissue_admin(validity.or_default())?;
                 let text = format!(
                     "Wrote {}, the profile of the user root. The lost one stays valid until you revoke it:\n  \
                      keystead cert revoke {} admin --superseded",
@@ -242,7 +242,7 @@ impl Cert {
                     validity,
                     new_keys,
                 };
-                let renewed = ClusterFolder::open(&folder)?.renew(&renewal)?;
+                let renewed = ClusterDir::open(&folder)?.renew(&renewal)?;
                 printer.line(&format!(
                     "Renewed these files. Copy them over the old ones; members and clients need no restart.{}",
                     file_list(&renewed, if new_keys { "*.{crt,key}" } else { "*.crt" })
@@ -275,7 +275,7 @@ async fn add_user(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterFolder::open(path)?;
+    let folder = ClusterDir::open(path)?;
     let client = of_all_sites(&folder, &administrator(path, globals).await?.client)?;
     let (name, is_for_gateway) = (user.name.clone(), user.is_for_gateway);
     let profile = folder.add_user(&client, user).await?;
@@ -300,7 +300,7 @@ async fn add_user(
 }
 
 fn site_to_join(path: &Path, site: Option<String>, replaced: Option<&str>) -> Result<String> {
-    let folder = ClusterFolder::open(path)?;
+    let folder = ClusterDir::open(path)?;
     match site {
         Some(site) if !folder.sites()?.contains(&site) => Err(Error::NoSite(site).into()),
         Some(site) => Ok(site),
@@ -314,7 +314,7 @@ async fn add_member(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterFolder::open(path)?;
+    let folder = ClusterDir::open(path)?;
     let context = administrator(path, globals).await?;
     let has_standby = folder.sites()?.len() > 1;
     let mut options = context.options.clone();
@@ -371,7 +371,7 @@ async fn change_site(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let (folder, name) = (ClusterFolder::open(path)?, site.name.clone());
+    let (folder, name) = (ClusterDir::open(path)?, site.name.clone());
     let others = folder.endpoints_except(&name)?;
     if others.is_empty() {
         return Err(Error::LastSite(name).into());
@@ -388,7 +388,7 @@ async fn change_site(
         let done = format!("Created the standby {name}. Manage it with the profile {profile}.");
         (done, folder.add_site(&primary, site).await?)
     };
-    let added = changed.added.iter().map(|it| it.folder.to_string_lossy());
+    let added = changed.added.iter().map(|it| it.dir.to_string_lossy());
     let updated = changed.updated.iter().map(|it| it.to_string_lossy());
     let json = json!({ "added": Vec::from_iter(added), "updated": Vec::from_iter(updated) });
     printer.text_or_json(&format!("{done}\n{}", next_steps(path, &changed)), &json)
@@ -413,7 +413,7 @@ fn next_steps(path: &Path, changed: &Changed) -> String {
 }
 
 /// A client that finds the primary among all sites of the directory.
-fn of_all_sites(folder: &ClusterFolder, admin: &Client) -> Result<Client> {
+fn of_all_sites(folder: &ClusterDir, admin: &Client) -> Result<Client> {
     let (sites, mut endpoints) = (folder.sites()?, admin.endpoints().to_vec());
     if sites.len() < 2 {
         return Ok(admin.clone());
@@ -434,7 +434,7 @@ async fn revoke(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterFolder::open(path)?;
+    let folder = ClusterDir::open(path)?;
     let Context {
         client,
         mut options,
@@ -515,7 +515,7 @@ fn rotate(path: &Path, step: Step, printer: &Printer) -> Result<()> {
         ),
         Step::Finish => (RotationStep::Finish, "Removed the old CAs from", ""),
     };
-    let changed = ClusterFolder::open(path)?.rotate(step)?;
+    let changed = ClusterDir::open(path)?.rotate(step)?;
     let files = file_list(&changed, "*.crt");
     let text = format!("{done} these files. Copy them to all members and clients{next}.{files}");
     let json =
@@ -532,7 +532,7 @@ fn file_list(folders: &[PathBuf], pattern: &str) -> String {
 
 /// Connects with the folder's own profile, because the environment may name another cluster.
 async fn administrator(folder: &Path, mut globals: GlobalOptions) -> Result<Context> {
-    let profile = ClusterFolder::admin(folder);
+    let profile = ClusterDir::admin(folder);
     if !profile.exists() {
         return Err(Error::NoAdmin(profile).into());
     }

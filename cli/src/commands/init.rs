@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Args;
 use keystead_setup::{
-    CONFIGURATION, ClusterFolder, DEFAULT_VALIDITY, Host, NewMember, check_validity,
+    CONFIGURATION, ClusterDir, DEFAULT_VALIDITY, Host, NewMember, check_validity,
 };
 
 use crate::command_error::Result;
@@ -41,13 +41,13 @@ impl ValidityOption {
 
 impl Init {
     pub fn run(self, printer: &Printer) -> Result<()> {
-        let members = ClusterFolder::create(&self.folder, &self.hosts, self.validity.or_default())?;
+        let members = ClusterDir::create(&self.folder, &self.hosts, self.validity.or_default())?;
         if members.len().is_multiple_of(2) {
             report(
                 "Warning: an even number of members tolerates no more failures than one member fewer",
             );
         }
-        let admin = path::absolute(ClusterFolder::admin(&self.folder))?;
+        let admin = path::absolute(ClusterDir::admin(&self.folder))?;
         printer.line(&format!(
             "Wrote {}. Keep it secret, and keep a copy: it has the keys that sign all certificates.\n{}{}\
              Then use the cluster:\n  export KEYSTEAD_PROFILE={}\n  keystead member list",
@@ -73,7 +73,7 @@ pub fn validity(text: &str) -> Result<Duration, String> {
 pub fn start_commands(members: &[NewMember]) -> String {
     let (mut copies, mut starts) = (String::new(), String::new());
     for member in members {
-        let mut folder = member.folder.as_path();
+        let mut folder = member.dir.as_path();
         if !member.host.is_loopback() {
             copies += &format!("  scp -r {} {}:\n", quoted(folder), member.host.bracketed());
             folder = Path::new(&member.name);

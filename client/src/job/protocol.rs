@@ -58,13 +58,13 @@ pub(super) async fn start<S: Store>(
             (Some(due.tick), due.every)
         }
     };
-    let patience = every.min(MAX_WAIT) + EXTRA_WAIT;
+    let max_wait = every.min(MAX_WAIT) + EXTRA_WAIT;
     let mut caller = Caller {
         store,
         job,
         every,
-        patience,
-        deadline: Instant::now() + patience,
+        max_wait,
+        deadline: Instant::now() + max_wait,
         polls: 0,
         seen_revision: 0,
         session: None,
@@ -89,7 +89,7 @@ struct Caller<'a, S: Store> {
     job: &'a Definition,
     every: Duration,
     /// How long it waits for the cluster and for the runs of other ticks.
-    patience: Duration,
+    max_wait: Duration,
     deadline: Instant,
     /// The rounds since the record last changed.
     polls: u32,
@@ -237,7 +237,7 @@ impl<S: Store> Caller<'_, S> {
         match last.failed {
             Some(false) if same_tick => return Ok(Round::NothingToDo),
             // A retry waits for the result, however long the run takes.
-            None if same_tick => self.deadline = Instant::now() + self.patience,
+            None if same_tick => self.deadline = Instant::now() + self.max_wait,
             _ => {}
         }
         self.take_turn(last, ticks, tick).await
@@ -262,7 +262,7 @@ impl<S: Store> Caller<'_, S> {
             if !ticks.contains(tick) {
                 backlog.skip(tick);
             }
-            let skipped = Round::Fail(still_running(self.patience));
+            let skipped = Round::Fail(still_running(self.max_wait));
             return self.update(last, backlog, skipped).await;
         }
         if last.is_writable() && backlog.has_room_for(tick) {
@@ -417,9 +417,9 @@ impl<S: Store> Caller<'_, S> {
     }
 
     fn gave_up(&self, error: Error) -> Error {
-        let (patience, cause) = (self.patience, &error.message);
+        let (max_wait, cause) = (self.max_wait, &error.message);
         let message =
-            format!("the run was skipped: the cluster was unavailable for {patience:?}: {cause}");
+            format!("the run was skipped: the cluster was unavailable for {max_wait:?}: {cause}");
         let outcome = match self.may_have_claimed {
             true => Outcome::Unknown,
             false => Outcome::NotApplied,
@@ -432,9 +432,9 @@ impl<S: Store> Caller<'_, S> {
     }
 }
 
-fn still_running(patience: Duration) -> Error {
+fn still_running(max_wait: Duration) -> Error {
     let message = format!(
-        "the tick was skipped: the run of another tick was still in progress after {patience:?}"
+        "the tick was skipped: the run of another tick was still in progress after {max_wait:?}"
     );
     Error::local(Kind::DeadlineExceeded, Code::DeadlineExceeded, message)
 }

@@ -11,7 +11,7 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::lease::session::Session;
 use crate::lease::session_source::DEFAULT_TTL;
-use crate::lock::tenure::{KeyChange, Tenure};
+use crate::lock::ownership::{KeyChange, Ownership};
 use crate::session_state::{Loss, SessionState};
 
 /// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If it is dropped
@@ -20,7 +20,7 @@ pub struct JobRun {
     client: Client,
     key: Bytes,
     session: Session,
-    tenure: Tenure,
+    ownership: Ownership,
     began: Instant,
 }
 
@@ -35,7 +35,7 @@ impl JobRun {
         let run = JobRun {
             client,
             key,
-            tenure: Tenure::new(session.handle().clone()),
+            ownership: Ownership::new(session.handle().clone()),
             session,
             began: Instant::now(),
         };
@@ -51,7 +51,7 @@ impl JobRun {
             (!is_own).then_some(KeyChange::Gone(Loss::Revoked))
         };
         let (client, key) = (self.client.clone(), self.key.clone());
-        let watch = self.tenure.clone().watch(client, key, judge);
+        let watch = self.ownership.clone().watch(client, key, judge);
         self.session.handle().run(watch);
     }
 
@@ -62,18 +62,18 @@ impl JobRun {
 
     /// The state of the run now, according to the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
-        self.tenure.state()
+        self.ownership.state()
     }
 
     /// Waits until the work must stop: this process was cut off for almost the TTL, the job's record was deleted or
     /// replaced, the client was closed, or the run was finished.
     pub async fn lost(&self) -> Loss {
-        self.tenure.lost().await
+        self.ownership.lost().await
     }
 
     /// The time until another run may begin, if no further renewal succeeds. See [`Guard::time_left`](crate::Guard::time_left).
     pub fn time_left(&self) -> Duration {
-        self.tenure.time_left()
+        self.ownership.time_left()
     }
 
     /// Records the result: the exit code, 0 for success, and the end of the output. Waits up to a minute for a server
@@ -84,7 +84,7 @@ impl JobRun {
     /// Otherwise see [`Client::txn`].
     pub async fn finish(&self, exit_code: i32, output: impl AsRef<[u8]>) -> Result<()> {
         let result = JobResult::new(exit_code, self.began.elapsed(), output.as_ref());
-        self.tenure.end();
+        self.ownership.end();
         let alive = self.session.lease();
         let recorded = protocol::finish(&self.client, &self.key, alive, &result).await;
         // Without a result the run counts as died, which it does only once its lease has ended.
@@ -97,6 +97,6 @@ impl Drop for JobRun {
     fn drop(&mut self) {
         self.session.handle().set_expires_on_close(false);
         // The watch of the record would keep the session alive.
-        self.tenure.end();
+        self.ownership.end();
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use crate::client::Client;
 use crate::error::Result;
 use crate::kv::put::{Put, PutResult};
-use crate::session::clock::Moment;
+use crate::session::clock::BootInstant;
 use crate::session::task::SessionHandle;
 use crate::session_state::{Loss, SessionState};
 
@@ -60,7 +60,7 @@ impl Session {
 
     /// How long the session remains valid if no further renewal succeeds; zero when it is lost.
     pub fn remaining(&self) -> Duration {
-        self.handle.validity().remaining_at(Moment::now())
+        self.handle.validity().remaining_at(BootInstant::now())
     }
 
     /// Waits until the session is lost and returns the reason. Unless the process was paused, this happens before the

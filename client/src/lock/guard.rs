@@ -9,8 +9,8 @@ use tokio::sync::oneshot;
 use tokio::time::timeout;
 use tonic::Code;
 
+use super::ownership::{KeyChange, Ownership};
 use super::queue_entry::{QueueEntry, lost};
-use super::tenure::{KeyChange, Tenure};
 use super::value::handover_lease;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::key_range::KeyRange;
@@ -37,14 +37,14 @@ const MAX_OPS: usize = 127;
 /// operator [takes the lock away](crate::Client::take_away), the next holder waits for that.
 pub struct Guard {
     entry: QueueEntry,
-    tenure: Tenure,
+    ownership: Ownership,
     released: AtomicBool,
 }
 
 impl Guard {
     pub(super) fn new(entry: QueueEntry) -> Guard {
         Guard {
-            tenure: Tenure::new(entry.session.clone()),
+            ownership: Ownership::new(entry.session.clone()),
             entry,
             released: AtomicBool::new(false),
         }
@@ -65,7 +65,7 @@ impl Guard {
             is_taken_away.then_some(KeyChange::TakenAway { lease: kv.lease })
         };
         let (client, key) = (self.entry.client.clone(), self.key().clone());
-        self.tenure.clone().watch(client, key, judge)
+        self.ownership.clone().watch(client, key, judge)
     }
 
     /// A number that is higher for every later holder: the create revision of the key. Send it with writes to other
@@ -102,19 +102,19 @@ impl Guard {
 
     /// The state of the lock now, according to the local clock. Makes no call to the server.
     pub fn state(&self) -> SessionState {
-        self.tenure.state()
+        self.ownership.state()
     }
 
     /// Waits until the lock is lost: the session ended, an operator takes the lock away, the key was deleted, or the
     /// guard was released. A change of the key shows within about a second.
     pub async fn lost(&self) -> Loss {
-        self.tenure.lost().await
+        self.ownership.lost().await
     }
 
     /// The time until the next holder may start, if no further renewal succeeds. After a loss, it is the time that is
     /// left to stop. It has no margin for clocks that run at different speeds.
     pub fn time_left(&self) -> Duration {
-        self.tenure.time_left()
+        self.ownership.time_left()
     }
 
     /// Releases the lock without waiting, as dropping the guard does. Does nothing if it was released before.
@@ -183,7 +183,7 @@ impl Guard {
                 ..within
             }),
             Some(OpResult::Range(own)) if !done.succeeded => {
-                self.tenure.end();
+                self.ownership.end();
                 Err(lost(match own.kvs.first() {
                     None => "its key was removed",
                     Some(_) => "its key was replaced by another client",
@@ -233,7 +233,7 @@ impl Guard {
         if self.released.swap(true, Ordering::Relaxed) {
             return None;
         }
-        self.tenure.end();
+        self.ownership.end();
         Some(self.entry.clone())
     }
 }

@@ -1,16 +1,16 @@
 //! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its turn, `queue_entry` is
 //! that key, `value` is what it stores, and `guard` is what the holder gets. `queue_watch` reports the deletions in a
 //! queue, and `wait_queue` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
-//! its candidates' values. `list` shows the queues. `tenure` notifies a holder of its loss, and `handover` lets an
+//! its candidates' values. `list` shows the queues. `ownership` notifies a holder of its loss, and `handover` lets an
 //! operator take a lock away.
 
 pub(crate) mod acquisition;
 pub(crate) mod guard;
 pub(crate) mod handover;
 pub(crate) mod list;
+pub(crate) mod ownership;
 pub(crate) mod queue_entry;
 mod queue_watch;
-pub(crate) mod tenure;
 pub(crate) mod value;
 pub(crate) mod wait;
 

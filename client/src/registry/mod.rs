@@ -2,7 +2,7 @@
 //! registered here, and the other way around.
 //!
 //! ```text
-//!   check ──verdicts──► task ──► claim ──► the store ──► cache ──► resolver ──► chooser
+//!   check ──verdicts──► task ──► claim ──► the store ──► cache ──► resolver ──► picker
 //!   registration ◄──state──┘                   └──► services
 //! ```
 //!
@@ -11,7 +11,6 @@
 //! `maintenance` keeps a claim from writing its healthy key.
 
 pub(crate) mod check;
-pub(crate) mod chooser;
 mod claim;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
@@ -20,6 +19,7 @@ mod json;
 mod lazy_watch;
 pub(crate) mod location;
 pub(crate) mod maintenance;
+pub(crate) mod picker;
 pub(crate) mod raw_endpoint;
 mod reason;
 pub(crate) mod registration;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::chooser::{Chooser, Pick};
 use super::endpoint::Endpoint;
 use super::entry::{self, Addresses, RegistryEntry};
+use super::picker::{Pick, Picker};
 use super::raw_endpoint::RawEndpoint;
 use crate::cache::Cache;
 use crate::client::Client;
@@ -76,8 +76,8 @@ struct Shared {
 /// The decoded endpoints, and the version of the cache that they were read from.
 struct Decoded {
     version: Option<u64>,
-    chooser: Chooser,
-    /// The endpoints of `chooser`, with their metadata as it is stored.
+    picker: Picker,
+    /// The endpoints of `picker`, with their metadata as it is stored.
     raw: Arc<[RawEndpoint]>,
 }
 
@@ -117,7 +117,7 @@ impl Resolver {
     fn new(cache: Cache, resolve: Resolve, tags: Vec<String>) -> Resolver {
         let decoded = Mutex::new(Decoded {
             version: None,
-            chooser: Chooser::new(resolve.zone.clone(), resolve.avoid_for),
+            picker: Picker::new(resolve.zone.clone(), resolve.avoid_for),
             raw: Arc::default(),
         });
         let shared = Arc::new(Shared {
@@ -152,7 +152,7 @@ impl Resolver {
     /// # Errors
     /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size limit of a cache.
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
-        self.with_decoded(|it| it.chooser.endpoints().clone())
+        self.with_decoded(|it| it.picker.endpoints().clone())
     }
 
     /// Like [`Resolver::endpoints`], with the metadata exactly as it was registered.
@@ -206,9 +206,9 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        self.with_decoded(|Decoded { chooser, .. }| {
-            let index = chooser.pick(pick, Instant::now())?;
-            chooser.endpoints().get(index).cloned()
+        self.with_decoded(|Decoded { picker, .. }| {
+            let index = picker.pick(pick, Instant::now())?;
+            picker.endpoints().get(index).cloned()
         })
     }
 
@@ -217,13 +217,13 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn raw_pick(&self, pick: Pick) -> Result<Option<RawEndpoint>> {
-        self.with_decoded(|it| it.raw.get(it.chooser.pick(pick, Instant::now())?).cloned())
+        self.with_decoded(|it| it.raw.get(it.picker.pick(pick, Instant::now())?).cloned())
     }
 
     /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
     /// registry does not change. It has no effect for an unknown address or on a closed resolver.
     pub fn report_failure(&self, address: &str) {
-        let _ = self.with_decoded(|it| it.chooser.avoid(address, Instant::now()));
+        let _ = self.with_decoded(|it| it.picker.avoid(address, Instant::now()));
     }
 
     /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no effect. Never waits.
@@ -245,7 +245,7 @@ impl Resolver {
             let entries = self.decode()?;
             decoded.raw = entries.iter().map(RegistryEntry::raw_endpoint).collect();
             decoded
-                .chooser
+                .picker
                 .replace(entries.into_iter().map(|it| it.endpoint).collect());
             decoded.version = Some(version);
         }

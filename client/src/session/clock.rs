@@ -7,22 +7,22 @@ use crate::platform;
 
 /// A time on this clock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Moment(Duration);
+pub(crate) struct BootInstant(Duration);
 
-impl Moment {
-    pub(crate) fn now() -> Moment {
+impl BootInstant {
+    pub(crate) fn now() -> BootInstant {
         match cfg!(test) {
-            true => Moment(virtual_time()),
-            false => Moment(platform::time_with_suspend()),
+            true => BootInstant(virtual_time()),
+            false => BootInstant(platform::time_with_suspend()),
         }
     }
 
-    pub(crate) fn after(self, wait: Duration) -> Moment {
-        Moment(self.0.saturating_add(wait))
+    pub(crate) fn after(self, wait: Duration) -> BootInstant {
+        BootInstant(self.0.saturating_add(wait))
     }
 
     /// The time until `later`; zero if `later` has passed.
-    pub(crate) fn until(self, later: Moment) -> Duration {
+    pub(crate) fn until(self, later: BootInstant) -> Duration {
         later.0.saturating_sub(self.0)
     }
 }

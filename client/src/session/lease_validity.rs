@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
-use super::clock::Moment;
+use super::clock::BootInstant;
 use crate::header::Header;
 use crate::mutex::Mutex;
 use crate::session_state::{Loss, SessionState};
@@ -32,10 +32,10 @@ pub(crate) struct LeaseValidity {
 
 struct RenewalState {
     /// When the latest confirmed renewal was sent.
-    sent: Moment,
+    sent: BootInstant,
     ttl: Duration,
     /// When the renewing task should run next.
-    due: Moment,
+    due: BootInstant,
     /// The cluster that granted the lease, and the highest term and revision seen in it.
     cluster_id: u64,
     raft_term: u64,
@@ -45,15 +45,15 @@ struct RenewalState {
 }
 
 impl RenewalState {
-    fn deadline(&self) -> Moment {
+    fn deadline(&self) -> BootInstant {
         self.sent.after(self.ttl - margin(self.ttl))
     }
 
-    fn suspect_from(&self) -> Moment {
+    fn suspect_from(&self) -> BootInstant {
         self.sent.after(self.ttl / 2)
     }
 
-    fn evaluate(&self, now: Moment) -> SessionState {
+    fn evaluate(&self, now: BootInstant) -> SessionState {
         if now < self.suspect_from() {
             SessionState::Active
         } else if now < self.deadline() {
@@ -79,7 +79,7 @@ impl LeaseValidity {
     pub(crate) fn new(
         lease: i64,
         ttl: Duration,
-        sent: Moment,
+        sent: BootInstant,
         header: Header,
         sink: Sink,
     ) -> LeaseValidity {
@@ -110,22 +110,22 @@ impl LeaseValidity {
     }
 
     /// When the grant or the latest confirmed renewal was sent.
-    pub(crate) fn counts_from(&self) -> Moment {
+    pub(crate) fn counts_from(&self) -> BootInstant {
         self.renewal.lock().sent
     }
 
     /// The current state.
     pub(crate) fn state(&self) -> SessionState {
-        self.state_at(Moment::now())
+        self.state_at(BootInstant::now())
     }
 
     /// The state at `now`. A published loss is permanent.
-    pub(crate) fn state_at(&self, now: Moment) -> SessionState {
+    pub(crate) fn state_at(&self, now: BootInstant) -> SessionState {
         self.update(&self.renewal.lock(), now)
     }
 
     /// How long after `now` the lease remains valid without another renewal.
-    pub(crate) fn remaining_at(&self, now: Moment) -> Duration {
+    pub(crate) fn remaining_at(&self, now: BootInstant) -> Duration {
         let renewal = self.renewal.lock();
         match self.update(&renewal, now) {
             SessionState::Lost(_) => Duration::ZERO,
@@ -134,7 +134,7 @@ impl LeaseValidity {
     }
 
     /// How long after `now` the server keeps the lease without another renewal. Unlike the validity, it has no margin.
-    pub(crate) fn until_expiry(&self, now: Moment) -> Duration {
+    pub(crate) fn until_expiry(&self, now: BootInstant) -> Duration {
         let renewal = self.renewal.lock();
         match self.update(&renewal, now) {
             SessionState::Lost(Loss::Revoked | Loss::Forgotten) => Duration::ZERO,
@@ -160,7 +160,13 @@ impl LeaseValidity {
     }
 
     /// Records a confirmed renewal that was sent at `sent`. It has no effect after a loss was published.
-    pub(crate) fn renewed(&self, sent: Moment, ttl: Duration, header: Header, now: Moment) {
+    pub(crate) fn renewed(
+        &self,
+        sent: BootInstant,
+        ttl: Duration,
+        header: Header,
+        now: BootInstant,
+    ) {
         let mut renewal = self.renewal.lock();
         let sent = if failpoint!(DeadlineFromReceipt) {
             now
@@ -189,7 +195,7 @@ impl LeaseValidity {
     }
 
     /// The server does not know the lease. `revision` is the highest one seen before the request.
-    pub(crate) fn unknown(&self, header: Header, revision: i64, now: Moment) {
+    pub(crate) fn unknown(&self, header: Header, revision: i64, now: BootInstant) {
         let renewal = self.renewal.lock();
         if self.update(&renewal, now).loss().is_some() {
             return;
@@ -219,7 +225,7 @@ impl LeaseValidity {
     }
 
     /// When the state next changes without a renewal, after `now`.
-    pub(crate) fn next_change(&self, now: Moment) -> Moment {
+    pub(crate) fn next_change(&self, now: BootInstant) -> BootInstant {
         let renewal = self.renewal.lock();
         let suspect = renewal.suspect_from();
         if now < suspect {
@@ -230,12 +236,12 @@ impl LeaseValidity {
     }
 
     /// Sets when the renewing task should run next.
-    pub(crate) fn due(&self, due: Moment) {
+    pub(crate) fn due(&self, due: BootInstant) {
         self.renewal.lock().due = due;
     }
 
     /// Determines and publishes the state.
-    fn update(&self, renewal: &RenewalState, now: Moment) -> SessionState {
+    fn update(&self, renewal: &RenewalState, now: BootInstant) -> SessionState {
         self.publish_observed(renewal.evaluate(now))
     }
 
@@ -287,8 +293,8 @@ mod tests {
         raft_term: 4,
     };
 
-    fn at(millis: u64) -> Moment {
-        Moment::default().after(Duration::from_millis(millis))
+    fn at(millis: u64) -> BootInstant {
+        BootInstant::default().after(Duration::from_millis(millis))
     }
 
     /// A lease of ten seconds, requested at 0, whose renewing task runs on time.

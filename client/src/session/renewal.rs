@@ -11,7 +11,7 @@ use keystead_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::time::sleep;
 
-use super::clock::Moment;
+use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, Receiver, Sender, rpc};
@@ -91,7 +91,7 @@ impl KeepaliveStreams {
             channel: self.channel.clone(),
             options: self.options,
             leases: HashMap::new(),
-            link: Link::Closed(Moment::now()),
+            link: Link::Closed(BootInstant::now()),
             failures: 0,
         };
         tokio::spawn(task.run(receiver));
@@ -127,20 +127,20 @@ struct Task {
 struct LeaseEntry {
     validity: Arc<LeaseValidity>,
     /// When to send the next renewal.
-    next: Moment,
+    next: BootInstant,
     /// The unconfirmed renewal. There is at most one, so a response always belongs to it.
     pending: Option<PendingRenewal>,
 }
 
 impl LeaseEntry {
     /// Whether the unconfirmed renewal has waited so long that one more silent stream would cost the lease.
-    fn is_overdue(&self, now: Moment) -> bool {
+    fn is_overdue(&self, now: BootInstant) -> bool {
         let limit = self.validity.ttl() / 6;
         self.pending.is_some_and(|it| it.sent.after(limit) <= now)
     }
 
     /// When the unconfirmed renewal makes the stream count as silent.
-    fn silent_from(&self) -> Option<Moment> {
+    fn silent_from(&self) -> Option<BootInstant> {
         Some(self.pending?.sent.after(self.validity.ttl() / 3))
     }
 }
@@ -148,7 +148,7 @@ impl LeaseEntry {
 /// A renewal that was sent.
 #[derive(Clone, Copy)]
 struct PendingRenewal {
-    sent: Moment,
+    sent: BootInstant,
     /// The highest revision seen before it was sent. A server at a lower revision has lost data.
     revision: i64,
 }
@@ -162,7 +162,7 @@ type Opening = Pin<Box<dyn Future<Output = Result<Halves>> + Send>>;
 /// The state of the stream.
 enum Link {
     /// Must not be opened before this time.
-    Closed(Moment),
+    Closed(BootInstant),
     Opening(Opening),
     Open(Halves),
 }
@@ -195,9 +195,9 @@ impl Link {
 
 impl Task {
     async fn run(mut self, mut orders: UnboundedReceiver<Order>) {
-        let mut wake = Moment::now();
+        let mut wake = BootInstant::now();
         loop {
-            let now = Moment::now();
+            let now = BootInstant::now();
             if now >= wake {
                 wake = self.check(now);
             }
@@ -236,7 +236,7 @@ impl Task {
     }
 
     /// Publishes losses, opens the stream and sends renewals that are due. Returns when to check again.
-    fn check(&mut self, now: Moment) -> Moment {
+    fn check(&mut self, now: BootInstant) -> BootInstant {
         self.leases
             .retain(|_, entry| entry.validity.state_at(now).loss().is_none());
         self.drop_silent_stream(now);
@@ -263,7 +263,7 @@ impl Task {
 
     /// Drops a stream on which a renewal is unanswered for a third of the TTL, and leaves its connection. The
     /// last third of the TTL remains for a renewal on a new one.
-    fn drop_silent_stream(&mut self, now: Moment) {
+    fn drop_silent_stream(&mut self, now: BootInstant) {
         let mut silences = self.leases.values().filter_map(LeaseEntry::silent_from);
         let silent = silences.any(|from| from <= now);
         if silent {
@@ -275,7 +275,7 @@ impl Task {
         }
     }
 
-    fn open(&mut self, now: Moment) {
+    fn open(&mut self, now: BootInstant) {
         let Link::Closed(until) = self.link else {
             return;
         };
@@ -288,7 +288,7 @@ impl Task {
         }));
     }
 
-    fn send(&mut self, now: Moment) {
+    fn send(&mut self, now: BootInstant) {
         let Link::Open((sender, _)) = &mut self.link else {
             return;
         };
@@ -296,7 +296,7 @@ impl Task {
             if entry.pending.is_none() && entry.next <= now {
                 // Read the clock before sending, because the answer counts from this time.
                 entry.pending = Some(PendingRenewal {
-                    sent: Moment::now(),
+                    sent: BootInstant::now(),
                     revision: entry.validity.revision(),
                 });
                 sender.send(&LeaseKeepAliveRequest { id });
@@ -305,8 +305,8 @@ impl Task {
     }
 
     /// Handles an event. Returns when to check again at the latest.
-    fn handle_event(&mut self, event: Event) -> Moment {
-        let now = Moment::now();
+    fn handle_event(&mut self, event: Event) -> BootInstant {
+        let now = BootInstant::now();
         match event {
             Event::Opened(halves) => {
                 self.link = Link::Open(halves);
@@ -339,7 +339,7 @@ impl Task {
         }
     }
 
-    fn answered(&mut self, answer: LeaseKeepAliveResponse, now: Moment) -> Moment {
+    fn answered(&mut self, answer: LeaseKeepAliveResponse, now: BootInstant) -> BootInstant {
         let never = now.after(MAX_SLEEP);
         let Some(entry) = self.leases.get_mut(&answer.id) else {
             return never;
@@ -360,7 +360,7 @@ impl Task {
     }
 
     /// Schedules the unconfirmed renewals for the next stream.
-    fn reschedule_pending(&mut self, now: Moment) {
+    fn reschedule_pending(&mut self, now: BootInstant) {
         for entry in self.leases.values_mut() {
             if entry.pending.take().is_some() {
                 entry.next = now;

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 use tonic::Code;
 
-use super::clock::Moment;
+use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use super::renewal::KeepaliveStreams;
 use super::task::{SessionHandle, session_lost};
@@ -168,13 +168,13 @@ async fn fresh_lease(
     channel: &Channel,
     call: CallOptions,
     ttl: Duration,
-) -> Result<(LeaseGrantResponse, Moment)> {
+) -> Result<(LeaseGrantResponse, BootInstant)> {
     let request = LeaseGrantRequest {
         ttl: ttl_secs(ttl),
         id: 0,
     };
     for attempt in 1..=GRANT_ATTEMPTS {
-        let sent = Moment::now();
+        let sent = BootInstant::now();
         let granted = match channel.call(&rpc::LEASE_GRANT, &request, &call).await {
             Err(error)
                 if (error.kind, error.outcome) == (Kind::Unavailable, Outcome::Unknown)
@@ -184,7 +184,7 @@ async fn fresh_lease(
             }
             granted => granted?,
         };
-        if sent.until(Moment::now()) < ttl_duration(granted.ttl) / 2 {
+        if sent.until(BootInstant::now()) < ttl_duration(granted.ttl) / 2 {
             return Ok((granted, sent));
         }
     }

@@ -10,7 +10,7 @@
 //! # }
 //! ```
 
-mod lent_body;
+mod reclaimable_body;
 
 use std::collections::HashMap;
 use std::error::Error;
@@ -29,7 +29,7 @@ use tonic::body::Body;
 use tonic::{Status, TimeoutExpired, transport};
 use tower::{Service, ServiceExt};
 
-use lent_body::Loan;
+use reclaimable_body::BodySlot;
 
 /// The most endpoints that one call tries. Each can take the time limit for a connection.
 const MAX_ATTEMPTS: usize = 8;
@@ -161,11 +161,11 @@ impl Shared {
                 );
             }
         };
-        let (loan, lent) = Loan::new(body);
-        let mut call = pin!(channel.oneshot(Request::from_parts(head, lent)));
+        let (body_slot, reclaimable) = BodySlot::new(body);
+        let mut call = pin!(channel.oneshot(Request::from_parts(head, reclaimable)));
         let answer = tokio::select! {
             answer = &mut call => answer,
-            () = failed.notified() => match loan.take() {
+            () = failed.notified() => match body_slot.take() {
                 None => call.await,
                 unsent => return fail(Status::unavailable(format!("the connection to {address:?} failed")), unsent),
             },
@@ -183,7 +183,7 @@ impl Shared {
         }
         self.resolver.report_failure(address);
         failed.notify_waiters();
-        fail(Status::from_error(error.into()), loan.take())
+        fail(Status::from_error(error.into()), body_slot.take())
     }
 
     fn connection(&self, endpoint: &Endpoint) -> Result<Connection, transport::Error> {

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use keystead_raft::{
-    Identity, Newcomer, NoRoster, PeerListener, PeerTls, Roster, Start, ask_for_members,
+    EmptyMember, Identity, NoRoster, PeerListener, PeerTls, Roster, Start, ask_for_members,
 };
 use tokio::runtime::Builder;
 use tokio::sync::watch;
@@ -81,7 +81,7 @@ fn as_initial_member(
     // A sole initial member has no peer to query, and would serve immediately. If it has peer certificates, its cluster may
     // have grown before it lost its data, so it first listens briefly for a connection from that cluster.
     if ports.tls.is_some() {
-        let newcomer = Newcomer {
+        let empty_member = EmptyMember {
             cluster_id: bootstrap.identity.cluster_id,
             initial_members: &bootstrap.initial_members,
             peer_urls: &bootstrap.initial_members[0].peer_urls,
@@ -89,7 +89,7 @@ fn as_initial_member(
             listeners: ports.listeners,
             tls: ports.tls,
         };
-        if let Some(id) = block_on(newcomer.former_id(), interrupted)? {
+        if let Some(id) = block_on(empty_member.former_id(), interrupted)? {
             return Err(BootstrapError::Bootstrapped(id));
         }
     }
@@ -104,7 +104,7 @@ fn automatically(
 ) -> Result<Bootstrap, BootstrapError> {
     let named = listed_with_own_urls(config)?;
     let (cluster_id, initial_members) = derive_ids(config, &named);
-    let newcomer = Newcomer {
+    let empty_member = EmptyMember {
         cluster_id,
         initial_members: &initial_members,
         peer_urls: named
@@ -114,10 +114,11 @@ fn automatically(
         listeners: ports.listeners,
         tls: ports.tls,
     };
-    let (identity, initial_members) = match block_on(newcomer.find_cluster(waiting), interrupted)? {
-        Start::Bootstrap(identity) => (identity, initial_members),
-        Start::Join(identity) => (identity, Vec::new()),
-    };
+    let (identity, initial_members) =
+        match block_on(empty_member.find_cluster(waiting), interrupted)? {
+            Start::Bootstrap(identity) => (identity, initial_members),
+            Start::Join(identity) => (identity, Vec::new()),
+        };
     Ok(Bootstrap {
         identity,
         initial_members,

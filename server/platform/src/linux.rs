@@ -84,7 +84,7 @@ pub fn overwrite_in_place(dir: &Path) {
 }
 
 /// The hard limit is the only one.
-pub fn most_open_files() -> Option<u64> {
+pub fn max_open_files() -> Option<u64> {
     None
 }
 

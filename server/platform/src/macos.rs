@@ -97,7 +97,7 @@ pub fn memory_limit_bytes() -> Option<u64> {
 }
 
 /// The hard limit is usually "unlimited", but the kernel enforces this one.
-pub fn most_open_files() -> Option<u64> {
+pub fn max_open_files() -> Option<u64> {
     let mut files: c_int = 0;
     let mut size_bytes = size_of::<c_int>();
     // SAFETY: the name ends with a zero, `size_bytes` is the size of `files`, and no new value is passed.

@@ -16,7 +16,7 @@ pub fn open_file_limit() -> Option<u64> {
 
 /// Raises the limit on open files as far as the system allows, as every Go program does.
 pub fn raise_open_file_limit() {
-    let raised = highest(getrlimit(Resource::Nofile), os::most_open_files());
+    let raised = highest(getrlimit(Resource::Nofile), os::max_open_files());
     if let Err(error) = setrlimit(Resource::Nofile, raised) {
         tracing::debug!(%error, "could not raise the limit on open files");
     }

@@ -12,7 +12,7 @@ use super::Pool;
 /// The time is counted in ticks, so that a pause of the member itself counts as one.
 const TICK: Duration = Duration::from_millis(500);
 /// Three seconds: calls that wait for the memory usually have a deadline of five or more.
-const PATIENCE_TICKS: u32 = 6;
+const MAX_STALLED_TICKS: u32 = 6;
 /// A client that moves less in that time has stalled.
 const PROGRESS_BYTES: usize = 256 << 10;
 
@@ -47,7 +47,7 @@ impl Stall {
             if moved_bytes.wrapping_sub(waiting.moved_bytes) >= PROGRESS_BYTES {
                 (waiting.moved_bytes, waiting.ticks) = (moved_bytes, 0);
             }
-            if waiting.ticks >= PATIENCE_TICKS
+            if waiting.ticks >= MAX_STALLED_TICKS
                 && let Some(pool) = pools.iter().find(|pool| pool.is_short())
                 && !failpoint!(KeepStalledClient)
             {

@@ -14,7 +14,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         "How long the operation in progress has waited for the disk.",
         Disk::ALL.map(|disk| (labels(disk), consensus.disk_wait(disk).as_secs_f64())),
     );
-    let is_stalled = |disk| f64::from(u8::from(consensus.disk_trouble(disk).is_some()));
+    let is_stalled = |disk| f64::from(u8::from(consensus.disk_problem(disk).is_some()));
     families.gauges(
         "keystead_disk_stalled",
         "1 while the disk is unresponsive, or is much slower than those of the other members.",

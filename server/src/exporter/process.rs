@@ -14,7 +14,7 @@ pub(super) fn collect(families: &mut Families) {
 
 fn report(usage: ProcessUsage, families: &mut Families) {
     let open_files = usage.open_files as f64;
-    let most_files = limit(Resource::Nofile);
+    let max_files = limit(Resource::Nofile);
     families.seconds(
         "process_cpu_seconds_total",
         "Total user and system CPU time spent in seconds.",
@@ -29,14 +29,14 @@ fn report(usage: ProcessUsage, families: &mut Families) {
         (
             "process_max_fds",
             "Maximum number of open file descriptors.",
-            most_files,
+            max_files,
         ),
         (
             "os_fd_used",
             "The number of used file descriptors.",
             open_files,
         ),
-        ("os_fd_limit", "The file descriptor limit.", most_files),
+        ("os_fd_limit", "The file descriptor limit.", max_files),
         (
             "process_resident_memory_bytes",
             "Resident memory size in bytes.",

@@ -17,13 +17,13 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         "1 for the cluster's current role, 0 for the other roles.",
         roles,
     );
-    let standing = member.standing();
+    let role_status = member.role_status();
     families.gauge(
         "keystead_standby_two_primaries",
         "1 while this member detects split brain: its cluster and another with the same history both accept writes.",
-        f64::from(u8::from(standing.two_primaries)),
+        f64::from(u8::from(role_status.two_primaries)),
     );
-    let has_problem = f64::from(u8::from(standing.problem.is_some()));
+    let has_problem = f64::from(u8::from(role_status.problem.is_some()));
     match (current, member.config.replicator.is_some()) {
         (Role::Primary, true) => {
             families.gauge(
@@ -36,7 +36,7 @@ pub(super) fn collect(member: &LocalMember, families: &mut Families) {
         (Role::Primary | Role::Demoted, false) => return,
         _ => {}
     }
-    let report = standing.report;
+    let report = role_status.report;
     families.gauges(
         "keystead_standby_lag_seconds",
         "Replication lag: the time since this member was last caught up with its source. Absent if unknown.",

@@ -60,10 +60,10 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     if !serializable && role != Role::Primary {
         return Some(format!("ROLE {}", role.as_str_name()));
     }
-    if !serializable && let Err(trouble) = member.consensus.check_disks().await {
-        return Some(format!("DISK STALLED: {trouble}"));
+    if !serializable && let Err(problem) = member.consensus.check_disks().await {
+        return Some(format!("DISK STALLED: {problem}"));
     }
-    if !serializable && member.standing().is_superseded {
+    if !serializable && member.role_status().is_superseded {
         return Some("SUPERSEDED".to_owned());
     }
     if !serializable && member.consensus.status().leader == 0 {

@@ -137,7 +137,7 @@ impl Check {
         match self {
             Self::Disk => {
                 let checked = member.consensus.check_disks().await;
-                checked.map_err(|trouble| trouble.to_string())
+                checked.map_err(|problem| problem.to_string())
             }
             Self::DataCorruption => {
                 let mut alarms = member.reader.alarms().into_iter();
@@ -159,7 +159,7 @@ impl Check {
                 member
                     .require_role(Needs::Primary)
                     .map_err(|refusal| refusal.to_string())?;
-                if member.standing().is_superseded {
+                if member.role_status().is_superseded {
                     return Err("another cluster has taken over".to_owned());
                 }
                 read(member, false).await.map_err(text)

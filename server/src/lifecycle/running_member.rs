@@ -49,8 +49,8 @@ use crate::net::{
 use crate::service::{Services, rpcs};
 use crate::snapshot::RestoreError;
 use crate::standby::Standby;
+use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
-use crate::threads::turns::Turns;
 use crate::top::{Load, Measurements};
 use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{compactor, corruption, history_warning};
@@ -280,8 +280,8 @@ impl RunningMember {
             was_current: AtomicBool::new(consensus.try_read_barrier() == Some(Ok(()))),
             auth_events: observer.auth_events.clone(),
             revocations,
-            hash_turns: Turns::for_hashes(),
-            snapshot_turns: Turns::for_snapshots(),
+            hash_limit: ConcurrencyLimit::for_hashes(),
+            snapshot_limit: ConcurrencyLimit::for_snapshots(),
             is_behind: watch::Sender::default(),
             stopping,
         });

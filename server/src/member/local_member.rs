@@ -25,8 +25,8 @@ use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
+use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
-use crate::threads::turns::Turns;
 use crate::top::{Load, Measurements};
 use crate::watch::SharedEvents;
 
@@ -51,9 +51,9 @@ pub struct LocalMember {
     /// The large events that the watchers of all shards share.
     pub(crate) shared_events: SharedEvents,
     /// Limits the hashes that clients ask for.
-    pub(crate) hash_turns: Turns,
+    pub(crate) hash_limit: ConcurrencyLimit,
     /// Limits the snapshots that clients ask for.
-    pub(crate) snapshot_turns: Turns,
+    pub(crate) snapshot_limit: ConcurrencyLimit,
     /// Verifies the tokens of clients.
     pub(crate) tokens: Arc<Tokens>,
     /// Ends the streams of deleted users.

@@ -17,7 +17,7 @@ use keystead_state::Refusal;
 
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
-use super::intake::Gate;
+use super::request_budget::Gate;
 use crate::budget::{GRPC_COPIES, SMALL_ANSWER_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;

@@ -29,9 +29,9 @@ use super::frames::{
 };
 use super::grpc;
 use super::http_request::{Http2Body, HttpRequest, RequestBody};
-use super::intake::{Gate, Intake};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
+use super::request_budget::{Gate, RequestBudget};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
 use super::{
@@ -324,7 +324,7 @@ struct Served<H> {
     /// None if all requests are gRPC calls.
     plain_http: Option<PlainHttp>,
     windows: Rc<StreamWindows>,
-    intake: Rc<Intake>,
+    request_budget: Rc<RequestBudget>,
     backlog: Rc<Backlog>,
     batch: Vec<NewCall>,
     probe: Option<Probe>,
@@ -348,7 +348,7 @@ impl<H: Handler> Served<H> {
             http,
             write_buffer,
             ping_limit: PingLimit::new(limits.keepalive.min_time),
-            intake: Intake::new(limits.budget.clone(), windows.clone()),
+            request_budget: RequestBudget::new(limits.budget.clone(), windows.clone()),
             windows,
             backlog: Backlog::new(limits.budget.clone()),
             limits,
@@ -456,7 +456,7 @@ impl<H: Handler> Served<H> {
                 request,
                 respond,
                 self.limits.max_message_bytes,
-                (!self.client.is_gateway).then(|| Gate::new(self.intake.clone())),
+                (!self.client.is_gateway).then(|| Gate::new(self.request_budget.clone())),
                 self.backlog.clone(),
                 meter,
             );

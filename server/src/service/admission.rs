@@ -8,7 +8,7 @@ use std::future::poll_fn;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use keystead_raft::{Consensus, Urgency};
+use keystead_raft::{Consensus, Priority};
 use keystead_state::{nesting, txn};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout};
@@ -42,13 +42,13 @@ impl Admission {
         }
     }
 
-    /// Returns the call's urgency if it must wait, for room or for the rest of its message.
-    pub(super) fn must_wait(&self, route: &Route, call: &mut Call) -> Option<Urgency> {
-        let urgency = route.urgency?;
+    /// Returns the call's priority if it must wait, for room or for the rest of its message.
+    pub(super) fn must_wait(&self, route: &Route, call: &mut Call) -> Option<Priority> {
+        let priority = route.priority?;
         let mut unregistered = Context::from_waker(Waker::noop());
         let is_ready =
-            call.poll_message(&mut unregistered).is_ready() && self.is_free(call, urgency);
-        (!is_ready).then_some(urgency)
+            call.poll_message(&mut unregistered).is_ready() && self.is_free(call, priority);
+        (!is_ready).then_some(priority)
     }
 
     /// Reads the call's message, and subtracts that time from its timeout. The next call waits until the permit is dropped.
@@ -59,12 +59,12 @@ impl Admission {
         &self,
         route: &Route,
         call: &mut Call,
-        urgency: Urgency,
+        priority: Priority,
     ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
         let (arrived, limit) = (Instant::now(), call.metadata.timeout);
         let read = timeout(
             limit.unwrap_or(Duration::MAX),
-            self.read(route, call, urgency),
+            self.read(route, call, priority),
         )
         .await;
         call.metadata.timeout = limit.map(|limit| limit.saturating_sub(arrived.elapsed()));
@@ -76,7 +76,7 @@ impl Admission {
         &self,
         route: &Route,
         call: &mut Call,
-        urgency: Urgency,
+        priority: Priority,
     ) -> Result<Option<SemaphorePermit<'_>>, GrpcStatus> {
         poll_fn(|cx| call.poll_message(cx)).await;
         let Some(bytes) = call.message().map(|message| message.len()) else {
@@ -87,14 +87,14 @@ impl Admission {
         if only_reads(route, call) {
             return Ok(None);
         }
-        let is_counted = self.is_large(call) || self.is_free(call, urgency);
+        let is_counted = self.is_large(call) || self.is_free(call, priority);
         let _place = (!is_counted)
             .then(|| self.budget.place_for_small(bytes))
             .transpose()?;
-        let turn = self.turn(call, urgency);
+        let turn = self.turn(call, priority);
         let next_turn = async {
             let permit = turn.acquire().await;
-            self.consensus.room(urgency).await;
+            self.consensus.room(priority).await;
             permit.expect("the semaphore is never closed")
         };
         tokio::select! {
@@ -104,8 +104,8 @@ impl Admission {
         }
     }
 
-    fn is_free(&self, call: &Call, urgency: Urgency) -> bool {
-        self.consensus.has_room(urgency) && self.turn(call, urgency).available_permits() > 0
+    fn is_free(&self, call: &Call, priority: Priority) -> bool {
+        self.consensus.has_room(priority) && self.turn(call, priority).available_permits() > 0
     }
 
     fn is_large(&self, call: &Call) -> bool {
@@ -113,11 +113,11 @@ impl Admission {
         call.message().is_some_and(|it| it.len() > small_bytes)
     }
 
-    fn turn(&self, call: &Call, urgency: Urgency) -> &Semaphore {
-        match urgency {
-            Urgency::Bulk if self.is_large(call) => &self.large,
-            Urgency::Bulk => &self.bulk,
-            Urgency::Normal | Urgency::Essential => &self.normal,
+    fn turn(&self, call: &Call, priority: Priority) -> &Semaphore {
+        match priority {
+            Priority::Bulk if self.is_large(call) => &self.large,
+            Priority::Bulk => &self.bulk,
+            Priority::Normal | Priority::Essential => &self.normal,
         }
     }
 }

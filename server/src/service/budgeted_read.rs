@@ -7,11 +7,11 @@
 use std::sync::Arc;
 
 use keystead_mvcc::without_waiting;
-use keystead_state::{Allowance, Refusal};
+use keystead_state::{Refusal, ResponseBudget};
 
 use crate::budget::{Budget, SMALL_ANSWER_BYTES, Share};
 use crate::member::local_member::LocalMember;
-use crate::threads::readers::Turn;
+use crate::threads::readers::ReaderPermit;
 
 /// The first attempts of all reader threads together take at most half of the memory for answers.
 const FIRST_ATTEMPTS: usize = 64;
@@ -20,12 +20,12 @@ const USUAL_MAX_BYTES: usize = 16 << 20;
 
 /// A read that may run several times. It must have no other effect than its result.
 pub(super) trait StoreRead<T>:
-    Fn(&LocalMember, &mut Allowance) -> Result<T, Refusal> + Send + Sync + 'static
+    Fn(&LocalMember, &mut ResponseBudget) -> Result<T, Refusal> + Send + Sync + 'static
 {
 }
 
 impl<T, F> StoreRead<T> for F where
-    F: Fn(&LocalMember, &mut Allowance) -> Result<T, Refusal> + Send + Sync + 'static
+    F: Fn(&LocalMember, &mut ResponseBudget) -> Result<T, Refusal> + Send + Sync + 'static
 {
 }
 
@@ -43,7 +43,7 @@ pub(super) struct BudgetedRead<T> {
 
 /// The thread and the memory for one attempt.
 pub(super) struct Attempt {
-    turn: Turn,
+    permit: ReaderPermit,
     memory: Option<Share>,
     allowed_bytes: usize,
 }
@@ -55,10 +55,10 @@ pub(super) fn at_once<T>(
     copies: usize,
     read: &impl StoreRead<T>,
 ) -> Option<Result<Counted<T>, Refusal>> {
-    let mut allowance = Allowance::new(usual_bytes(&member.budget, copies));
-    let result = without_waiting(|| read(member, &mut allowance))?;
-    let memory = match allowance.needed_bytes() {
-        _ if allowance.is_exceeded() => return None,
+    let mut response_budget = ResponseBudget::new(usual_bytes(&member.budget, copies));
+    let result = without_waiting(|| read(member, &mut response_budget))?;
+    let memory = match response_budget.needed_bytes() {
+        _ if response_budget.is_exceeded() => return None,
         0..=SMALL_ANSWER_BYTES => None,
         bytes => Some(member.budget.answers.try_take(copies * bytes)?),
     };
@@ -100,10 +100,10 @@ impl<T: Send + 'static> BudgetedRead<T> {
             budget, readers, ..
         } = &*self.member;
         let Some(allowed_bytes) = self.needed_bytes else {
-            let (turn, usual) = (readers.turn().await, usual_bytes(budget, self.copies));
+            let (permit, usual) = (readers.acquire().await, usual_bytes(budget, self.copies));
             let memory = budget.answers.try_take(self.copies * usual);
             return Ok(Attempt {
-                turn,
+                permit,
                 allowed_bytes: memory.as_ref().map_or(SMALL_ANSWER_BYTES, |_| usual),
                 memory,
             });
@@ -111,7 +111,7 @@ impl<T: Send + 'static> BudgetedRead<T> {
         let _place = budget.place_for_large(0)?;
         let memory = Some(budget.answers.take(self.copies * allowed_bytes).await);
         Ok(Attempt {
-            turn: readers.turn().await,
+            permit: readers.acquire().await,
             memory,
             allowed_bytes,
         })
@@ -126,11 +126,12 @@ impl<T: Send + 'static> BudgetedRead<T> {
         let limit_bytes = member.budget.largest_answer_bytes(copies);
         let (mut memory, allowed_bytes) = (attempt.memory, attempt.allowed_bytes);
         // The thread keeps the memory, because it goes on if the client leaves.
-        let reading = attempt.turn.run(move || {
-            let mut allowance = Allowance::new(allowed_bytes).measuring_up_to(limit_bytes);
-            let result = read(&member, &mut allowance)?;
+        let reading = attempt.permit.run(move || {
+            let mut response_budget =
+                ResponseBudget::new(allowed_bytes).measuring_up_to(limit_bytes);
+            let result = read(&member, &mut response_budget)?;
             if let Some(memory) = &mut memory {
-                memory.resize(copies * allowance.needed_bytes());
+                memory.resize(copies * response_budget.needed_bytes());
             }
             Ok((result, memory))
         });

@@ -41,7 +41,7 @@ impl History {
             auth.permit_read(caller, &request.key, &request.range_end)
         })?;
         let read = move || history::changes(&reader, &request);
-        let response = member.readers.turn().await.run(read).await??;
+        let response = member.readers.acquire().await.run(read).await??;
         caller.still_permitted(&member.reader)?;
         member.require_role(Needs::Data)?;
         Ok(response)
@@ -56,7 +56,7 @@ impl History {
         self.member.require_user(metadata).await?;
         let reader = self.member.reader.clone();
         let read = move || history::revision_at(&reader, request.time_ms);
-        Ok(self.member.readers.turn().await.run(read).await??)
+        Ok(self.member.readers.acquire().await.run(read).await??)
     }
 
     pub(super) async fn enable(

@@ -16,7 +16,9 @@ use keystead_proto::etcdserverpb::{
     TxnResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Allowance, Refusal, Reply, check, history, nesting, quota, rehearsal, txn};
+use keystead_state::{
+    Refusal, Reply, ResponseBudget, check, dry_run, history, nesting, quota, txn,
+};
 
 use super::pending_reads::{PendingReads, overdue};
 use super::role_refusals::RoleRefusals;
@@ -164,14 +166,14 @@ impl Kv {
             responder,
             move |kv, caller, responder| {
                 caller.sign(&mut record);
-                let Some(request) = request.filter(rehearsal::is_needed) else {
+                let Some(request) = request.filter(dry_run::is_needed) else {
                     return kv.proposals.submit(record, responder, timeout);
                 };
                 let proposals = kv.proposals.clone();
                 kv.store_reads.read(
                     responder,
-                    move |member: &LocalMember, allowance: &mut Allowance| {
-                        rehearse(member, &request, &caller, allowance)
+                    move |member: &LocalMember, response_budget: &mut ResponseBudget| {
+                        measure_response(member, &request, &caller, response_budget)
                     },
                     move |(), responder| proposals.submit(record, responder, timeout),
                 );
@@ -235,8 +237,8 @@ impl Kv {
             move |kv, caller, responder| {
                 kv.store_reads.answer(
                     responder,
-                    move |member: &LocalMember, allowance: &mut Allowance| {
-                        let mut response = read_for(member, &request, &caller, allowance)?;
+                    move |member: &LocalMember, response_budget: &mut ResponseBudget| {
+                        let mut response = read_for(member, &request, &caller, response_budget)?;
                         member.headers.complete(&mut response.header);
                         Ok(framed(&response))
                     },
@@ -273,16 +275,17 @@ fn as_txn(request: DeleteRangeRequest) -> TxnRequest {
     }
 }
 
-/// Counts the answer to a write in `allowance`. A caller without permission learns nothing: the log refuses its write.
-fn rehearse(
+/// Counts the answer to a write in `response_budget`. A caller without permission learns nothing: the log refuses its
+/// write.
+fn measure_response(
     member: &LocalMember,
     request: &TxnRequest,
     caller: &Caller,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<(), Refusal> {
     let reader = &member.reader;
     match caller.permit(reader, |_, caller| reader.permit_txn(caller, request)) {
-        Ok(()) => rehearsal::rehearse(&reader.store().view(), request, allowance),
+        Ok(()) => dry_run::measure_response(&reader.store().view(), request, response_budget),
         Err(_) => Ok(()),
     }
 }
@@ -292,16 +295,18 @@ fn read_for(
     member: &LocalMember,
     request: &TxnRequest,
     caller: &Caller,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<TxnResponse, Refusal> {
     let reader = &member.reader;
     caller.permit(reader, |_, caller| reader.permit_txn(caller, request))?;
-    let unused = *allowance;
+    let unused = *response_budget;
     let response = loop {
         let view = reader.store().view();
-        match txn::read(&view, request, allowance) {
+        match txn::read(&view, request, response_budget) {
             // A compaction passed the latest revision while the read waited for the disk.
-            Err(Refusal::Compacted) if view.revision() < view.compacted() => *allowance = unused,
+            Err(Refusal::Compacted) if view.revision() < view.compacted() => {
+                *response_budget = unused
+            }
             response => break response?,
         }
     };

@@ -161,9 +161,9 @@ impl Maintenance {
         read: impl FnOnce(&Store) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, GrpcStatus> {
         let store = self.member.reader.store().clone();
-        let turn = self.member.hash_turns.take().await;
+        let permit = self.member.hash_limit.take().await;
         let reading = spawn_low_priority(move || {
-            let _turn = turn;
+            let _permit = permit;
             read(&store)
         });
         // The runtime drops blocking tasks only when the member stops.
@@ -220,9 +220,9 @@ impl Maintenance {
         });
         let role = self.member.role();
         let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
-        let troubles = Disk::ALL.map(|disk| self.member.consensus.disk_trouble(disk));
-        let stalled = troubles.into_iter().flatten();
-        let stalled = stalled.map(|trouble| format!("stalled:{} ", trouble.disk.name()));
+        let problems = Disk::ALL.map(|disk| self.member.consensus.disk_problem(disk));
+        let stalled = problems.into_iter().flatten();
+        let stalled = stalled.map(|problem| format!("stalled:{} ", problem.disk.name()));
         let errors = no_leader.into_iter().chain(alarms).chain(role);
         errors.chain(stalled).collect()
     }

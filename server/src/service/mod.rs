@@ -166,12 +166,12 @@ impl Handler for Services {
             spawn_local(self.clone().handle_once_confirmed(call));
             return;
         }
-        let Some(urgency) = self.admission.must_wait(route, &mut call) else {
+        let Some(priority) = self.admission.must_wait(route, &mut call) else {
             return (route.serve)(self, call);
         };
         let services = self.clone();
         spawn_local(async move {
-            match services.admission.wait(route, &mut call, urgency).await {
+            match services.admission.wait(route, &mut call, priority).await {
                 Ok(_turn) => (route.serve)(&services, call),
                 Err(status) => call.refuse(&status),
             }

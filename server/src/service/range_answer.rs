@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
 use keystead_proto::etcdserverpb::range_request::SortTarget;
 use keystead_proto::etcdserverpb::{RangeRequest, ResponseHeader};
-use keystead_state::{Allowance, RangeAnswer, Refusal, range};
+use keystead_state::{RangeAnswer, Refusal, ResponseBudget, range};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
@@ -50,8 +50,8 @@ pub(super) fn answer(
         limit: AtomicI64::new(request.limit),
         request,
     };
-    let read = move |member: &LocalMember, allowance: &mut Allowance| {
-        encode(member, &page, &caller, allowance)
+    let read = move |member: &LocalMember, response_budget: &mut ResponseBudget| {
+        encode(member, &page, &caller, response_budget)
     };
     if is_large {
         reads.answer_later(responder, read);
@@ -84,23 +84,24 @@ impl Page {
     fn read(
         &self,
         member: &LocalMember,
-        allowance: &mut Allowance,
+        response_budget: &mut ResponseBudget,
     ) -> Result<RangeAnswer, Refusal> {
-        let unspent = *allowance;
+        let unspent = *response_budget;
         loop {
             let limit = self.limit.load(Ordering::Relaxed);
             let answer = match limit == self.request.limit {
-                true => read(member, &self.request, allowance),
+                true => read(member, &self.request, response_budget),
                 false => read(
                     member,
                     &RangeRequest {
                         limit,
                         ..self.request.clone()
                     },
-                    allowance,
+                    response_budget,
                 ),
             };
-            if answer.is_ok() || limit <= 1 || allowance.needed_bytes() <= self.largest_bytes {
+            if answer.is_ok() || limit <= 1 || response_budget.needed_bytes() <= self.largest_bytes
+            {
                 return answer;
             }
             if limit == self.request.limit {
@@ -109,7 +110,7 @@ impl Page {
             let rows = i64::try_from(count(member, &self.request)).unwrap_or(limit);
             self.limit
                 .store((limit.min(rows) / 2).max(1), Ordering::Relaxed);
-            *allowance = unspent;
+            *response_budget = unspent;
         }
     }
 }
@@ -127,9 +128,9 @@ fn encode(
     member: &LocalMember,
     page: &Page,
     caller: &Caller,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<Bytes, Refusal> {
-    let answer = page.read(member, allowance)?;
+    let answer = page.read(member, response_budget)?;
     caller.still_permitted(&member.reader)?;
     let header = member.headers.at(answer.current);
     let length = body_bytes(Some(&header), &answer);
@@ -143,19 +144,19 @@ fn encode(
 fn read(
     member: &LocalMember,
     request: &RangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<RangeAnswer, Refusal> {
     let store = member.reader.store();
     if let Some(whole) = member.reader.whole_revision() {
-        let unspent = *allowance;
-        let answer = range::within(&store.view_at(whole), request, allowance);
+        let unspent = *response_budget;
+        let answer = range::within(&store.view_at(whole), request, response_budget);
         // The end of the load compacts that revision.
         if member.reader.whole_revision() == Some(whole) {
             return answer;
         }
-        *allowance = unspent;
+        *response_budget = unspent;
     }
-    let answer = range::within(store, request, allowance)?;
+    let answer = range::within(store, request, response_budget)?;
     member.require_role(Needs::Data)?;
     Ok(answer)
 }

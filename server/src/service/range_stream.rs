@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::KeyValueRef;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use keystead_state::{Allowance, RangeAnswer, Refusal, range};
+use keystead_state::{RangeAnswer, Refusal, ResponseBudget, range};
 
 use super::budgeted_read::{BudgetedRead, Counted, at_once};
 use super::kv::{read_barrier, read_range};
@@ -136,8 +136,8 @@ impl Chunks {
             limit: self.remaining.unwrap_or(i64::MAX).min(self.rows),
             ..self.rest.clone()
         };
-        let read = move |member: &LocalMember, allowance: &mut Allowance| {
-            range::within(member.reader.store(), &request, allowance)
+        let read = move |member: &LocalMember, response_budget: &mut ResponseBudget| {
+            range::within(member.reader.store(), &request, response_budget)
         };
         match at_once(member, GRPC_COPIES, &read) {
             Some(counted) => counted,

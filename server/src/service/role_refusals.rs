@@ -33,7 +33,7 @@ const HOLD: Duration = Duration::from_millis(600);
 const MEMORY: Duration = Duration::from_secs(5);
 /// The most calls that wait after one refused stream. With more concurrent calls, the client's choice of an endpoint is
 /// random enough for the stream to find the primary.
-const MOST_HELD: u8 = 16;
+const MAX_HELD: u8 = 16;
 
 /// The refusals of one shard.
 pub(super) struct RoleRefusals {
@@ -95,7 +95,7 @@ impl RoleRefusals {
         let is_repeated = keepalives.contains_key(&client);
         let refused = RefusedStream {
             at: Instant::now(),
-            holds_left: if is_repeated { MOST_HELD } else { 0 },
+            holds_left: if is_repeated { MAX_HELD } else { 0 },
         };
         keepalives.insert(client, refused);
     }

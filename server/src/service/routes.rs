@@ -1,7 +1,7 @@
 //! The table of the gRPC methods that the member serves, one row for each. Routing, admission, the
 //! metrics and the JSON gateway all read it, so no other file names a method.
 
-use keystead_raft::Urgency::{self, Bulk, Normal};
+use keystead_raft::Priority::{self, Bulk, Normal};
 
 use super::auth::Auth;
 use super::cluster::Cluster;
@@ -19,8 +19,8 @@ use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
 pub(super) struct Route {
     pub(super) rpc: Rpc,
     pub(super) serve: Serve,
-    /// The urgency of the records that the method may propose. None if it proposes none.
-    pub(super) urgency: Option<Urgency>,
+    /// The priority of the records that the method may propose. None if it proposes none.
+    pub(super) priority: Option<Priority>,
     /// Whether a learner serves the method, as in etcd.
     pub(super) on_learners: bool,
     /// Whether a member serves the method before it has confirmed its users and roles. Such a method shows no data and
@@ -224,7 +224,7 @@ impl Route {
                 operation: None,
             },
             serve,
-            urgency: None,
+            priority: None,
             on_learners: false,
             while_unconfirmed: false,
             needs: Needs::Primary,
@@ -236,8 +236,8 @@ impl Route {
         self
     }
 
-    const fn proposes(mut self, urgency: Urgency) -> Self {
-        self.urgency = Some(urgency);
+    const fn proposes(mut self, priority: Priority) -> Self {
+        self.priority = Some(priority);
         self
     }
 

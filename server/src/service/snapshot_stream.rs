@@ -21,15 +21,15 @@ use crate::member::local_member::LocalMember;
 use crate::net::Call;
 use crate::net::grpc::{Metadata, Outgoing, framed};
 use crate::snapshot::{Snapshot, Stamps};
+use crate::threads::concurrency_limit::Permit;
 use crate::threads::low_priority::spawn_low_priority;
 use crate::threads::task::spawn_local;
-use crate::threads::turns::Turn;
 
 /// How many bytes one message carries, as in etcd.
 const MESSAGE_BYTES: usize = 32 << 10;
 /// The most messages that wait for a slow client: a megabyte.
 const QUEUED_MESSAGES: usize = 32;
-/// A client that reads nothing for this long loses its turn if another call waits for one.
+/// A client that reads nothing for this long loses its permit if another call waits for one.
 const STALL_LIMIT: Duration = Duration::from_secs(5);
 
 /// Serves the call in its own task.
@@ -51,7 +51,7 @@ fn serve_file(member: &Arc<LocalMember>, call: Call, stamps: Stamps) {
         spawn_local(async move {
             let user_deleted = member.user_deleted(&metadata);
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let (snapshot, _turn) = match waiting.wait(take(&member, &metadata, stamps)).await {
+            let (snapshot, _permit) = match waiting.wait(take(&member, &metadata, stamps)).await {
                 Ok(taken) => taken,
                 Err(status) => return waiting.responder.refuse(&status),
             };
@@ -74,9 +74,9 @@ async fn take(
     member: &LocalMember,
     metadata: &Metadata,
     stamps: Stamps,
-) -> Result<(Snapshot, Turn), GrpcStatus> {
+) -> Result<(Snapshot, Permit), GrpcStatus> {
     member.require_root(metadata).await?;
-    let turn = member.snapshot_turns.take().await;
+    let permit = member.snapshot_limit.take().await;
     let whole = whole_revision(member)?;
     member.consensus.flush().await.map_err(failed)?;
     let store = member.reader.store().clone();
@@ -86,13 +86,13 @@ async fn take(
         let is_wanted = || !answer.is_closed();
         let taken = Snapshot::take(&store, term, whole, STORAGE_VERSION, stamps, is_wanted);
         // The client may have stopped waiting.
-        answer.send((taken, turn)).ok();
+        answer.send((taken, permit)).ok();
     });
-    let (taken, turn) = answered.await.map_err(|_| Refusal::Stopped)?;
+    let (taken, permit) = answered.await.map_err(|_| Refusal::Stopped)?;
     if whole_revision(member)? != whole {
         return Err(Refusal::StillLoading.into());
     }
-    Ok((taken.map_err(failed)?, turn))
+    Ok((taken.map_err(failed)?, permit))
 }
 
 /// The file of a half loaded store would restore without an error, and lack data. So it ends at the last whole revision.
@@ -133,7 +133,7 @@ async fn wait_for_client(member: &LocalMember, outgoing: &mut Outgoing) -> Resul
     loop {
         match timeout(STALL_LIMIT, outgoing.ready()).await {
             Ok(ready) => return ready.map_err(|_| GrpcStatus::cancelled()),
-            Err(_) if member.snapshot_turns.are_awaited() => {
+            Err(_) if member.snapshot_limit.has_waiters() => {
                 tracing::warn!(
                     "aborted a snapshot whose client stopped reading, because other snapshots are waiting"
                 );

@@ -37,7 +37,7 @@ impl Top {
         let sample = move || load.sample(request.by_connection);
         Ok(LoadResponse {
             member_id: self.member.headers.member_id(),
-            ..self.member.readers.turn().await.run(sample).await?
+            ..self.member.readers.acquire().await.run(sample).await?
         })
     }
 

@@ -14,8 +14,8 @@
 mod adopt;
 mod bolt;
 mod buckets;
-mod cut;
 mod difference;
+mod end_state;
 mod etcd_log;
 mod file_error;
 mod progress;
@@ -28,8 +28,8 @@ mod status;
 mod unlinked_file;
 
 pub(crate) use adopt::adopt;
-pub use cut::{FileCut, cut, rows_at};
 pub(crate) use difference::{Difference, DifferenceError};
+pub use end_state::{EndState, read_end_state, rows_at};
 pub use file_error::{FileError, FileProblem};
 pub use progress::Progress;
 pub use replay::{Contents, Replay, ReplayError};

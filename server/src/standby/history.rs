@@ -4,7 +4,7 @@ use bytes::Bytes;
 use keystead_mvcc::{HashKv, Read, ReadError, Store};
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::mvccpb::KeyValue;
-use keystead_state::{Allowance, Refusal, range};
+use keystead_state::{Refusal, ResponseBudget, range};
 
 use super::{Standby, StandbyError};
 use crate::threads::low_priority::spawn_low_priority;
@@ -76,12 +76,12 @@ fn page(store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
 }
 
 /// The range has an end and no limit, because a store counts all keys of a range.
-fn page_of(most_keys: usize, store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
+fn page_of(max_keys: usize, store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
     let (mut keys, mut next) = (0, None);
     let view = store.view_at(revision.min(store.current()));
     view.metas_in(&first, UNBOUNDED, &mut |key, _| {
         keys += 1;
-        next = (keys > most_keys).then(|| Bytes::copy_from_slice(key));
+        next = (keys > max_keys).then(|| Bytes::copy_from_slice(key));
         next.is_none()
     })?;
     let request = RangeRequest {
@@ -90,12 +90,9 @@ fn page_of(most_keys: usize, store: &Store, revision: i64, first: Bytes) -> Resu
         revision,
         ..RangeRequest::default()
     };
-    let mut allowance = Allowance::new(if most_keys > 1 {
-        PAGE_BYTES
-    } else {
-        usize::MAX
-    });
-    let kvs = range::within(store, &request, &mut allowance)?
+    let mut response_budget =
+        ResponseBudget::new(if max_keys > 1 { PAGE_BYTES } else { usize::MAX });
+    let kvs = range::within(store, &request, &mut response_budget)?
         .into_response()?
         .kvs;
     Ok(Page { request, kvs, next })

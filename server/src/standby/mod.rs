@@ -8,7 +8,7 @@
 
 mod error;
 mod history;
-pub(crate) mod standing;
+pub(crate) mod role_status;
 pub(crate) mod ticket;
 
 use std::hash::{BuildHasher, RandomState};
@@ -27,7 +27,7 @@ use keystead_proto::replication::Batch;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
-pub use crate::replicator::{HandedOver, Replicator, Report, Rival};
+pub use crate::replicator::{HandedOver, OtherPrimary, Replicator, Report};
 pub use error::StandbyError;
 pub use history::Page;
 
@@ -38,7 +38,7 @@ use crate::member::local_member::LocalMember;
 use crate::snapshot::Difference;
 use crate::threads::low_priority::spawn_low_priority;
 
-/// The folder for a snapshot of the source, in the data directory.
+/// The directory for a snapshot of the source, in the data directory.
 const SCRATCH: &str = "member/standby";
 /// The origin in the cursors of an unfinished load. No source has it, so no batch continues there.
 const UNFINISHED: u64 = 0;

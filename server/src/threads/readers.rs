@@ -1,7 +1,7 @@
 //! The reader threads: they run the reads of the store that are large or may wait for the disk, so that the shards go on.
 //!
-//! A shard first tries a read itself, within [`without_waiting`]. If the store refuses, the read waits for its turn here and
-//! runs again from its start.
+//! A shard first tries a read itself, within [`without_waiting`]. If the store refuses, the read waits for a permit
+//! here and runs again from its start.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ const THREADS: usize = 32;
 pub(crate) struct Readers(Arc<Semaphore>);
 
 /// The right to use one reader thread.
-pub(crate) struct Turn(OwnedSemaphorePermit);
+pub(crate) struct ReaderPermit(OwnedSemaphorePermit);
 
 impl Readers {
     pub(crate) fn new() -> Self {
@@ -34,20 +34,20 @@ impl Readers {
     ) -> Result<T, Refusal> {
         match without_waiting(&read) {
             Some(result) => result,
-            None => self.turn().await.run(read).await?,
+            None => self.acquire().await.run(read).await?,
         }
     }
 
-    /// Waits until a thread is free. Turns are given in the order of the calls.
-    pub(crate) async fn turn(&self) -> Turn {
+    /// Waits until a thread is free. Permits are given in the order of the calls.
+    pub(crate) async fn acquire(&self) -> ReaderPermit {
         let permit = self.0.clone().acquire_owned().await;
-        Turn(permit.expect("the semaphore is never closed"))
+        ReaderPermit(permit.expect("the semaphore is never closed"))
     }
 }
 
-impl Turn {
-    /// Runs `read` on a reader thread. The turn ends when the caller has the result, so results cannot pile up before a busy
-    /// shard.
+impl ReaderPermit {
+    /// Runs `read` on a reader thread. The permit is released when the caller has the result, so results cannot pile up
+    /// before a busy shard.
     ///
     /// # Errors
     /// [`Refusal::Stopped`]: the runtime drops blocking tasks only when the member stops.

@@ -120,11 +120,11 @@ impl Measurements {
         let (begun, threads) = (measurement.clone(), self.threads.clone());
         let (store, stopping) = (self.store.clone(), self.stopping.clone());
         tokio::spawn(async move {
-            let turn = threads.acquire_owned().await;
+            let permit = threads.acquire_owned().await;
             // The priority stays normal, because writers wait while this thread has the store's lock.
             spawn_blocking(move || {
                 begun.run(&store, &stopping);
-                drop(turn);
+                drop(permit);
             });
         });
         Ok(measurement)

@@ -21,7 +21,8 @@ const LISTED_PART: u64 = 25;
 /// The counts of one shard in one period.
 #[derive(Clone, Default)]
 pub(super) struct Paths {
-    /// Single keys, and then the folders of each level. So many keys cannot take the room of a folder beside them.
+    /// Single keys, and then the directories of each level. So many keys cannot take the room of a directory beside
+    /// them.
     levels: [HashMap<Box<[u8]>, Counts>; 1 + LEVELS],
     /// The calls for which no level had room.
     rest: Counts,
@@ -73,7 +74,7 @@ pub(super) fn busiest(tables: &[Paths]) -> Vec<PathLoad> {
         }
     }
     let mut listed = Vec::new();
-    // A folder sorts before all that it contains.
+    // A directory sorts before all that it contains.
     while let Some((path, counts)) = sums.pop_last() {
         let is_large = counts.calls() * LISTED_PART >= total.calls()
             || counts.bytes * LISTED_PART > total.bytes;

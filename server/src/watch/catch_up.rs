@@ -20,7 +20,7 @@ use super::history::History;
 use super::hub_state::{Core, Hit};
 use super::message::Head;
 use super::registry::Registry;
-use super::round::{Payment, Round, RoundRead, Stuck};
+use super::round::{Round, RoundMemory, RoundRead, Stuck};
 use super::send_buffer::{HeaderRevision, Source};
 
 /// The most revisions that a round reads. etcd has the same limit.
@@ -44,8 +44,10 @@ impl<H: History> Core<H> {
     /// Runs one round for a stream. Pending while the round waits for the disk or for memory.
     pub(super) fn catch_up(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<()> {
         if self.streams[stream as usize].reading.is_none() && !self.cancel_compacted(stream) {
-            match ready!(self.poll_payment(stream, cx)) {
-                Some((revision, payment)) => self.begin_paid_round(stream, revision, payment),
+            match ready!(self.poll_round_memory(stream, cx)) {
+                Some((revision, round_memory)) => {
+                    self.begin_paid_round(stream, revision, round_memory)
+                }
                 None => self.begin_round(stream),
             }
         }
@@ -53,8 +55,8 @@ impl<H: History> Core<H> {
         if let Some(reading) = &mut state.reading {
             let round = ready!(Pin::new(reading).poll(cx));
             state.reading = None;
-            if let Ok((round, payment)) = round {
-                self.end_round(stream, round, payment);
+            if let Ok((round, round_memory)) = round {
+                self.end_round(stream, round, round_memory);
             }
         }
         self.send_owed_progress(stream);
@@ -62,7 +64,11 @@ impl<H: History> Core<H> {
     }
 
     /// Returns the revision of the stuck watcher, and the memory for it. None if an ordinary round comes next.
-    fn poll_payment(&mut self, stream: u32, cx: &mut Context<'_>) -> Poll<Option<(i64, Payment)>> {
+    fn poll_round_memory(
+        &mut self,
+        stream: u32,
+        cx: &mut Context<'_>,
+    ) -> Poll<Option<(i64, RoundMemory)>> {
         let state = &mut self.streams[stream as usize];
         let is_still_stuck = |it: &Stuck| state.behind.contains(&(it.revision, it.slot));
         let Some(mut stuck) = state.stuck.take().filter(is_still_stuck) else {
@@ -76,7 +82,7 @@ impl<H: History> Core<H> {
             let (slot, allowed_bytes) = (stuck.slot, stuck.allowed_bytes);
             (
                 stuck.revision,
-                Payment {
+                RoundMemory {
                     slot,
                     allowed_bytes,
                     _memory,
@@ -85,13 +91,13 @@ impl<H: History> Core<H> {
         }))
     }
 
-    fn begin_paid_round(&mut self, stream: u32, revision: i64, payment: Payment) {
+    fn begin_paid_round(&mut self, stream: u32, revision: i64, round_memory: RoundMemory) {
         let mut with_previous = Registry::new();
-        if self.watchers[payment.slot as usize].prev_kv {
-            with_previous.insert(self.registry.range(payment.slot), 0);
+        if self.watchers[round_memory.slot as usize].prev_kv {
+            with_previous.insert(self.registry.range(round_memory.slot), 0);
         }
         // The last attempt reads rows of any size. The member has held them before, when it applied them.
-        let is_last = payment.allowed_bytes == self.limits.previous_bytes;
+        let is_last = round_memory.allowed_bytes == self.limits.previous_bytes;
         let read = RoundRead {
             from: revision,
             upto: revision,
@@ -100,11 +106,11 @@ impl<H: History> Core<H> {
             rows_bytes: if is_last {
                 usize::MAX
             } else {
-                payment.allowed_bytes
+                round_memory.allowed_bytes
             },
-            previous_bytes: payment.allowed_bytes,
+            previous_bytes: round_memory.allowed_bytes,
         };
-        self.read_round(stream, read, Some(payment));
+        self.read_round(stream, read, Some(round_memory));
     }
 
     fn begin_round(&mut self, stream: u32) {
@@ -129,24 +135,24 @@ impl<H: History> Core<H> {
         self.read_round(stream, read, None);
     }
 
-    fn read_round(&mut self, stream: u32, read: RoundRead, payment: Option<Payment>) {
+    fn read_round(&mut self, stream: u32, read: RoundRead, round_memory: Option<RoundMemory>) {
         if let Some(round) = self.history.now(|history| read.run(history)) {
-            return self.end_round(stream, round, payment);
+            return self.end_round(stream, round, round_memory);
         }
         let (sender, reading) = oneshot::channel();
         self.streams[stream as usize].reading = Some(reading);
         self.history.later(Box::new(move |history| {
             if !sender.is_closed() {
-                sender.send((read.run(history), payment)).ok();
+                sender.send((read.run(history), round_memory)).ok();
             }
         }));
     }
 
     /// Watchers may have come and gone since the round began. Its rows are right for every watcher
     /// whose cursor lies among them.
-    fn end_round(&mut self, stream: u32, round: Round, payment: Option<Payment>) {
+    fn end_round(&mut self, stream: u32, round: Round, round_memory: Option<RoundMemory>) {
         let stuck = match &round.rows {
-            Ok(Some(rows)) => self.deliver_history(stream, &round, rows, payment.is_some()),
+            Ok(Some(rows)) => self.deliver_history(stream, &round, rows, round_memory.is_some()),
             Ok(None) => self.taking_part(stream, round.from, round.from).next(),
             // History was compacted since the round began. The next round cancels the watchers.
             Err(ReadError::Compacted) => None,
@@ -155,8 +161,8 @@ impl<H: History> Core<H> {
         let Some(slot) = stuck else {
             return;
         };
-        let tried = payment.filter(|payment| payment.slot == slot);
-        let tried_bytes = tried.map_or(0, |payment| payment.allowed_bytes);
+        let tried = round_memory.filter(|round_memory| round_memory.slot == slot);
+        let tried_bytes = tried.map_or(0, |round_memory| round_memory.allowed_bytes);
         if tried_bytes == self.limits.previous_bytes {
             self.shared.pool().count_refusal();
             tracing::warn!(

@@ -103,8 +103,8 @@ impl History for StoredHistory {
     fn later(&self, read: LaterRead) {
         let history = self.clone();
         spawn_local(async move {
-            let turn = history.readers.turn().await;
-            turn.run(move || read(&history)).await.ok();
+            let permit = history.readers.acquire().await;
+            permit.run(move || read(&history)).await.ok();
         });
     }
 }

@@ -13,7 +13,7 @@ use super::message::Head;
 use super::metrics::WatchMetrics;
 use super::queued_messages::Messages;
 use super::registry::Registry;
-use super::round::{Payment, Round, Stuck};
+use super::round::{Round, RoundMemory, Stuck};
 use super::shared_events::SharedEvents;
 use super::wait::Waits;
 use crate::budget::Share;
@@ -55,7 +55,7 @@ pub(super) struct StreamState {
     /// The cursor from which the next round of catch-up reads.
     pub(super) turn: i64,
     /// The round that is being read on a reader thread.
-    pub(super) reading: Option<oneshot::Receiver<(Round, Option<Payment>)>>,
+    pub(super) reading: Option<oneshot::Receiver<(Round, Option<RoundMemory>)>>,
     /// The watcher whose next revision needs more memory than a round has by itself.
     pub(super) stuck: Option<Stuck>,
     /// A live watcher fell behind for a previous version or for memory, and some watcher has been behind since.

@@ -52,7 +52,7 @@ pub(super) struct Stuck {
 }
 
 /// The memory of a round for a stuck watcher.
-pub(super) struct Payment {
+pub(super) struct RoundMemory {
     pub(super) slot: u32,
     pub(super) allowed_bytes: usize,
     pub(super) _memory: Share,

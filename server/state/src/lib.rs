@@ -16,7 +16,6 @@ macro_rules! failpoint {
 }
 
 mod alarm;
-mod allowance;
 mod apply;
 mod auth;
 mod costs;
@@ -33,18 +32,18 @@ mod reader;
 mod refusal;
 mod reply;
 mod requests;
+mod response_budget;
 mod snapshot_tables;
 mod stamp;
 mod standby;
 mod table;
 
 pub use alarm::AlarmChange;
-pub use allowance::Allowance;
 pub use apply::{Applied, State};
 pub use auth::{Auth, AuthChange, Caller};
+pub use costs::dry_run;
 pub use costs::quota;
 pub use costs::quota::Limits;
-pub use costs::rehearsal;
 pub use costs::stored_rows::stored_rows;
 pub use error::{Fatal, OpenError};
 pub use format::{Format, NewerFormat};
@@ -59,6 +58,7 @@ pub use requests::check;
 pub use requests::known_fields::keep_known_fields;
 pub use requests::loggable;
 pub use requests::request::Requests;
+pub use response_budget::ResponseBudget;
 pub use snapshot_tables::SnapshotTables;
 pub use standby::cluster_role::RoleState;
 pub use standby::timeline;

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 /// The time limit of a call that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a member gets to answer a call that it must not answer.
-const PATIENCE: Duration = Duration::from_secs(1);
+const DEADLINE: Duration = Duration::from_secs(1);
 
 async fn demote(channel: Channel) {
     let mut replication = ReplicationClient::new(channel);
@@ -38,9 +38,9 @@ async fn answers(channel: Channel, lease: i64) -> [bool; 3] {
         ..Default::default()
     };
     let (read, written, renewed) = tokio::join!(
-        timeout(PATIENCE, read.send(channel())),
-        timeout(PATIENCE, write.send(channel())),
-        timeout(PATIENCE, keep_alive(channel(), lease)),
+        timeout(DEADLINE, read.send(channel())),
+        timeout(DEADLINE, write.send(channel())),
+        timeout(DEADLINE, keep_alive(channel(), lease)),
     );
     [
         matches!(read, Ok(Ok(_))),
@@ -106,7 +106,7 @@ async fn a_demoted_member_names_its_role_and_its_clients_go_on_after_a_promotion
     demote(server.channel()).await;
 
     // On a busy machine the deadline may pass during an attempt.
-    let impatient = client.with_deadline(PATIENCE);
+    let impatient = client.with_deadline(DEADLINE);
     let refused = eventually("a refusal", async || {
         let error = impatient
             .put("k", "refused")

@@ -16,7 +16,7 @@ use keystead_proto::etcdserverpb::{Member, PutRequest, RangeRequest};
 use keystead_proto::internal::RecordKind;
 use keystead_raft::simulation::{self, Environment, Inspector};
 use keystead_raft::{
-    Config, Consensus, MemberChange, Newcomer, Observer, PeerListener, ResponseFuture, Start,
+    Config, Consensus, EmptyMember, MemberChange, Observer, PeerListener, ResponseFuture, Start,
 };
 use keystead_state::{Applied, Reader, range};
 use keystead_storage::data_dir::DataDir;
@@ -288,7 +288,7 @@ async fn configure(world: &World, plan: &Plan, dir: &Path, at: usize) -> turmoil
         Some(stored) if stored == planned.identity => Start::Bootstrap(stored),
         Some(stored) => Start::Join(stored),
         None => {
-            let newcomer = Newcomer {
+            let empty_member = EmptyMember {
                 cluster_id: planned.identity.cluster_id,
                 initial_members: &listed,
                 peer_urls: &[Plan::url(at, PORTS[0])],
@@ -296,7 +296,7 @@ async fn configure(world: &World, plan: &Plan, dir: &Path, at: usize) -> turmoil
                 listeners: &[PeerListener::Simulated(PORTS[0])],
                 tls: None,
             };
-            let start = newcomer.find_cluster(&|_| {}).await?;
+            let start = empty_member.find_cluster(&|_| {}).await?;
             if matches!(start, Start::Bootstrap(_)) && !world.lock().acknowledged.is_empty() {
                 return Err(format!("m{at} bootstraps a second cluster").into());
             }

@@ -129,7 +129,7 @@ impl Scenario<'_, '_> {
 
 fn reports_disk(facts: &Facts, at: usize) -> bool {
     let member = facts.member(at);
-    member.is_some_and(|(consensus, _)| consensus.disk_trouble(Log).is_some())
+    member.is_some_and(|(consensus, _)| consensus.disk_problem(Log).is_some())
 }
 
 fn copy_dir(from: &Path, to: &Path) -> io::Result<()> {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use crate::error::{Error, Problem};
-use crate::layout::{Chain, ChainId, Run, folders};
+use crate::layout::{Chain, ChainId, Run, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
@@ -71,14 +71,14 @@ pub async fn list(storage: &Storage) -> Result<Listing, Error> {
 /// The chains whose first snapshot was stored, in the order in which they began. There is at least one.
 pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
     let mut chains = Vec::new();
-    for folder in folders(storage).await? {
-        let (mut chain, mut before) = (Chain::list(storage, folder).await?, Vec::new());
+    for dir in dirs(storage).await? {
+        let (mut chain, mut before) = (Chain::list(storage, dir).await?, Vec::new());
         for _ in 1..LISTINGS {
             let problems = chain.problems();
             if problems == before {
                 break;
             }
-            (chain, before) = (Chain::list(storage, folder).await?, problems);
+            (chain, before) = (Chain::list(storage, dir).await?, problems);
         }
         chains.extend(Some(chain).filter(Chain::has_begun));
     }
@@ -115,8 +115,8 @@ impl Span {
     pub(crate) fn of(chain: &Chain, run: &Run) -> Option<Span> {
         let first = run.snapshots.first()?;
         Some(Span {
-            cluster_id: chain.folder.cluster,
-            chain: chain.folder.chain,
+            cluster_id: chain.dir.cluster,
+            chain: chain.dir.chain,
             timeline: chain.label.timeline.as_ref().map(|it| it.id),
             is_encrypted: chain.label.recipients != 0,
             first: Point {

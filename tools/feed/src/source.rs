@@ -6,7 +6,7 @@ use std::time::Duration;
 use keystead_client::relay::{Relay, StreamEndpoint, save_snapshot_with_authors};
 use keystead_client::{self as client, CallOptions, Client};
 use keystead_proto::internal::{Cursor, Timeline};
-use keystead_server::snapshot::{FileCut, cut};
+use keystead_server::snapshot::{EndState, read_end_state};
 
 use crate::error::FeedError;
 use crate::feed::Feed;
@@ -91,11 +91,11 @@ impl Source {
         file: &Path,
     ) -> Result<(Snapshot, Feed), FeedError> {
         let stream = log.stream().expect("the log was just opened");
-        let cut = self.save(file, stream.endpoint()).await?;
-        let (cursor, cluster_id) = log.seek(cut.position, cut.revision).await?;
+        let end_state = self.save(file, stream.endpoint()).await?;
+        let (cursor, cluster_id) = log.seek(end_state.position, end_state.revision).await?;
         let snapshot = Snapshot {
             cursor,
-            revision: cut.revision,
+            revision: end_state.revision,
             cluster_id,
             timeline: log.timeline(),
         };
@@ -107,11 +107,11 @@ impl Source {
         // The stream only marks the connection.
         let stream = relay.watch().await?;
         let cluster_id = history::cluster_id(&relay).await?;
-        let cut = self.save(file, stream.endpoint()).await?;
-        let history = History::after_snapshot(relay, cluster_id, &cut);
+        let end_state = self.save(file, stream.endpoint()).await?;
+        let history = History::after_snapshot(relay, cluster_id, &end_state);
         let snapshot = Snapshot {
             cursor: history.cursor(),
-            revision: cut.revision,
+            revision: end_state.revision,
             cluster_id,
             timeline: None,
         };
@@ -124,7 +124,7 @@ impl Source {
         &self,
         file: &Path,
         endpoint: StreamEndpoint<'_, A>,
-    ) -> Result<FileCut, FeedError> {
+    ) -> Result<EndState, FeedError> {
         let client = self.client.with_deadline(PART_LIMIT);
         let mut is_same_member = None;
         let saving = save_snapshot_with_authors(&client, file, |_| {
@@ -139,7 +139,9 @@ impl Source {
             return Err(endpoint.unavailable(problem).into());
         }
         let file = file.to_owned();
-        Ok(Task::spawn_blocking(move || cut(&file)).result().await?)
+        Ok(Task::spawn_blocking(move || read_end_state(&file))
+            .result()
+            .await?)
     }
 
     /// A member that knows no leader refuses the relay's calls at once.

@@ -9,7 +9,7 @@ use crate::error::Error;
 use crate::file::{File, Writer};
 use crate::plan::{Plan, Wanted};
 use crate::prefix::Prefix;
-use crate::{batches, past};
+use crate::{batches, point_in_time};
 
 /// What an export has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,7 +84,7 @@ impl Import {
         let mut names = Vec::from_iter(keys.keys().cloned());
         let now = if self.prune {
             let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
-            let mut now = past::keys(client, &prefix.range(), 0).await?;
+            let mut now = point_in_time::keys(client, &prefix.range(), 0).await?;
             for kv in now
                 .values()
                 .filter(|kv| kv.lease == 0 && !keys.contains_key(&kv.key))

@@ -6,8 +6,8 @@ use keystead_client::{Client, KeyValue, Range};
 
 use crate::batches;
 use crate::error::Error;
-use crate::point_in_time::{self, Backup, Keys, Touched};
 use crate::plan::{Action, Plan, Wanted};
+use crate::point_in_time::{self, Backup, Keys, Touched};
 use crate::prefix::Prefix;
 use crate::service::revision_at;
 

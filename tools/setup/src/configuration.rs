@@ -57,14 +57,14 @@ pub(crate) struct Configuration {
 }
 
 impl Configuration {
-    pub(crate) fn read(member_folder: &Path) -> Result<Configuration> {
-        let file = member_folder.join(CONFIGURATION);
+    pub(crate) fn read(member_dir: &Path) -> Result<Configuration> {
+        let file = member_dir.join(CONFIGURATION);
         let text = files::read(&file)?;
         let read: Configuration =
             yaml_serde::from_str(&text).map_err(|error| Error::damaged(&file, error))?;
         let dropped = OWN_KEYS.into_iter().chain([FORCE_NEW_CLUSTER, "---"]);
         let settings = edited(&text, &Vec::from_iter(dropped.map(|key| (key, None))));
-        let site = member_folder.join(SITE);
+        let site = member_dir.join(SITE);
         let site = match site.exists() {
             true => files::read(&site)?.trim().to_owned(),
             false => ADMIN.to_owned(),
@@ -130,8 +130,8 @@ pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String 
 }
 
 /// Changes entries of a member's file, and keeps all else. Returns whether the file has changed.
-pub(crate) fn edit(member_folder: &Path, entries: &[Entry]) -> Result<bool> {
-    let file = member_folder.join(CONFIGURATION);
+pub(crate) fn edit(member_dir: &Path, entries: &[Entry]) -> Result<bool> {
+    let file = member_dir.join(CONFIGURATION);
     let old = files::read(&file)?;
     let new = edited(&old, entries);
     let is_changed = !new.lines().eq(old.lines());

@@ -11,7 +11,7 @@ pub enum Error {
     /// A file or directory cannot be read or written.
     #[error("{}: {error}", path.display())]
     File {
-        /// The file or folder.
+        /// The file or directory.
         path: PathBuf,
         /// The system's error, or what is wrong with the contents.
         error: io::Error,

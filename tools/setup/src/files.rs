@@ -10,27 +10,27 @@ use tempfile::Builder;
 
 use crate::error::{Error, Result};
 
-/// The names and the contents of a folder's files.
+/// The names and the contents of a directory's files.
 pub(crate) type Contents = Vec<(&'static str, String)>;
 
-/// Creates a folder that only its owner may enter.
-pub(crate) fn create_folder(folder: &Path, contents: &Contents) -> Result<()> {
-    refuse_existing(folder)?;
+/// Creates a directory that only its owner may enter.
+pub(crate) fn create_private_dir(dir: &Path, contents: &Contents) -> Result<()> {
+    refuse_existing(dir)?;
     let create = || {
         let private = Permissions::from_mode(0o700);
         let staged = Builder::new()
             .permissions(private)
-            .tempdir_in(parent(folder))?;
+            .tempdir_in(parent(dir))?;
         for (name, text) in contents {
             let path = staged.path().join(name);
             fill(&File::create_new(&path)?, &path, text)?;
         }
         sync_dir(staged.path())?;
-        // This fails if a folder with files has appeared meanwhile.
-        fs::rename(staged.path(), folder)?;
-        sync_dir(parent(folder))
+        // This fails if a directory with files has appeared meanwhile.
+        fs::rename(staged.path(), dir)?;
+        sync_dir(parent(dir))
     };
-    create().map_err(Error::at(folder))
+    create().map_err(Error::at(dir))
 }
 
 /// Replaces a file in one step.
@@ -61,10 +61,10 @@ pub(crate) fn read(file: &Path) -> Result<String> {
     keystead_client::text_file::read(file).map_err(Error::at(file))
 }
 
-/// The entries of a folder in the order of their names, without hidden ones such as those that a crash left behind.
-pub(crate) fn entries(folder: &Path) -> Result<Vec<PathBuf>> {
-    let found = fs::read_dir(folder).and_then(Iterator::collect::<io::Result<Vec<_>>>);
-    let found = found.map_err(Error::at(folder))?.into_iter();
+/// The entries of a directory in the order of their names, without hidden ones such as those that a crash left behind.
+pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
+    let found = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+    let found = found.map_err(Error::at(dir))?.into_iter();
     let shown = found.filter(|it| !it.file_name().as_encoded_bytes().starts_with(b"."));
     let mut paths = Vec::from_iter(shown.map(|it| it.path()));
     paths.sort();

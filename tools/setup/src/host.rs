@@ -7,9 +7,9 @@ use crate::error::{Error, Result};
 
 /// The administrator's profile.
 pub(crate) const ADMIN: &str = "admin";
-/// The folder of the authorities.
+/// The directory of the authorities.
 pub(crate) const AUTHORITY: &str = "authority";
-/// The folder for those of replaced members.
+/// The directory for those of replaced members.
 pub(crate) const REMOVED: &str = "removed";
 
 const CLIENT_PORT: u16 = 2379;
@@ -104,7 +104,7 @@ impl Host {
     }
 }
 
-/// Checks the name of a member or a user, which is also that of a folder and stands in a certificate.
+/// Checks the name of a member or a user, which is also that of a directory and stands in a certificate.
 pub(crate) fn checked_name(name: &str) -> Result<&str> {
     let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.@".contains(letter);
     let is_valid = name.starts_with(char::is_alphanumeric)

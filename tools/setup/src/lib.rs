@@ -17,8 +17,8 @@
 //! host: the administrator copies the directories. A directory is created atomically, and a private key is replaced
 //! only on request.
 
-mod authority;
-mod cluster_folder;
+mod ca;
+mod cluster_dir;
 mod configuration;
 mod error;
 mod files;
@@ -33,8 +33,8 @@ mod standby;
 mod tests;
 mod users;
 
-pub use authority::{DEFAULT_VALIDITY, check_validity};
-pub use cluster_folder::{ClusterFolder, NewMember};
+pub use ca::{DEFAULT_VALIDITY, check_validity};
+pub use cluster_dir::{ClusterDir, NewMember};
 pub use configuration::CONFIGURATION;
 pub use error::Error;
 pub use host::Host;

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use keystead_client::{Client, Member};
 
-use crate::authority::check_validity;
-use crate::cluster_folder::{ClusterFolder, NewMember, name_of, prefix};
+use crate::ca::check_validity;
+use crate::cluster_dir::{ClusterDir, NewMember, name_of, prefix};
 use crate::configuration::{self, Configuration, InitialCluster, SETTINGS};
 use crate::error::{Error, Result};
 use crate::files;
@@ -35,13 +35,13 @@ pub struct Joining {
     pub validity: Duration,
 }
 
-/// A member as the cluster and the folder know it. One of the two may have lost it.
+/// A member as the cluster and the directory know it. One of the two may have lost it.
 struct Known {
     listed: Option<Member>,
-    folder: Option<(PathBuf, Configuration)>,
+    dir: Option<(PathBuf, Configuration)>,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Removes the replaced member and revokes its certificates, adds the new one as a learner, and writes its
     /// directory. Then it updates the other members' configurations and the profiles. The learner requests its own
     /// promotion.
@@ -55,7 +55,7 @@ impl ClusterFolder {
         old_urls.extend(
             others
                 .iter()
-                .flat_map(|it| &it.folder)
+                .flat_map(|it| &it.dir)
                 .map(|(_, it)| it.client_url.clone()),
         );
         let number = self.next_number(&site, &Vec::from_iter(others.iter().map(Known::name)))?;
@@ -66,14 +66,14 @@ impl ClusterFolder {
             None => None,
         };
         let new = NewMember {
-            folder: self.path.join(&name),
+            dir: self.path.join(&name),
             host: joining.host,
             site: site.clone(),
             name,
         };
-        let old_folder = old.as_ref().and_then(Known::path);
-        if old_folder != Some(&new.folder) {
-            files::refuse_existing(&new.folder)?;
+        let old_dir = old.as_ref().and_then(Known::path);
+        if old_dir != Some(&new.dir) {
+            files::refuse_existing(&new.dir)?;
         }
         restore_addresses(client, &mut others).await?;
         let is_added = check_room(&others, &new)?;
@@ -85,7 +85,7 @@ impl ClusterFolder {
         let model = listed
             .into_iter()
             .chain(left)
-            .find_map(|it| it.folder.as_ref());
+            .find_map(|it| it.dir.as_ref());
         let settings = model.map_or(SETTINGS, |(_, it)| &it.settings).to_owned();
         if let Some(primary) = &joining.primary {
             // Only a primary responds to this.
@@ -110,30 +110,30 @@ impl ClusterFolder {
 
         let members = self.known(&site, client.members().await?.members)?;
         let (cluster, endpoints) = describe(&members, &new, settings);
-        let model = model.map(|(folder, _)| folder.as_path());
+        let model = model.map(|(dir, _)| dir.as_path());
         let contents = self.member(&new, generation, &cluster, model, validity)?;
         self.update_profiles(&site, &old_urls, &endpoints)?;
         let mut updated = Vec::new();
-        for folder in others.iter().filter_map(Known::path) {
-            if configuration::edit(folder, &cluster.entries())? {
-                updated.push(folder.clone());
+        for dir in others.iter().filter_map(Known::path) {
+            if configuration::edit(dir, &cluster.entries())? {
+                updated.push(dir.clone());
             }
         }
-        if let Some(folder) = old_folder {
-            self.put_away(folder)?;
+        if let Some(dir) = old_dir {
+            self.put_away(dir)?;
         }
-        files::create_folder(&new.folder, &contents)?;
+        files::create_private_dir(&new.dir, &contents)?;
         if let Some(primary) = &joining.primary {
             updated.extend(self.link_sites(primary, validity).await?);
         }
-        updated.retain(|folder| *folder != new.folder);
+        updated.retain(|dir| *dir != new.dir);
         updated.sort();
         updated.dedup();
         let added = vec![new];
         Ok(Changed { added, updated })
     }
 
-    /// Pairs the members of a site with their folders. A member that has never run has no name in the cluster yet.
+    /// Pairs the members of a site with their directories. A member that has never run has no name in the cluster yet.
     fn known(&self, site: &str, mut listed: Vec<Member>) -> Result<Vec<Known>> {
         let mut known = Vec::new();
         for (path, configuration) in self.members()? {
@@ -149,12 +149,12 @@ impl ClusterFolder {
             });
             known.push(Known {
                 listed: position.map(|position| listed.remove(position)),
-                folder: Some((path, configuration)),
+                dir: Some((path, configuration)),
             });
         }
         known.extend(listed.into_iter().map(|member| Known {
             listed: Some(member),
-            folder: None,
+            dir: None,
         }));
         Ok(known)
     }
@@ -178,7 +178,7 @@ impl ClusterFolder {
 
 impl Known {
     fn path(&self) -> Option<&PathBuf> {
-        self.folder.as_ref().map(|(path, _)| path)
+        self.dir.as_ref().map(|(path, _)| path)
     }
 
     fn name(&self) -> String {
@@ -190,7 +190,7 @@ impl Known {
 
     /// A member that has never run has published none yet.
     fn client_urls(&self) -> Vec<String> {
-        let configured = self.folder.iter().map(|(_, it)| it.client_url.clone());
+        let configured = self.dir.iter().map(|(_, it)| it.client_url.clone());
         match &self.listed {
             Some(listed) if !listed.client_urls.is_empty() => listed.client_urls.clone(),
             _ => configured.collect(),
@@ -202,7 +202,7 @@ impl Known {
 /// Gives such a member its configured address back.
 async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()> {
     for member in members {
-        if let (Some(listed), Some((_, configured))) = (&mut member.listed, &member.folder)
+        if let (Some(listed), Some((_, configured))) = (&mut member.listed, &member.dir)
             && configured.peer_url.starts_with("https://")
             && listed
                 .peer_urls
@@ -228,7 +228,7 @@ fn check_room(others: &[Known], new: &NewMember) -> Result<bool> {
         };
         let has_url = listed.peer_urls.contains(&url);
         let is_remote = |url: &String| url.parse().is_ok_and(|it: Host| !it.is_loopback());
-        if has_url && listed.is_learner && listed.name.is_empty() && other.folder.is_none() {
+        if has_url && listed.is_learner && listed.name.is_empty() && other.dir.is_none() {
             is_added = true;
         } else if has_url {
             let member = other.name();

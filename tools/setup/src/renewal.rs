@@ -7,16 +7,15 @@ use std::time::Duration;
 use keystead_client::profile;
 use keystead_tls::{CaKind, Validity};
 
-use crate::authority::{Usage, holder};
-use crate::cluster_folder::{
-    CLIENT_CA, ClusterFolder, PEER_CA, PEER_CERTIFICATE, REPLICATION_CERTIFICATE,
-    SERVER_CERTIFICATE,
+use crate::ca::{Usage, holder};
+use crate::cluster_dir::{
+    CLIENT_CA, ClusterDir, PEER_CA, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, SERVER_CERTIFICATE,
 };
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::AUTHORITY;
 
-/// The certificates that a folder may have: the file, its usage, its issuer, and the file of the issuer's bundle.
+/// The certificates that a directory may have: the file, its usage, its issuer, and the file of the issuer's bundle.
 pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 4] = [
     (
         profile::CERTIFICATE,
@@ -54,9 +53,9 @@ pub struct Renewal {
 ///
 /// # Errors
 /// There is none, or a file is unreadable or damaged.
-pub fn certificates(folder: &Path) -> Result<Vec<Validity>> {
-    let mut entries = files::entries(folder)?;
-    if folder.join(AUTHORITY).is_dir() {
+pub fn certificates(dir: &Path) -> Result<Vec<Validity>> {
+    let mut entries = files::entries(dir)?;
+    if dir.join(AUTHORITY).is_dir() {
         let inner = entries
             .iter()
             .filter(|it| it.is_dir())
@@ -69,18 +68,18 @@ pub fn certificates(folder: &Path) -> Result<Vec<Validity>> {
         all.extend(Validity::read(&file).map_err(Error::Certificates)?);
     }
     match all.is_empty() {
-        true => Err(Error::NoCertificates(folder.to_owned())),
+        true => Err(Error::NoCertificates(dir.to_owned())),
         false => Ok(all),
     }
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Renews both CAs and the requested certificates. Returns the directories whose files must be copied.
     ///
     /// # Errors
     /// All certificates are signed before the first is written. After an error in writing, some are new: repeat the call.
     pub fn renew(mut self, renewal: &Renewal) -> Result<Vec<PathBuf>> {
-        let folders = match &renewal.names[..] {
+        let dirs = match &renewal.names[..] {
             [] => self.holders()?,
             names => names.iter().map(|name| self.path.join(name)).collect(),
         };
@@ -91,31 +90,31 @@ impl ClusterFolder {
             (authority.join(CLIENT_CA), self.clients.bundle()),
             (authority.join(PEER_CA), self.peers.bundle()),
         ];
-        let folders = Vec::from_iter(folders.into_iter().filter(|it| *it != authority));
-        for folder in &folders {
-            renewed.extend(self.renewed_files(folder, renewal)?);
+        let dirs = Vec::from_iter(dirs.into_iter().filter(|it| *it != authority));
+        for dir in &dirs {
+            renewed.extend(self.renewed_files(dir, renewal)?);
         }
         for (file, text) in &renewed {
             files::replace(file, text)?;
         }
-        Ok(folders)
+        Ok(dirs)
     }
 
-    /// The folders of members and profiles.
+    /// The directories of members and profiles.
     pub(crate) fn holders(&self) -> Result<Vec<PathBuf>> {
-        let mut folders = self.folders_with(CLIENT_CA)?;
-        folders.retain(|folder| !folder.ends_with(AUTHORITY));
-        Ok(folders)
+        let mut dirs = self.dirs_with(CLIENT_CA)?;
+        dirs.retain(|dir| !dir.ends_with(AUTHORITY));
+        Ok(dirs)
     }
 
     pub(crate) fn renewed_files(
         &self,
-        folder: &Path,
+        dir: &Path,
         renewal: &Renewal,
     ) -> Result<Vec<(PathBuf, String)>> {
         let mut renewed = Vec::new();
         for (name, usage, kind, bundle) in ISSUED {
-            let (file, issuer) = (folder.join(name), self.authority(kind));
+            let (file, issuer) = (dir.join(name), self.authority(kind));
             if !file.exists() {
                 continue;
             }
@@ -125,11 +124,11 @@ impl ClusterFolder {
             let (certificate, key) = issuer.reissue(&file, usage, renewal.validity, generation)?;
             renewed.extend(key.map(|key| (file.with_extension("key"), key)));
             renewed.push((file, certificate));
-            let bundle = folder.join(bundle);
+            let bundle = dir.join(bundle);
             renewed.push((bundle.clone(), issuer.bundle_keeping(&bundle)?));
         }
         match renewed.is_empty() {
-            true => Err(Error::NoCertificates(folder.to_owned())),
+            true => Err(Error::NoCertificates(dir.to_owned())),
             false => Ok(renewed),
         }
     }

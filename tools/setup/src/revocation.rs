@@ -7,8 +7,8 @@ use std::path::PathBuf;
 use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
 use keystead_tls::{CaKind, Revocation};
 
-use crate::authority::holder;
-use crate::cluster_folder::{ClusterFolder, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
+use crate::ca::holder;
+use crate::cluster_dir::{ClusterDir, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
 use crate::host::{ADMIN, AUTHORITY, REMOVED, checked_name};
@@ -26,7 +26,7 @@ pub enum Revoked {
     Superseded,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Revokes certificates of the members and users with these names. Returns the revocations.
     ///
     /// # Errors
@@ -73,13 +73,13 @@ impl ClusterFolder {
         };
         let mut reissued = Vec::new();
         for site in self.sites()?.iter().filter(|it| *it != ADMIN) {
-            let folder = self.path.join(site);
-            let certificate = folder.join(profile::CERTIFICATE);
+            let dir = self.path.join(site);
+            let certificate = dir.join(profile::CERTIFICATE);
             if certificate.exists() && holder(&certificate)?.generation < valid_from {
-                for (file, text) in self.renewed_files(&folder, &renewal)? {
+                for (file, text) in self.renewed_files(&dir, &renewal)? {
                     files::replace(&file, &text)?;
                 }
-                reissued.push(folder);
+                reissued.push(dir);
             }
         }
         Ok(reissued)
@@ -114,11 +114,11 @@ impl ClusterFolder {
         client: &Client,
         kind: CaKind,
         name: &str,
-        generation_in_folder: Option<u64>,
+        generation_in_dir: Option<u64>,
     ) -> Result<Revocation> {
         let stored = stored(client).await?.into_iter();
         let known = stored.filter(|it| it.name == name).map(|it| it.valid_from);
-        let valid_from = self.next_generation(name, known.chain(generation_in_folder))?;
+        let valid_from = self.next_generation(name, known.chain(generation_in_dir))?;
         Ok(self.older_than(kind, name, valid_from))
     }
 
@@ -145,8 +145,8 @@ impl ClusterFolder {
             ROOT => return Err(Error::LastAdmin),
             name => checked_name(name)?,
         };
-        let folder = self.path.join(name);
-        let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| folder.join(it));
+        let dir = self.path.join(name);
+        let certificates = [PEER_CERTIFICATE, profile::CERTIFICATE].map(|it| dir.join(it));
         let current = certificates.iter().find(|it| it.exists());
         match (current.map(|file| holder(file)).transpose()?, which) {
             (Some(it), _) if it.name == ROOT && it.ca.kind == CaKind::Clients && name != ADMIN => {
@@ -158,7 +158,7 @@ impl ClusterFolder {
             (Some(it), Revoked::Superseded) => {
                 Ok(self.older_than(it.ca.kind, &it.name, it.generation))
             }
-            (None, Revoked::Superseded) => Err(Error::NoCertificates(folder)),
+            (None, Revoked::Superseded) => Err(Error::NoCertificates(dir)),
             (_, Revoked::All) if name == ADMIN => Err(Error::LastAdmin),
             (Some(it), Revoked::All) => {
                 let generation = Some(it.generation);
@@ -166,13 +166,13 @@ impl ClusterFolder {
                     .await
             }
             (None, Revoked::All) => {
-                let kind = self.kind_without_folder(client, name).await?;
+                let kind = self.kind_without_dir(client, name).await?;
                 self.of_all_certificates(client, kind, name, None).await
             }
         }
     }
 
-    async fn kind_without_folder(&self, client: &Client, name: &str) -> Result<CaKind> {
+    async fn kind_without_dir(&self, client: &Client, name: &str) -> Result<CaKind> {
         let members = client.members().await?.members;
         if client.users().await?.users.iter().any(|it| it == name) {
             Ok(CaKind::Clients)

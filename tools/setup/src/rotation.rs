@@ -12,8 +12,8 @@ use std::path::PathBuf;
 
 use keystead_tls::CaKind;
 
-use crate::authority::{Authority, random_id};
-use crate::cluster_folder::{CLIENT_CA, CLIENT_CA_KEY, ClusterFolder, PEER_CA, PEER_CA_KEY};
+use crate::ca::{CertificateAuthority, random_id};
+use crate::cluster_dir::{CLIENT_CA, CLIENT_CA_KEY, ClusterDir, PEER_CA, PEER_CA_KEY};
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::AUTHORITY;
@@ -38,7 +38,7 @@ struct CaFiles {
     next_key: PathBuf,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Performs one step. Returns the directories whose `.crt` files must be copied.
     ///
     /// # Errors
@@ -50,7 +50,7 @@ impl ClusterFolder {
             RotationStep::Switch => self.switch(&cas)?,
             RotationStep::Finish => self.finish(&cas)?,
         }
-        let changed = ClusterFolder::open(&self.path)?;
+        let changed = ClusterDir::open(&self.path)?;
         match step {
             RotationStep::Switch => changed.renew(&Renewal::default()),
             RotationStep::Prepare | RotationStep::Finish => changed.distribute_bundles(),
@@ -72,7 +72,8 @@ impl ClusterFolder {
             let name = current
                 .ca_name()
                 .ok_or_else(|| Error::Foreign(ca.bundle.clone()))?;
-            let next = Authority::new(format!("{} {}", name.common_name(), random_id()?))?;
+            let next =
+                CertificateAuthority::new(format!("{} {}", name.common_name(), random_id()?))?;
             files::replace(&ca.next_key, &next.key_pem())?;
             files::replace(&ca.bundle, &(current.bundle() + &next.bundle()))?;
         }
@@ -87,7 +88,7 @@ impl ClusterFolder {
         }
         for ca in cas.iter().filter(|ca| ca.next_key.exists()) {
             // The old key must not be lost to an unusable one.
-            Authority::read(&ca.bundle, &ca.next_key)?;
+            CertificateAuthority::read(&ca.bundle, &ca.next_key)?;
             files::rename(&ca.next_key, &ca.key)?;
         }
         Ok(())
@@ -95,9 +96,9 @@ impl ClusterFolder {
 
     fn finish(&self, cas: &[CaFiles]) -> Result<()> {
         let mut is_switched = cas.iter().all(|ca| !ca.next_key.exists());
-        for folder in self.holders()? {
+        for dir in self.holders()? {
             for (name, _, kind, _) in ISSUED {
-                let file = folder.join(name);
+                let file = dir.join(name);
                 is_switched &= !file.exists() || self.authority(kind).has_signed(&file)?;
             }
         }
@@ -107,7 +108,7 @@ impl ClusterFolder {
             ));
         }
         for ca in cas {
-            let mut authority = Authority::read(&ca.bundle, &ca.key)?;
+            let mut authority = CertificateAuthority::read(&ca.bundle, &ca.key)?;
             authority.others.clear();
             files::replace(&ca.bundle, &authority.bundle())?;
         }
@@ -115,25 +116,25 @@ impl ClusterFolder {
     }
 
     fn distribute_bundles(&self) -> Result<Vec<PathBuf>> {
-        let folders = self.holders()?;
+        let dirs = self.holders()?;
         let mut bundles = Vec::new();
-        for folder in &folders {
+        for dir in &dirs {
             for (name, _, kind, bundle) in ISSUED {
-                let (file, authority) = (folder.join(name), self.authority(kind));
+                let (file, authority) = (dir.join(name), self.authority(kind));
                 if !file.exists() {
                     continue;
                 }
                 if !authority.has_signed(&file)? {
                     return Err(Error::Foreign(file));
                 }
-                let bundle = folder.join(bundle);
+                let bundle = dir.join(bundle);
                 bundles.push((bundle.clone(), authority.bundle_keeping(&bundle)?));
             }
         }
         for (file, bundle) in &bundles {
             files::replace(file, bundle)?;
         }
-        Ok(folders)
+        Ok(dirs)
     }
 
     fn trusts_two(&self, ca: &CaFiles) -> bool {
@@ -141,16 +142,16 @@ impl ClusterFolder {
     }
 
     fn ca_files(&self) -> [CaFiles; 2] {
-        let folder = self.path.join(AUTHORITY);
+        let dir = self.path.join(AUTHORITY);
         let names = [
             (CaKind::Clients, CLIENT_CA, CLIENT_CA_KEY),
             (CaKind::Members, PEER_CA, PEER_CA_KEY),
         ];
         names.map(|(kind, bundle, key)| CaFiles {
             kind,
-            bundle: folder.join(bundle),
-            key: folder.join(key),
-            next_key: folder.join(format!("next-{key}")),
+            bundle: dir.join(bundle),
+            key: dir.join(key),
+            next_key: dir.join(format!("next-{key}")),
         })
     }
 }

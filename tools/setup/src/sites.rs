@@ -12,8 +12,8 @@ use std::time::Duration;
 use keystead_client::{Client, ConnectOptions, Kind, profile};
 use keystead_tls::{CaKind, Revocation};
 
-use crate::authority::{Subject, Usage};
-use crate::cluster_folder::{CLIENT_CA, ClusterFolder, REPLICATION_CERTIFICATE, ROOT, name_of};
+use crate::ca::{Subject, Usage};
+use crate::cluster_dir::{CLIENT_CA, ClusterDir, REPLICATION_CERTIFICATE, ROOT, name_of};
 use crate::configuration::{self, Entry};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
@@ -21,7 +21,7 @@ use crate::host::ADMIN;
 
 const REPLICATION_KEY: &str = "replication.key";
 
-impl ClusterFolder {
+impl ClusterDir {
     /// The names of the sites that have members.
     ///
     /// # Errors
@@ -39,7 +39,7 @@ impl ClusterFolder {
     /// A member's configuration is unreadable.
     pub fn site_of(&self, member: Option<&str>) -> Result<String> {
         let mut members = self.members()?.into_iter();
-        let found = members.find(|(folder, _)| Some(name_of(folder).as_str()) == member);
+        let found = members.find(|(dir, _)| Some(name_of(dir).as_str()) == member);
         let first = self.sites()?.into_iter().next();
         let site = found.map(|(_, it)| it.site).or(first);
         Ok(site.unwrap_or_else(|| ADMIN.to_owned()))
@@ -77,12 +77,12 @@ impl ClusterFolder {
     /// and other endpoints stay.
     pub(crate) fn update_profiles(&self, site: &str, old: &[String], new: &[String]) -> Result<()> {
         let sites = self.sites()?;
-        for folder in self.folders_with(profile::ENDPOINTS)? {
-            let name = name_of(&folder);
+        for dir in self.dirs_with(profile::ENDPOINTS)? {
+            let name = name_of(&dir);
             if name != site && sites.contains(&name) {
                 continue;
             }
-            let file = folder.join(profile::ENDPOINTS);
+            let file = dir.join(profile::ENDPOINTS);
             let text = files::read(&file)?;
             let kept = text.lines().filter(|line| {
                 let endpoint = line.split('#').next().unwrap_or_default().trim();
@@ -104,24 +104,23 @@ impl ClusterFolder {
         validity: Duration,
     ) -> Result<Vec<PathBuf>> {
         let mut changed = Vec::new();
-        for (folder, configuration) in self.members()? {
+        for (dir, configuration) in self.members()? {
             let others = self.endpoints_except(&configuration.site)?;
-            let was_linked = is_linked(&folder);
+            let was_linked = is_linked(&dir);
             if others.is_empty() && !was_linked {
                 continue;
             }
             if !was_linked {
-                self.add_replication_user(primary, &folder, validity)
-                    .await?;
+                self.add_replication_user(primary, &dir, validity).await?;
             }
-            if configuration::edit(&folder, &source_entries(&others))? || !was_linked {
-                changed.push(folder.clone());
+            if configuration::edit(&dir, &source_entries(&others))? || !was_linked {
+                changed.push(dir.clone());
             }
             if others.is_empty() {
-                self.delete_replication_user(primary, &name_of(&folder))
+                self.delete_replication_user(primary, &name_of(&dir))
                     .await?;
                 for name in [REPLICATION_CERTIFICATE, REPLICATION_KEY] {
-                    let file = folder.join(name);
+                    let file = dir.join(name);
                     fs::remove_file(&file).map_err(Error::at(&file))?;
                 }
             }
@@ -143,10 +142,10 @@ impl ClusterFolder {
     async fn add_replication_user(
         &self,
         primary: &Client,
-        folder: &Path,
+        dir: &Path,
         validity: Duration,
     ) -> Result<()> {
-        let user = replication_user(&name_of(folder));
+        let user = replication_user(&name_of(dir));
         let generation = self.revoke_user(primary, &user).await?;
         unless_it_exists(primary.add_user_without_password(&user).await)?;
         primary.grant_role(&user, ROOT).await?;
@@ -154,8 +153,8 @@ impl ClusterFolder {
         let issued = self
             .clients
             .issue(subject, Vec::new(), Usage::User, validity)?;
-        files::replace(&folder.join(REPLICATION_KEY), &issued.key)?;
-        files::replace(&folder.join(REPLICATION_CERTIFICATE), &issued.certificate)
+        files::replace(&dir.join(REPLICATION_KEY), &issued.key)?;
+        files::replace(&dir.join(REPLICATION_CERTIFICATE), &issued.certificate)
     }
 
     async fn delete_replication_user(&self, primary: &Client, member: &str) -> Result<()> {
@@ -178,9 +177,9 @@ impl ClusterFolder {
     }
 }
 
-/// Whether the member in `folder` has a certificate for the other sites.
-pub(crate) fn is_linked(folder: &Path) -> bool {
-    folder.join(REPLICATION_CERTIFICATE).exists()
+/// Whether the member in `dir` has a certificate for the other sites.
+pub(crate) fn is_linked(dir: &Path) -> bool {
+    dir.join(REPLICATION_CERTIFICATE).exists()
 }
 
 /// The entries of a configuration that follows the cluster at these endpoints. Without endpoints they remove the keys.

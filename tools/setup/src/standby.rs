@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use keystead_client::{Client, profile};
 
-use crate::authority::{Subject, check_validity, random_id};
-use crate::cluster_folder::{ClusterFolder, NewMember, ROOT, endpoints_file, founders, name_of};
+use crate::ca::{Subject, check_validity, random_id};
+use crate::cluster_dir::{ClusterDir, NewMember, ROOT, endpoints_file, initial_members, name_of};
 use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::{Error, Result};
 use crate::files;
@@ -34,7 +34,7 @@ pub struct Changed {
     pub updated: Vec<PathBuf>,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Writes the directories of a standby, and adds its endpoints to the profiles and to the other sites. `primary` has
     /// the endpoints of the other sites.
     ///
@@ -51,11 +51,11 @@ impl ClusterFolder {
         } else if old.is_empty() && name != ADMIN {
             files::refuse_existing(&profile)?;
         }
-        let added = founders(&self.path, &site.hosts, name, self.next_number(name, &[])?)?;
+        let added = initial_members(&self.path, &site.hosts, name, self.next_number(name, &[])?)?;
         for member in &added {
             check_place(member, &others)?;
-            if !old.iter().any(|(folder, _)| *folder == member.folder) {
-                files::refuse_existing(&member.folder)?;
+            if !old.iter().any(|(dir, _)| *dir == member.dir) {
+                files::refuse_existing(&member.dir)?;
             }
         }
         // Only a primary responds to this.
@@ -73,19 +73,19 @@ impl ClusterFolder {
             is_running: false,
             settings: configuration::edited(&configuration.settings, &entries),
         };
-        for (folder, _) in &old {
-            self.revoke_member(primary, &name_of(folder)).await?;
+        for (dir, _) in &old {
+            self.revoke_member(primary, &name_of(dir)).await?;
         }
-        let mut folders = Vec::new();
+        let mut dirs = Vec::new();
         for member in &added {
             let generation = self.revoke_member(primary, &member.name).await?;
             let contents = self.member(member, generation, &cluster, Some(model), validity)?;
-            folders.push((&member.folder, contents));
+            dirs.push((&member.dir, contents));
         }
         let endpoints = Vec::from_iter(site.hosts.iter().map(Host::client_url));
         self.withdraw(name, &old, &endpoints)?;
-        for (folder, contents) in folders {
-            files::create_folder(folder, &contents)?;
+        for (dir, contents) in dirs {
+            files::create_private_dir(dir, &contents)?;
         }
         if profile.exists() {
             files::replace(
@@ -94,10 +94,10 @@ impl ClusterFolder {
             )?;
         } else {
             let subject = Subject::new(ROOT, self.next_generation(ROOT, [])?);
-            files::create_folder(&profile, &self.profile(subject, &endpoints, validity)?)?;
+            files::create_private_dir(&profile, &self.profile(subject, &endpoints, validity)?)?;
         }
         let mut updated = self.link_sites(primary, validity).await?;
-        updated.retain(|folder| !added.iter().any(|it| it.folder == *folder));
+        updated.retain(|dir| !added.iter().any(|it| it.dir == *dir));
         Ok(Changed { added, updated })
     }
 
@@ -116,8 +116,8 @@ impl ClusterFolder {
         if old.is_empty() {
             return Err(Error::NoSite(name.to_owned()));
         }
-        for (folder, _) in &old {
-            self.revoke_member(primary, &name_of(folder)).await?;
+        for (dir, _) in &old {
+            self.revoke_member(primary, &name_of(dir)).await?;
         }
         self.withdraw(name, &old, &[])?;
         let profile = self.path.join(name);
@@ -140,11 +140,11 @@ impl ClusterFolder {
             .members()?
             .into_iter()
             .partition(|(_, it)| it.site == site);
-        let has_own_source = |(folder, it): &&(PathBuf, Configuration)| {
-            it.source.as_ref().is_some_and(|source| !source.is_empty()) && !is_linked(folder)
+        let has_own_source = |(dir, it): &&(PathBuf, Configuration)| {
+            it.source.as_ref().is_some_and(|source| !source.is_empty()) && !is_linked(dir)
         };
         match others.iter().find(has_own_source) {
-            Some((folder, _)) => Err(Error::OtherSource(folder.clone())),
+            Some((dir, _)) => Err(Error::OtherSource(dir.clone())),
             None if others.is_empty() => Err(Error::LastSite(site.to_owned())),
             None => Ok((own, others)),
         }
@@ -157,7 +157,7 @@ impl ClusterFolder {
             urls.extend(self.endpoints_of(site)?);
         }
         self.update_profiles(site, &urls, endpoints)?;
-        old.iter().try_for_each(|(folder, _)| self.put_away(folder))
+        old.iter().try_for_each(|(dir, _)| self.put_away(dir))
     }
 }
 

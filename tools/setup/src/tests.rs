@@ -1,4 +1,4 @@
-//! Tests of the folder alone. `tests/docs/test_cluster.py` runs members from it.
+//! Tests of the directory alone. `tests/docs/test_cluster.py` runs members from it.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use tempfile::TempDir;
 
-use crate::authority::holder;
+use crate::ca::holder;
 use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::Result;
 use crate::{
-    CONFIGURATION, ClusterFolder, DEFAULT_VALIDITY, Error, Host, Renewal, RotationStep,
-    certificates, files,
+    CONFIGURATION, ClusterDir, DEFAULT_VALIDITY, Error, Host, Renewal, RotationStep, certificates,
+    files,
 };
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
@@ -23,58 +23,56 @@ fn create(path: &Path, hosts: &str) -> Result<()> {
         .split(' ')
         .map(str::parse)
         .collect::<Result<Vec<Host>>>()?;
-    ClusterFolder::create(path, &hosts, DEFAULT_VALIDITY).map(drop)
+    ClusterDir::create(path, &hosts, DEFAULT_VALIDITY).map(drop)
 }
 
 fn cluster() -> TempDir {
-    let folder = tempfile::tempdir().expect("a directory");
-    create(folder.path(), "10.0.0.1 db2.example.com fd00::3").expect("a cluster");
-    folder
+    let dir = tempfile::tempdir().expect("a directory");
+    create(dir.path(), "10.0.0.1 db2.example.com fd00::3").expect("a cluster");
+    dir
 }
 
-fn renew(folder: &TempDir, names: &[&str], validity: Option<Duration>) -> Result<Vec<PathBuf>> {
+fn renew(dir: &TempDir, names: &[&str], validity: Option<Duration>) -> Result<Vec<PathBuf>> {
     let names = Vec::from_iter(names.iter().map(ToString::to_string));
-    ClusterFolder::open(folder.path())?.renew(&Renewal {
+    ClusterDir::open(dir.path())?.renew(&Renewal {
         names,
         validity,
         new_keys: false,
     })
 }
 
-fn contents(folder: &TempDir) -> BTreeMap<PathBuf, String> {
-    let entries = |path: &Path| files::entries(path).expect("a folder");
-    let all = entries(folder.path())
-        .into_iter()
-        .flat_map(|it| entries(&it));
+fn contents(dir: &TempDir) -> BTreeMap<PathBuf, String> {
+    let entries = |path: &Path| files::entries(path).expect("a directory");
+    let all = entries(dir.path()).into_iter().flat_map(|it| entries(&it));
     all.map(|file| (file.clone(), files::read(&file).expect("text")))
         .collect()
 }
 
 #[test]
-fn keys_are_private_and_each_is_in_one_folder_only() {
+fn keys_are_private_and_each_is_in_one_directory_only() {
     let all = contents(&cluster());
     let keys = Vec::from_iter(all.iter().filter(|it| it.1.contains("PRIVATE KEY")));
     assert_eq!(keys.len(), 2 + 1 + 3 * 2);
     for (_, key) in keys {
         assert_eq!(all.values().filter(|other| *other == key).count(), 1);
     }
-    let folder = cluster();
+    let dir = cluster();
     for (path, mode) in [
         ("authority", 0o700),
         ("authority/ca.key", 0o600),
         ("m1/peer.key", 0o600),
     ] {
-        let found = fs::metadata(folder.path().join(path)).expect(path);
+        let found = fs::metadata(dir.path().join(path)).expect(path);
         assert_eq!(found.permissions().mode() & 0o777, mode, "{path}");
     }
 }
 
 #[test]
 fn nothing_is_overwritten_and_a_refusal_writes_nothing() {
-    let folder = cluster();
-    let before = contents(&folder);
-    assert!(matches!(create(folder.path(), "a"), Err(Error::Exists(_))));
-    let other = folder.path().join("other");
+    let dir = cluster();
+    let before = contents(&dir);
+    assert!(matches!(create(dir.path(), "a"), Err(Error::Exists(_))));
+    let other = dir.path().join("other");
     assert!(matches!(create(&other, "m2=a b"), Err(Error::SameName(_))));
     assert!(matches!(
         create(&other, "a A:2381"),
@@ -85,15 +83,15 @@ fn nothing_is_overwritten_and_a_refusal_writes_nothing() {
         Err(Error::Loopback(_))
     ));
     assert!(!other.exists());
-    assert_eq!(contents(&folder), before);
+    assert_eq!(contents(&dir), before);
 }
 
 #[test]
 fn a_renewal_changes_every_certificate_and_no_other_file() {
-    let folder = cluster();
-    let before = contents(&folder);
-    assert_eq!(renew(&folder, &[], None).expect("renewed").len(), 4);
-    for (file, text) in contents(&folder) {
+    let dir = cluster();
+    let before = contents(&dir);
+    assert_eq!(renew(&dir, &[], None).expect("renewed").len(), 4);
+    for (file, text) in contents(&dir) {
         let is_certificate = file.extension().is_some_and(|it| it == "crt");
         assert_eq!(before[&file] != text, is_certificate, "{file:?}");
     }
@@ -101,61 +99,61 @@ fn a_renewal_changes_every_certificate_and_no_other_file() {
 
 #[test]
 fn a_certificate_keeps_its_validity_unless_another_is_given() {
-    let folder = cluster();
+    let dir = cluster();
     let days = |name: &str| {
-        let all = certificates(&folder.path().join(name)).expect("certificates");
+        let all = certificates(&dir.path().join(name)).expect("certificates");
         let lives = all.iter().map(|it| it.end_secs.abs_diff(it.start_secs));
         lives.min().expect("one") / DAY.as_secs()
     };
-    renew(&folder, &["m2"], Some(7 * DAY)).expect("renewed");
-    renew(&folder, &[], None).expect("renewed");
+    renew(&dir, &["m2"], Some(7 * DAY)).expect("renewed");
+    renew(&dir, &[], None).expect("renewed");
     assert_eq!([days("m1"), days("m2"), days("authority")], [365, 7, 3650]);
     assert!(matches!(
-        renew(&folder, &["m9"], None),
+        renew(&dir, &["m9"], None),
         Err(Error::NoCertificates(_))
     ));
     assert!(matches!(
-        renew(&folder, &[], Some(3651 * DAY)),
+        renew(&dir, &[], Some(3651 * DAY)),
         Err(Error::Validity)
     ));
 }
 
 #[test]
 fn a_certificate_of_another_cluster_is_not_signed() {
-    let (folder, other) = (cluster(), cluster());
-    fs::rename(other.path().join("admin"), folder.path().join("stray")).expect("moved");
-    let before = contents(&folder);
-    assert!(matches!(renew(&folder, &[], None), Err(Error::Foreign(_))));
-    assert_eq!(contents(&folder), before);
+    let (dir, other) = (cluster(), cluster());
+    fs::rename(other.path().join("admin"), dir.path().join("stray")).expect("moved");
+    let before = contents(&dir);
+    assert!(matches!(renew(&dir, &[], None), Err(Error::Foreign(_))));
+    assert_eq!(contents(&dir), before);
 }
 
 #[test]
 fn only_new_keys_raise_the_generation() {
-    let folder = cluster();
+    let dir = cluster();
     let generation = || {
-        holder(&folder.path().join("m1/peer.crt"))
+        holder(&dir.path().join("m1/peer.crt"))
             .expect("a holder")
             .generation
     };
-    let (first, before) = (generation(), contents(&folder));
-    renew(&folder, &[], None).expect("renewed");
+    let (first, before) = (generation(), contents(&dir));
+    renew(&dir, &[], None).expect("renewed");
     assert_eq!(generation(), first);
     let renewal = Renewal {
         names: vec!["m1".to_owned()],
         validity: None,
         new_keys: true,
     };
-    ClusterFolder::open(folder.path())
+    ClusterDir::open(dir.path())
         .and_then(|it| it.renew(&renewal))
         .expect("renewed");
     assert!(generation() > first);
-    for (file, text) in contents(&folder)
+    for (file, text) in contents(&dir)
         .iter()
         .filter(|it| it.1.contains("PRIVATE KEY"))
     {
         assert_eq!(
             before[file] != *text,
-            file.starts_with(folder.path().join("m1")),
+            file.starts_with(dir.path().join("m1")),
             "{file:?}"
         );
     }
@@ -164,9 +162,9 @@ fn only_new_keys_raise_the_generation() {
 #[test]
 fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
     use RotationStep::{Finish, Prepare, Switch};
-    let folder = cluster();
-    let before = contents(&folder);
-    let rotate = |step| ClusterFolder::open(folder.path())?.rotate(step);
+    let dir = cluster();
+    let before = contents(&dir);
+    let rotate = |step| ClusterDir::open(dir.path())?.rotate(step);
     for (step, trusted, not_due) in [
         (Prepare, 2, Finish),
         (Switch, 2, Prepare),
@@ -175,28 +173,28 @@ fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
         for _ in 0..2 {
             assert_eq!(rotate(step).expect("the step is due").len(), 4);
         }
-        let after = contents(&folder);
+        let after = contents(&dir);
         assert!(
             matches!(rotate(not_due), Err(Error::RotationOrder(_))),
             "{step:?}"
         );
-        assert_eq!(contents(&folder), after);
+        assert_eq!(contents(&dir), after);
         // A renewal between two steps keeps both CAs.
-        renew(&folder, &[], None).expect("renewed");
-        for (file, text) in contents(&folder)
+        renew(&dir, &[], None).expect("renewed");
+        for (file, text) in contents(&dir)
             .iter()
             .filter(|it| it.0.to_string_lossy().ends_with("ca.crt"))
         {
             assert_eq!(text.matches("BEGIN").count(), trusted, "{step:?} {file:?}");
         }
     }
-    let after = contents(&folder);
+    let after = contents(&dir);
     assert!(after.keys().eq(before.keys()));
     for key in ["authority/ca.key", "authority/peer-ca.key"] {
         assert!(
             !after
                 .values()
-                .any(|text| *text == before[&folder.path().join(key)])
+                .any(|text| *text == before[&dir.path().join(key)])
         );
     }
 }
@@ -204,15 +202,15 @@ fn the_steps_of_a_rotation_can_be_repeated_but_not_skipped() {
 #[test]
 fn renewals_and_rotations_keep_the_other_cas_of_a_bundle() {
     use RotationStep::{Finish, Prepare, Switch};
-    let (folder, other) = (cluster(), cluster());
+    let (dir, other) = (cluster(), cluster());
     let foreign = files::read(&other.path().join("authority/ca.crt")).expect("text");
-    let bundles = ["admin/ca.crt", "m1/ca.crt", "m2/peer-ca.crt"].map(|it| folder.path().join(it));
+    let bundles = ["admin/ca.crt", "m1/ca.crt", "m2/peer-ca.crt"].map(|it| dir.path().join(it));
     for file in &bundles {
         fs::write(file, files::read(file).expect("text") + &foreign).expect("written");
     }
-    renew(&folder, &[], None).expect("renewed");
+    renew(&dir, &[], None).expect("renewed");
     for step in [Prepare, Switch, Finish] {
-        let rotated = ClusterFolder::open(folder.path()).and_then(|it| it.rotate(step));
+        let rotated = ClusterDir::open(dir.path()).and_then(|it| it.rotate(step));
         rotated.expect("the step is due");
     }
     for file in &bundles {
@@ -224,14 +222,14 @@ fn renewals_and_rotations_keep_the_other_cas_of_a_bundle() {
 
 #[test]
 fn a_lost_admin_profile_is_issued_again_with_all_endpoints() {
-    let folder = cluster();
-    let (admin, before) = (folder.path().join("admin"), contents(&folder));
-    let reissue = || ClusterFolder::open(folder.path())?.reissue_admin(DEFAULT_VALIDITY);
+    let dir = cluster();
+    let (admin, before) = (dir.path().join("admin"), contents(&dir));
+    let reissue = || ClusterDir::open(dir.path())?.reissue_admin(DEFAULT_VALIDITY);
     assert!(matches!(reissue(), Err(Error::AdminExists(_))));
     fs::remove_dir_all(&admin).expect("removed");
     reissue().expect("a profile");
     let endpoints = admin.join("endpoints");
-    assert_eq!(contents(&folder)[&endpoints], before[&endpoints]);
+    assert_eq!(contents(&dir)[&endpoints], before[&endpoints]);
     assert_eq!(
         holder(&admin.join("client.crt")).expect("a holder").name,
         "root"
@@ -240,8 +238,8 @@ fn a_lost_admin_profile_is_issued_again_with_all_endpoints() {
 
 #[test]
 fn a_new_member_gets_the_edited_settings_and_its_own_addresses() {
-    let folder = cluster();
-    let file = folder.path().join("m1").join(CONFIGURATION);
+    let dir = cluster();
+    let file = dir.path().join("m1").join(CONFIGURATION);
     let edited = files::read(&file)
         .expect("text")
         .replace("name: 'm1'", "---\nname:\n  m1");
@@ -251,7 +249,7 @@ fn a_new_member_gets_the_edited_settings_and_its_own_addresses() {
     let cluster = InitialCluster {
         members: Vec::new(),
         is_running: true,
-        settings: Configuration::read(&folder.path().join("m1"))
+        settings: Configuration::read(&dir.path().join("m1"))
             .expect("YAML")
             .settings,
     };

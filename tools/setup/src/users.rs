@@ -6,8 +6,8 @@ use std::time::Duration;
 use keystead_client::{Client, ConnectOptions, Permission, profile};
 use keystead_tls::{CaKind, Revocation};
 
-use crate::authority::{Subject, check_validity, random};
-use crate::cluster_folder::{ClusterFolder, ROOT};
+use crate::ca::{Subject, check_validity, random};
+use crate::cluster_dir::{ClusterDir, ROOT};
 use crate::configuration::{CONFIGURATION, Configuration};
 use crate::error::{Error, Result, unless_it_exists};
 use crate::files;
@@ -27,7 +27,7 @@ pub struct NewUser {
     pub validity: Duration,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Creates the user unless the cluster has it, adds the permissions and roles, and writes its profile. Returns the
     /// profile's directory. A new user shares neither permissions nor certificates with an earlier one of the same
     /// name.
@@ -37,10 +37,9 @@ impl ClusterFolder {
     pub async fn add_user(&self, client: &Client, user: NewUser) -> Result<PathBuf> {
         let name = checked_name(&user.name)?;
         let validity = check_validity(user.validity)?;
-        let folder = self.path.join(name);
-        files::refuse_existing(&folder)?;
-        let mut endpoints =
-            ConnectOptions::from_profile(ClusterFolder::admin(&self.path))?.endpoints;
+        let dir = self.path.join(name);
+        files::refuse_existing(&dir)?;
+        let mut endpoints = ConnectOptions::from_profile(ClusterDir::admin(&self.path))?.endpoints;
         let mut others = self.endpoints_except(ADMIN)?;
         others.retain(|it| !endpoints.contains(it));
         endpoints.extend(others);
@@ -95,8 +94,8 @@ impl ClusterFolder {
         for role in roles {
             client.grant_role(name, role).await?;
         }
-        files::create_folder(&folder, &contents)?;
-        Ok(folder)
+        files::create_private_dir(&dir, &contents)?;
+        Ok(dir)
     }
 
     /// Writes the administrator's profile again after it was lost. Needs no running member. Returns its directory.
@@ -104,15 +103,15 @@ impl ClusterFolder {
     /// # Errors
     /// [`Error::AdminExists`], [`Error::NoEndpoints`], or a member's configuration is unreadable.
     pub fn reissue_admin(&self, validity: Duration) -> Result<PathBuf> {
-        let folder = ClusterFolder::admin(&self.path);
-        files::refuse_existing(&folder).map_err(|_| Error::AdminExists(folder.clone()))?;
+        let dir = ClusterDir::admin(&self.path);
+        files::refuse_existing(&dir).map_err(|_| Error::AdminExists(dir.clone()))?;
         let endpoints = self.endpoints_of(&self.site_of(None)?)?;
         if endpoints.is_empty() {
             return Err(Error::NoEndpoints(self.path.clone()));
         }
         let subject = Subject::new(ROOT, self.next_generation(ROOT, [])?);
-        files::create_folder(&folder, &self.profile(subject, &endpoints, validity)?)?;
-        Ok(folder)
+        files::create_private_dir(&dir, &self.profile(subject, &endpoints, validity)?)?;
+        Ok(dir)
     }
 
     /// The configuration files that turn the JSON gateway off, as those of earlier releases do.
@@ -121,9 +120,9 @@ impl ClusterFolder {
     /// One is unreadable.
     pub fn without_gateway(&self) -> Result<Vec<PathBuf>> {
         let mut found = Vec::new();
-        for folder in self.folders_with(CONFIGURATION)? {
-            if Configuration::read(&folder)?.gateway == Some(false.into()) {
-                found.push(folder.join(CONFIGURATION));
+        for dir in self.dirs_with(CONFIGURATION)? {
+            if Configuration::read(&dir)?.gateway == Some(false.into()) {
+                found.push(dir.join(CONFIGURATION));
             }
         }
         Ok(found)

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use keystead_proto::internal::{Promotion, Role, Stage, Timeline};
-use keystead_server::standby::Rival;
+use keystead_server::standby::OtherPrimary;
 use keystead_state::timeline;
 use tokio::time::sleep;
 
@@ -40,9 +40,9 @@ fn note(member: &Member, problem: Option<&Problem>) {
         Some(Problem::HandedOver(urls)) => Some(urls.clone()),
         _ => None,
     };
-    progress.rival = match problem {
-        Some(Problem::TwoPrimaries | Problem::Sibling(_)) => Some(Rival::Older),
-        Some(Problem::Overruled) => Some(Rival::Newer),
+    progress.other_primary = match problem {
+        Some(Problem::TwoPrimaries | Problem::Sibling(_)) => Some(OtherPrimary::Older),
+        Some(Problem::Overruled) => Some(OtherPrimary::Newer),
         _ => None,
     };
 }
@@ -151,8 +151,8 @@ fn is_newer(status: &Status, own: u64) -> bool {
 /// Two standbys know each other only through their source.
 fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
     let other = status.other_successor(own.id)?;
-    let is_rival = other.stage() == Stage::Forced && !timeline::continues(own, other.id);
-    is_rival.then(|| Problem::Sibling(other.client_urls.join(",")))
+    let is_other_primary = other.stage() == Stage::Forced && !timeline::continues(own, other.id);
+    is_other_primary.then(|| Problem::Sibling(other.client_urls.join(",")))
 }
 
 /// Tells the old source that this cluster has taken over. It then fails its health check, and hands over to no other.

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use keystead_client::Error;
-use keystead_server::standby::{Report, Rival};
+use keystead_server::standby::{OtherPrimary, Report};
 use tracing::{info, warn};
 
 use crate::problem::Problem;
@@ -26,7 +26,7 @@ pub(crate) struct Progress {
     /// An endpoint of `--standby-of` that does not respond, if there are several.
     pub(crate) silent: Option<(String, Error)>,
     pub(crate) other_successor: Option<String>,
-    pub(crate) rival: Option<Rival>,
+    pub(crate) other_primary: Option<OtherPrimary>,
     /// What is wrong with the source.
     pub(crate) source: Finding,
     /// Why the leader does not apply the source's changes.
@@ -48,7 +48,7 @@ impl Progress {
             source_term: 0,
             silent: None,
             other_successor: None,
-            rival: None,
+            other_primary: None,
             source: Finding::default(),
             feed: Finding::default(),
         }
@@ -97,7 +97,7 @@ impl Progress {
             problem: known.cloned().or(stalled),
             source_is_primary: self.source_is_primary,
             other_successor: self.other_successor.clone(),
-            rival: self.rival,
+            other_primary: self.other_primary,
         }
     }
 }

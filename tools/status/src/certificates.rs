@@ -7,8 +7,8 @@ use keystead_client::{Error, Tls};
 use keystead_tls::{Expiry, Validity};
 
 use crate::cluster::{Cluster, Member};
-use crate::finding::{Finding, Tone};
-use crate::words::{distinct, duration, list};
+use crate::finding::{Finding, Severity};
+use crate::formatting::{distinct, duration, list};
 
 const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
@@ -73,9 +73,13 @@ fn due_at(member: &Member, now_secs: f64) -> Vec<Certificate<'_>> {
 fn finding(certificates: &[Certificate]) -> Option<Finding> {
     let (first, others) = certificates.split_first()?;
     let time = duration(first.left_secs.abs());
-    let (tone, when, too) = match first.left_secs <= 0.0 {
-        true => (Tone::Bad, format!("expired {time} ago"), "Also expired"),
-        false => (Tone::Warning, format!("expires in {time}"), "Also expiring"),
+    let (severity, when, too) = match first.left_secs <= 0.0 {
+        true => (Severity::Bad, format!("expired {time} ago"), "Also expired"),
+        false => (
+            Severity::Warning,
+            format!("expires in {time}"),
+            "Also expiring",
+        ),
     };
     let Certificate {
         member,
@@ -89,13 +93,13 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
         advice += &format!(" {too}: {} more on {members}.", others.len());
     }
     let sentence = format!("The certificate {subject} on {member} {when}.");
-    let finding = Finding::new(tone, sentence).advise(advice);
+    let finding = Finding::new(severity, sentence).advise(advice);
     Some(finding.run(RENEW))
 }
 
 /// Whether an error says that a connection has failed because this side's certificate or the member's has expired.
 pub fn tells_of_ended_certificate(message: &str) -> bool {
-    message.contains("certificate") && ENDED.iter().any(|words| message.contains(words))
+    message.contains("certificate") && ENDED.iter().any(|text| message.contains(text))
 }
 
 /// The finding for connections that failed because of an expired certificate. Metrics cannot be read in that case.
@@ -103,7 +107,10 @@ pub(crate) fn refusals(failures: &[Error]) -> Option<Finding> {
     let messages = failures.iter().map(|it| it.message.as_str());
     let refused = Vec::from_iter(messages.filter(|it| tells_of_ended_certificate(it)));
     let advice = "Renew it and copy it into place, which needs no restart. If it should be valid, check the clocks.";
-    let finding = Finding::new(Tone::Bad, "A certificate has expired, so connections fail.");
+    let finding = Finding::new(
+        Severity::Bad,
+        "A certificate has expired, so connections fail.",
+    );
     let finding = finding.advise(format!("{}\n{advice}", refused.join("\n")));
     (!refused.is_empty()).then(|| finding.run(RENEW))
 }

@@ -1,4 +1,4 @@
-//! What a survey has found out about a cluster, and the figures that follow from it.
+//! The collected state of a cluster, and the figures that follow from it.
 
 use crate::comparison::Endpoint;
 use crate::metrics::Metrics;

@@ -7,10 +7,10 @@
 use keystead_client::{Hash, Member};
 
 use crate::finding::Finding;
-use crate::finding::Tone::{Bad, Neutral, Warning};
+use crate::finding::Severity::{Bad, Neutral, Warning};
+use crate::formatting::{distinct, list};
 use crate::metrics::Metrics;
 use crate::status::{Role, Status};
-use crate::words::{distinct, list};
 
 /// What the member at one address has reported.
 #[derive(Clone, Debug)]

@@ -4,7 +4,7 @@
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     /// How urgent it is.
-    pub tone: Tone,
+    pub severity: Severity,
     /// What is the case.
     pub sentence: String,
     /// What to do.
@@ -13,9 +13,9 @@ pub struct Finding {
     pub commands: Vec<String>,
 }
 
-/// The urgency of a finding, from the worst to the best.
+/// The severity of a finding, from the worst to the best.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Tone {
+pub enum Severity {
     /// Clients fail, or data is at risk.
     Bad,
     /// The cluster works, but needs attention.
@@ -27,9 +27,9 @@ pub enum Tone {
 }
 
 impl Finding {
-    pub(crate) fn new(tone: Tone, sentence: impl Into<String>) -> Finding {
+    pub(crate) fn new(severity: Severity, sentence: impl Into<String>) -> Finding {
         Finding {
-            tone,
+            severity,
             sentence: sentence.into(),
             advice: None,
             commands: Vec::new(),
@@ -47,14 +47,14 @@ impl Finding {
     }
 }
 
-impl Tone {
+impl Severity {
     /// Its name in JSON and in the web UI.
     pub fn name(self) -> &'static str {
         match self {
-            Tone::Bad => "bad",
-            Tone::Warning => "warning",
-            Tone::Neutral => "neutral",
-            Tone::Good => "good",
+            Severity::Bad => "bad",
+            Severity::Warning => "warning",
+            Severity::Neutral => "neutral",
+            Severity::Good => "good",
         }
     }
 }

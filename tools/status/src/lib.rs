@@ -2,7 +2,7 @@
 //! whether the cluster is healthy, and if not, what to do. It only reads, and needs no quorum.
 //!
 //! ```text
-//!   survey ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
+//!   collect ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
 //! ```
 //!
 //! The web UI has the same verdict in `server/web-ui/web/model/verdict.js`. `tests/verdicts.json` tests both. A browser
@@ -10,14 +10,14 @@
 
 mod certificates;
 mod cluster;
+mod collect;
 mod comparison;
 mod finding;
+mod formatting;
 mod metrics;
 mod scrape;
 mod status;
-mod survey;
 mod verdict;
-mod words;
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -25,16 +25,16 @@ use keystead_client::{ConnectOptions, Kind};
 
 pub use certificates::tells_of_ended_certificate;
 pub use cluster::{Cluster, Member, Space, State};
+pub use collect::may_call;
 pub use comparison::Endpoint;
-pub use finding::{Finding, Tone};
+pub use finding::{Finding, Severity};
+pub use formatting::percent;
 pub use metrics::Metrics;
 pub use scrape::scrape;
 pub use status::{Alarm, Role, Status};
-pub use survey::may_call;
 pub use verdict::findings;
-pub use words::percent;
 
-use crate::survey::Depth;
+use crate::collect::Depth;
 
 /// The state of a cluster, and the verdict on it.
 #[derive(Debug)]
@@ -51,15 +51,15 @@ impl Report {
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
     pub async fn of(options: &ConnectOptions) -> keystead_client::Result<Report> {
-        let (cluster, failures) = survey::survey(options, Depth::Data).await;
+        let (cluster, failures) = collect::cluster_state(options, Depth::Data).await;
         let mut findings = Vec::from_iter(certificates::refusals(&failures));
         if let Some(cluster) = &cluster {
             findings.extend(certificates::own(&options.tls, SystemTime::now()));
             let now = SystemTime::now().duration_since(UNIX_EPOCH);
             let mut others = verdict::findings(cluster, now.unwrap_or_default().as_secs_f64());
-            others.retain(|it| findings.is_empty() || it.tone != Tone::Good);
+            others.retain(|it| findings.is_empty() || it.severity != Severity::Good);
             findings.extend(others);
-            findings.sort_by_key(|it| it.tone);
+            findings.sort_by_key(|it| it.severity);
         } else if findings.is_empty() {
             let mistakes = [
                 Kind::InvalidArgument,
@@ -76,13 +76,13 @@ impl Report {
 
     /// Whether the cluster is known to be healthy.
     pub fn is_healthy(&self) -> bool {
-        self.findings.iter().all(|it| it.tone == Tone::Good)
+        self.findings.iter().all(|it| it.severity == Severity::Good)
     }
 }
 
 /// The findings about endpoints that belong to different clusters. It compares no data, so it is cheap enough to repeat.
 pub async fn compare_endpoints(options: &ConnectOptions) -> Vec<Finding> {
-    let (cluster, _) = survey::survey(options, Depth::Status).await;
+    let (cluster, _) = collect::cluster_state(options, Depth::Status).await;
     cluster.map_or_else(Vec::new, |it| {
         comparison::findings(&it.endpoints, &it.silent)
     })
@@ -90,6 +90,6 @@ pub async fn compare_endpoints(options: &ConnectOptions) -> Vec<Finding> {
 
 /// The finding that the endpoints belong to several clusters that accept writes, if they do.
 pub async fn split_brain(options: &ConnectOptions) -> Option<Finding> {
-    let (cluster, _) = survey::survey(options, Depth::Status).await;
+    let (cluster, _) = collect::cluster_state(options, Depth::Status).await;
     comparison::split_brain(&comparison::clusters(&cluster?.endpoints))
 }

@@ -1,4 +1,4 @@
-//! Fetches a member's `/metrics` from its client URL, for a survey and for `keystead ui`.
+//! Fetches a member's `/metrics` from its client URL, for `keystead status` and for `keystead ui`.
 
 use std::error::Error;
 

@@ -5,9 +5,9 @@ use keystead_client::Error;
 
 use crate::cluster::{Cluster, Member, State};
 use crate::finding::Finding;
-use crate::finding::Tone::{Bad, Good, Neutral, Warning};
+use crate::finding::Severity::{Bad, Good, Neutral, Warning};
+use crate::formatting::{distinct, duration, list, number, percent};
 use crate::status::Role;
-use crate::words::{distinct, duration, list, number, percent};
 use crate::{certificates, comparison};
 
 /// The share of the quota from which the verdict warns.
@@ -40,7 +40,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(space(cluster));
     problems.extend(cluster.members.iter().filter_map(lag));
     problems.extend(versions(cluster));
-    problems.sort_by_key(|problem| problem.tone);
+    problems.sort_by_key(|problem| problem.severity);
     if problems.is_empty() {
         problems.push(all_well(cluster));
     }

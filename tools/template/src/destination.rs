@@ -129,8 +129,8 @@ mod tests {
 
     #[test]
     fn a_file_is_replaced_whole_behind_its_link_and_keeps_its_mode() -> io::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let [link, file] = ["link", "file"].map(|it| folder.path().join(it));
+        let dir = tempfile::tempdir()?;
+        let [link, file] = ["link", "file"].map(|it| dir.path().join(it));
         let mode = || fs::metadata(&file).map(|it| it.mode() & PERMISSION_BITS);
         symlink("file", &link)?;
         let destination = Destination::at(&link)?;
@@ -144,16 +144,16 @@ mod tests {
         assert!(link.is_symlink() && mode()? == 0o640);
         assert!(write(&destination, "new", Some(0o600), true)? && mode()? == 0o600);
         destination.reloaded()?;
-        assert_eq!(fs::read_dir(&folder)?.count(), 2);
+        assert_eq!(fs::read_dir(&dir)?.count(), 2);
         Ok(())
     }
 
     #[test]
     fn only_a_regular_file_is_replaced() -> io::Result<()> {
-        let folder = tempfile::tempdir()?;
-        let socket = folder.path().join("socket");
+        let dir = tempfile::tempdir()?;
+        let socket = dir.path().join("socket");
         let _listener = UnixListener::bind(&socket)?;
-        for path in [folder.path(), &socket] {
+        for path in [dir.path(), &socket] {
             let refusal = Destination::at(path)?.stage("", None);
             assert!(refusal.is_err_and(|it| it.to_string() == "it is not a regular file"));
         }

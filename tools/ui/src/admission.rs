@@ -20,7 +20,7 @@ pub(crate) struct Secret(String);
 
 /// Why a request is not admitted.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Stranger {
+pub(crate) enum Rejection {
     #[error("keystead ui accepts only requests for 127.0.0.1 and localhost.")]
     Host,
     #[error("keystead ui does not accept cross-origin requests.")]
@@ -41,20 +41,20 @@ impl Secret {
     }
 
     /// Returns the request's path after the secret.
-    pub(crate) fn admit<'a>(&self, request: &'a Parts) -> Result<&'a str, Stranger> {
-        let host = request.headers.get(HOST).ok_or(Stranger::Host)?.as_bytes();
+    pub(crate) fn admit<'a>(&self, request: &'a Parts) -> Result<&'a str, Rejection> {
+        let host = request.headers.get(HOST).ok_or(Rejection::Host)?.as_bytes();
         if !Authority::try_from(host).is_ok_and(|it| LOOPBACK_HOSTS.contains(&it.host())) {
-            return Err(Stranger::Host);
+            return Err(Rejection::Host);
         }
         let mut origins = request.headers.get_all(ORIGIN).into_iter();
         if origins.any(|origin| origin.as_bytes().strip_prefix(b"http://") != Some(host)) {
-            return Err(Stranger::Origin);
+            return Err(Rejection::Origin);
         }
         let path = request.uri.path().strip_prefix('/').unwrap_or_default();
         let (given, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
         verify_slices_are_equal(given.as_bytes(), self.0.as_bytes())
             .map(|()| rest)
-            .map_err(|_| Stranger::Secret)
+            .map_err(|_| Rejection::Secret)
     }
 }
 
@@ -69,13 +69,13 @@ mod tests {
             ("/s3cret/ui/", "127.0.0.1:1",         None,                       Ok("/ui/")),
             ("/s3cret/ui/", "localhost:2",         Some("http://localhost:2"), Ok("/ui/")),
             ("/s3cret",     "[::1]:1",             None,                       Ok("")),
-            ("/ui/",        "127.0.0.1:1",         None,                       Err(Stranger::Secret)),
-            ("/",           "127.0.0.1:1",         None,                       Err(Stranger::Secret)),
-            ("/s3cre/ui/",  "127.0.0.1:1",         None,                       Err(Stranger::Secret)),
-            ("/s3crets/",   "127.0.0.1:1",         None,                       Err(Stranger::Secret)),
-            ("/s3cret/ui/", "localhost.example:1", None,                       Err(Stranger::Host)),
-            ("/s3cret/ui/", "127.0.0.1:1",         Some("http://127.0.0.1:2"), Err(Stranger::Origin)),
-            ("/s3cret/ui/", "127.0.0.1:1",         Some("null"),               Err(Stranger::Origin)),
+            ("/ui/",        "127.0.0.1:1",         None,                       Err(Rejection::Secret)),
+            ("/",           "127.0.0.1:1",         None,                       Err(Rejection::Secret)),
+            ("/s3cre/ui/",  "127.0.0.1:1",         None,                       Err(Rejection::Secret)),
+            ("/s3crets/",   "127.0.0.1:1",         None,                       Err(Rejection::Secret)),
+            ("/s3cret/ui/", "localhost.example:1", None,                       Err(Rejection::Host)),
+            ("/s3cret/ui/", "127.0.0.1:1",         Some("http://127.0.0.1:2"), Err(Rejection::Origin)),
+            ("/s3cret/ui/", "127.0.0.1:1",         Some("null"),               Err(Rejection::Origin)),
         ];
         for (path, host, origin, expected) in cases {
             let mut request = http::Request::get(path).header(HOST, host);

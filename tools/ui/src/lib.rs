@@ -81,8 +81,9 @@ impl Ui {
         let client = Client::connect(connect.clone()).await?;
         let mut login_failure = None;
         if connect.credentials.is_some() {
-            let impatient = client.with_deadline(LOGIN_TIMEOUT.min(connect.call.deadline));
-            login_failure = impatient.members_of_one().await.err();
+            let with_short_deadline =
+                client.with_deadline(LOGIN_TIMEOUT.min(connect.call.deadline));
+            login_failure = with_short_deadline.members_of_one().await.err();
         }
         if let Some(error) = login_failure.take_if(|it| it.kind == Kind::Unauthenticated) {
             return Err(error.into());

@@ -54,8 +54,8 @@ impl Routes {
                 let routed = self.route(path, &head, body).await;
                 routed.unwrap_or_else(|refusal| refusal.answer())
             }
-            Err(stranger) => {
-                let mut answer = typed("text/plain", format!("{stranger}\n").into());
+            Err(rejection) => {
+                let mut answer = typed("text/plain", format!("{rejection}\n").into());
                 *answer.status_mut() = StatusCode::FORBIDDEN;
                 answer
             }
@@ -107,7 +107,7 @@ impl Routes {
         };
         let describe = |it: Finding| {
             json!({
-                "tone": it.tone.name(),
+                "tone": it.severity.name(),
                 "sentence": it.sentence,
                 "advice": it.advice.unwrap_or_default(),
                 "commands": it.commands,

@@ -90,7 +90,7 @@ impl<'a> Rest<'a> {
         if !self.skip("{") {
             return Err(Unreadable::NotAnObject(kind.name().to_owned()));
         }
-        let (mut encoded, mut given) = (Vec::new(), Given::default());
+        let (mut encoded, mut seen) = (Vec::new(), SeenFields::default());
         while !self.skip("}") {
             let name: String = serde_json::from_str(self.take_value()?)?;
             self.skip(":");
@@ -98,7 +98,7 @@ impl<'a> Rest<'a> {
             match field.or_else(|| kind.get_field_by_name(&name)) {
                 Some(field) => {
                     let is_null = self.skip("null");
-                    given.add(&field, is_null)?;
+                    seen.add(&field, is_null)?;
                     if !is_null {
                         self.field(&field, below, &mut encoded)?;
                     }
@@ -175,9 +175,9 @@ impl<'a> Rest<'a> {
 
 /// The fields that an object has named so far, and whether each was null.
 #[derive(Default)]
-struct Given(Vec<(FieldDescriptor, bool)>);
+struct SeenFields(Vec<(FieldDescriptor, bool)>);
 
-impl Given {
+impl SeenFields {
     fn add(&mut self, field: &FieldDescriptor, is_null: bool) -> Result<(), Unreadable> {
         let oneof = field.containing_oneof().filter(|_| !is_null);
         for (earlier, was_null) in &self.0 {

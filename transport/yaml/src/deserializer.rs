@@ -8,14 +8,14 @@ use serde::de::{DeserializeSeed, Error as _, MapAccess, SeqAccess, Visitor};
 use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::Number;
 
-use crate::error::Mistake;
+use crate::error::UnlocatedError;
 use crate::scan::Scalar;
 use crate::tree::{Content, Node};
 
 impl<'de> Deserializer<'de> for &Node {
-    type Error = Mistake;
+    type Error = UnlocatedError;
 
-    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(Scalar::Null, _) => visitor.visit_unit(),
             Content::Scalar(Scalar::Bool(value), _) => visitor.visit_bool(*value),
@@ -24,37 +24,37 @@ impl<'de> Deserializer<'de> for &Node {
                 visit_number(number, visitor)
             }
             Content::Scalar(Scalar::Number(Some(number)), text) => {
-                Err(Mistake::custom(format_args!(
+                Err(UnlocatedError::custom(format_args!(
                     "YAML reads {text} as the number {number}; write \"{text}\" for a string"
                 )))
             }
-            Content::Scalar(Scalar::Number(None), text) => Err(Mistake::custom(format_args!(
-                "the number {text} is not finite; write \"{text}\" for a string"
-            ))),
+            Content::Scalar(Scalar::Number(None), text) => Err(UnlocatedError::custom(
+                format_args!("the number {text} is not finite; write \"{text}\" for a string"),
+            )),
             Content::List(items) => visitor.visit_seq(Items(items.iter())),
             Content::Map(entries) => visitor.visit_map(Fields::new(entries.iter())),
         }
     }
 
-    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(_, text) => visitor.visit_str(text),
             _ => self.deserialize_any(visitor),
         }
     }
 
-    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         self.deserialize_str(visitor)
     }
 
-    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_f64<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(Scalar::Number(Some(number)), _) => visit_number(number, visitor),
             _ => self.deserialize_any(visitor),
         }
     }
 
-    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(Scalar::Null, _) => visitor.visit_none(),
             _ => visitor.visit_some(self),
@@ -62,7 +62,7 @@ impl<'de> Deserializer<'de> for &Node {
     }
 
     /// A key without a value stands for an empty list.
-    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(Scalar::Null, _) => visitor.visit_seq(Items([].iter())),
             _ => self.deserialize_any(visitor),
@@ -70,7 +70,7 @@ impl<'de> Deserializer<'de> for &Node {
     }
 
     /// A key without a value stands for an empty map.
-    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Mistake> {
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, UnlocatedError> {
         match &self.content {
             Content::Scalar(Scalar::Null, _) => visitor.visit_map(Fields::new(Default::default())),
             _ => self.deserialize_any(visitor),
@@ -83,9 +83,12 @@ impl<'de> Deserializer<'de> for &Node {
         _name: &str,
         _fields: &[&str],
         visitor: V,
-    ) -> Result<V::Value, Mistake> {
+    ) -> Result<V::Value, UnlocatedError> {
         match &self.content {
-            Content::List(_) => Err(Mistake::invalid_type(serde::de::Unexpected::Seq, &visitor)),
+            Content::List(_) => Err(UnlocatedError::invalid_type(
+                serde::de::Unexpected::Seq,
+                &visitor,
+            )),
             _ => self.deserialize_map(visitor),
         }
     }
@@ -96,19 +99,24 @@ impl<'de> Deserializer<'de> for &Node {
     }
 }
 
-fn visit_number<'de, V: Visitor<'de>>(number: &Number, visitor: V) -> Result<V::Value, Mistake> {
-    number.deserialize_any(visitor).map_err(Mistake::custom)
+fn visit_number<'de, V: Visitor<'de>>(
+    number: &Number,
+    visitor: V,
+) -> Result<V::Value, UnlocatedError> {
+    number
+        .deserialize_any(visitor)
+        .map_err(UnlocatedError::custom)
 }
 
 struct Items<'a>(slice::Iter<'a, Node>);
 
 impl<'de> SeqAccess<'de> for Items<'_> {
-    type Error = Mistake;
+    type Error = UnlocatedError;
 
     fn next_element_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
-    ) -> Result<Option<S::Value>, Mistake> {
+    ) -> Result<Option<S::Value>, UnlocatedError> {
         let read = |item: &Node| seed.deserialize(item).map_err(|it| it.at(item.position));
         self.0.next().map(read).transpose()
     }
@@ -130,26 +138,29 @@ impl<'a> Fields<'a> {
 }
 
 impl<'de> MapAccess<'de> for Fields<'_> {
-    type Error = Mistake;
+    type Error = UnlocatedError;
 
     fn next_key_seed<S: DeserializeSeed<'de>>(
         &mut self,
         seed: S,
-    ) -> Result<Option<S::Value>, Mistake> {
+    ) -> Result<Option<S::Value>, UnlocatedError> {
         let Some((key, (position, value))) = self.entries.next() else {
             return Ok(None);
         };
         self.current = Some((key, value));
-        let read = seed.deserialize(StrDeserializer::<Mistake>::new(key));
+        let read = seed.deserialize(StrDeserializer::<UnlocatedError>::new(key));
         read.map(Some).map_err(|it| it.at(*position))
     }
 
-    fn next_value_seed<S: DeserializeSeed<'de>>(&mut self, seed: S) -> Result<S::Value, Mistake> {
+    fn next_value_seed<S: DeserializeSeed<'de>>(
+        &mut self,
+        seed: S,
+    ) -> Result<S::Value, UnlocatedError> {
         let (key, value) = self.current.expect("serde reads a key before its value");
         seed.deserialize(value)
             .map_err(|mistake| match mistake.position {
                 Some(_) => mistake,
-                None => Mistake::new(value.position, format!("{key}: {mistake}")),
+                None => UnlocatedError::new(value.position, format!("{key}: {mistake}")),
             })
     }
 }

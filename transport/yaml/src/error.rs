@@ -36,19 +36,19 @@ impl Error {
     }
 }
 
-/// A mistake whose line has not been looked up yet.
+/// An error whose line has not been looked up yet.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct Mistake {
+pub(crate) struct UnlocatedError {
     /// The index of its node in the order of the file.
     pub position: Option<usize>,
     pub message: String,
     pub duplicate_key: Option<String>,
 }
 
-impl Mistake {
-    pub(crate) fn new(position: usize, message: impl Into<String>) -> Mistake {
-        Mistake {
+impl UnlocatedError {
+    pub(crate) fn new(position: usize, message: impl Into<String>) -> UnlocatedError {
+        UnlocatedError {
             position: Some(position),
             message: message.into(),
             duplicate_key: None,
@@ -56,15 +56,15 @@ impl Mistake {
     }
 
     /// Attributes the mistake to a node, unless a node inside that one has caused it.
-    pub(crate) fn at(mut self, position: usize) -> Mistake {
+    pub(crate) fn at(mut self, position: usize) -> UnlocatedError {
         self.position.get_or_insert(position);
         self
     }
 }
 
-impl serde::de::Error for Mistake {
-    fn custom<T: Display>(message: T) -> Mistake {
-        Mistake {
+impl serde::de::Error for UnlocatedError {
+    fn custom<T: Display>(message: T) -> UnlocatedError {
+        UnlocatedError {
             position: None,
             message: message.to_string(),
             duplicate_key: None,

@@ -10,7 +10,7 @@ use serde::de::{self, DeserializeSeed, EnumAccess, MapAccess, SeqAccess};
 use serde::de::{VariantAccess, Visitor};
 use serde_json::Number;
 
-use crate::error::{Error, Mistake};
+use crate::error::{Error, UnlocatedError};
 
 /// What aliases may add to a document. Without a limit, thirty lines could expand to a billion nodes.
 const MAX_ALIAS_BYTES: usize = 16 << 20;
@@ -91,7 +91,7 @@ impl Budget {
 }
 
 /// Looks up the line of a mistake. Inside an alias, that is the line in its anchor.
-pub(crate) fn locate(text: &str, mistake: Mistake) -> Error {
+pub(crate) fn locate(text: &str, mistake: UnlocatedError) -> Error {
     let failure = mistake
         .position
         .and_then(|it| Scan::run(text, Some(it)).err());

@@ -7,7 +7,7 @@ use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor
 use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
-use crate::error::{Error, Mistake};
+use crate::error::{Error, UnlocatedError};
 use crate::scan::{Budget, Scalar, Scan, Type};
 
 /// The key whose value has further entries for its map.
@@ -26,7 +26,7 @@ pub(crate) enum Dialect {
 pub(crate) struct Document {
     pub root: Node,
     /// The parts of the text that are not in the tree.
-    pub ignored: Vec<Mistake>,
+    pub ignored: Vec<UnlocatedError>,
 }
 
 pub(crate) struct Node {
@@ -56,7 +56,11 @@ impl Document {
             position: 0,
             budget: scan.budget,
             dialect,
-            ignored: Vec::from_iter(scan.tagged.into_iter().map(|it| Mistake::new(it, tag))),
+            ignored: Vec::from_iter(
+                scan.tagged
+                    .into_iter()
+                    .map(|it| UnlocatedError::new(it, tag)),
+            ),
         };
         let mut documents = yaml_serde::Deserializer::from_str(text);
         let root = match documents.next().filter(|_| !is_empty) {
@@ -80,20 +84,20 @@ impl Document {
 
 impl Node {
     /// Converts the tree, whatever the spelling of its numbers.
-    pub(crate) fn into_json(self) -> Result<Value, Mistake> {
+    pub(crate) fn into_json(self) -> Result<Value, UnlocatedError> {
         Ok(match self.content {
             Content::Scalar(Scalar::Null, _) => Value::Null,
             Content::Scalar(Scalar::Bool(value), _) => value.into(),
             Content::Scalar(Scalar::String, text) => text.into(),
             Content::Scalar(Scalar::Number(number), _) => {
-                let not_finite = || Mistake::new(self.position, "the number is not finite");
+                let not_finite = || UnlocatedError::new(self.position, "the number is not finite");
                 number.ok_or_else(not_finite)?.into()
             }
             Content::List(items) => Result::from_iter(items.into_iter().map(Node::into_json))?,
             Content::Map(entries) => {
                 let entries = entries.into_iter();
                 Result::from_iter(
-                    entries.map(|(key, (_, it))| Ok::<_, Mistake>((key, it.into_json()?))),
+                    entries.map(|(key, (_, it))| Ok::<_, UnlocatedError>((key, it.into_json()?))),
                 )?
             }
         })
@@ -107,7 +111,7 @@ struct Builder {
     position: usize,
     budget: Budget,
     dialect: Dialect,
-    ignored: Vec<Mistake>,
+    ignored: Vec<UnlocatedError>,
 }
 
 impl<'de> DeserializeSeed<'de> for &mut Builder {
@@ -167,9 +171,9 @@ impl<'de> Visitor<'de> for &mut Builder {
             };
             if is_duplicate {
                 let message = format!("the key `{key}` occurs twice");
-                self.ignored.push(Mistake {
+                self.ignored.push(UnlocatedError {
                     duplicate_key: Some(key),
-                    ..Mistake::new(position, message)
+                    ..UnlocatedError::new(position, message)
                 });
             }
         }
@@ -182,7 +186,7 @@ impl Builder {
     fn drop_overridden(&mut self, own: &mut Entries, merged: &Entries) {
         for (key, (position, _)) in merged.keys().filter_map(|key| own.remove_entry(key)) {
             let message = format!("as in etcd, the `<<` below overrides `{key}`; put `<<` first");
-            self.ignored.push(Mistake::new(position, message));
+            self.ignored.push(UnlocatedError::new(position, message));
         }
     }
 }

@@ -10,7 +10,7 @@ use super::{Claim, Hold};
 use crate::error::{Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::range::Range;
-use crate::session::clock::Moment;
+use crate::session::clock::BootInstant;
 use crate::watch::notice::{Event, EventKind, Notice};
 
 /// How long a claim whose key is gone waits before it asks for its lease again. A member can report the deletions of a
@@ -136,7 +136,7 @@ impl Claim {
         let revision = validity.revision();
         match self.client.time_to_live(validity.lease()).await {
             Ok(answer) if answer.remaining.is_none() => {
-                validity.unknown(answer.header, revision, Moment::now())
+                validity.unknown(answer.header, revision, BootInstant::now())
             }
             Err(error) if is_transient(&error) => return Err(error),
             Ok(_) | Err(_) => {}

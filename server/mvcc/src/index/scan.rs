@@ -15,7 +15,7 @@ use crate::revision::{Meta, Revision};
 
 /// The change log is scanned in one call. If it has more changes than this, or more than this many per live key, the
 /// caller counts the keys in steps instead.
-const MOST_CHANGES: u64 = 64 * 1024;
+const MAX_CHANGES: u64 = 64 * 1024;
 const CHANGES_PER_KEY: u64 = 4;
 
 impl<const FANOUT: usize> KeyIndex<FANOUT> {
@@ -127,7 +127,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         if changes
             > newest
                 .saturating_mul(CHANGES_PER_KEY)
-                .clamp(256, MOST_CHANGES)
+                .clamp(256, MAX_CHANGES)
         {
             return None;
         }

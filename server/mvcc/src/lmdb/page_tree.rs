@@ -172,12 +172,12 @@ impl<'a> PageTree<'a> {
         buffer: &mut [u8],
     ) -> Option<Vec<(u64, u64)>> {
         let (mut runs, mut overflow_bytes) = (Vec::new(), 0);
-        let most_pages = wanted.pages_per_row.min(wanted.max_bytes / self.page_bytes);
+        let max_pages = wanted.pages_per_row.min(wanted.max_bytes / self.page_bytes);
         for leaf in leaves {
             for node in self.nodes(leaf.page, LEAF_PAGE, buffer)? {
                 let is_wanted = |span: &Span| span.contains(&node.revision);
                 if number(node.header, 4, 2)? & OVERFLOW_NODE == 0
-                    || most_pages == 0
+                    || max_pages == 0
                     || !leaf.spans.iter().any(is_wanted)
                 {
                     continue;
@@ -187,7 +187,7 @@ impl<'a> PageTree<'a> {
                     return Some(runs);
                 }
                 let bytes = PAGE_HEADER_BYTES as u64 + number(node.header, 0, 4)?;
-                let pages = bytes.div_ceil(self.page_bytes).min(most_pages);
+                let pages = bytes.div_ceil(self.page_bytes).min(max_pages);
                 runs.push((number(node.rest, 0, 8)?, pages));
                 overflow_bytes += pages * self.page_bytes;
             }

@@ -56,9 +56,9 @@ pub(crate) fn check(config: &Config, reader: &Reader) -> Result<(), CheckError> 
         .enable_all()
         .build()
         .map_err(CheckError::Runtime)?;
-    let patience = config.proposal_deadline();
+    let max_wait = config.proposal_deadline();
     let tls = config.tls.clone();
-    let asked = ask_for_hashes(me, tls, members, own.hash_revision, patience);
+    let asked = ask_for_hashes(me, tls, members, own.hash_revision, max_wait);
     let answers = runtime.block_on(asked);
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();

@@ -66,18 +66,18 @@ pub struct HashAnswer {
 }
 
 /// Asks all `members` except `me` at once for their hash at `revision`, and sorts the answers by member id. A member that
-/// takes longer than `patience` counts as unanswered.
+/// takes longer than `max_wait` counts as unanswered.
 pub(crate) async fn ask_for_hashes(
     me: Identity,
     tls: Option<PeerTls>,
     members: Vec<Member>,
     revision: i64,
-    patience: Duration,
+    max_wait: Duration,
 ) -> Vec<HashAnswer> {
     let others = members.into_iter().filter(|it| it.id != me.member_id);
     let tls = tls.as_ref();
     let asked = others.map(|member| async move {
-        let answer = timeout(patience, ask_one(me, tls, &member, revision)).await;
+        let answer = timeout(max_wait, ask_one(me, tls, &member, revision)).await;
         HashAnswer {
             member_id: member.id,
             answer: answer.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),

@@ -19,15 +19,15 @@ impl Consensus {
         hash_store(self.0.store.clone(), revision).await
     }
 
-    /// Asks all other members for their hash at `revision`. A member that takes longer than `patience` counts as unanswered.
-    /// Must be awaited on a runtime with I/O enabled.
+    /// Asks all other members for their hash at `revision`. A member that takes longer than `max_wait` counts as
+    /// unanswered. Must be awaited on a runtime with I/O enabled.
     pub fn hashes_of_others(
         &self,
         revision: i64,
-        patience: Duration,
+        max_wait: Duration,
     ) -> BoxFuture<'static, Vec<HashAnswer>> {
         let tls = self.0.peers.shared.tls.clone();
         // With an `async fn`, the calling crate would compile dialling and TLS again.
-        ask_for_hashes(self.0.identity, tls, self.members(), revision, patience).boxed()
+        ask_for_hashes(self.0.identity, tls, self.members(), revision, max_wait).boxed()
     }
 }

@@ -25,14 +25,14 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::callbacks::ReplySink;
-use crate::disks::{Disk, DiskTrouble, Disks};
+use crate::disks::{Disk, DiskProblem, Disks};
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
 use crate::membership::{MemberChange, Members};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
+use crate::proposing::priority::Priority;
 use crate::proposing::queue::ProposalQueue;
-use crate::proposing::urgency::Urgency;
 use crate::raft_handle::{Raft, member_ids};
 use crate::reading::reads::Reads;
 use crate::starting::core::Stop;
@@ -77,15 +77,15 @@ impl Consensus {
         self.0.queue.push(sink, self.understood(sink, batch));
     }
 
-    /// Whether more records of this urgency may be proposed. [`propose`](Self::propose) accepts any number, so the caller must ask
-    /// before it reads a request. Reads an atomic.
-    pub fn has_room(&self, urgency: Urgency) -> bool {
-        self.0.queue.has_room(urgency)
+    /// Whether more records of this priority may be proposed. [`propose`](Self::propose) accepts any number, so the
+    /// caller must ask before it reads a request. Reads an atomic.
+    pub fn has_room(&self, priority: Priority) -> bool {
+        self.0.queue.has_room(priority)
     }
 
-    /// Waits until more records of this urgency may be proposed.
-    pub async fn room(&self, urgency: Urgency) {
-        self.0.queue.room(urgency).await;
+    /// Waits until more records of this priority may be proposed.
+    pub async fn room(&self, priority: Priority) {
+        self.0.queue.room(priority).await;
     }
 
     /// Like [`propose`](Self::propose), for decisions that this member made as the leader of `term`. If it no longer leads
@@ -255,11 +255,12 @@ impl Consensus {
         self.0.member_state.leads(&metrics, self.0.election_timeout)
     }
 
-    /// Sends a request to the leader's observer ([`Observer::answer_request`]) and waits up to `patience` for the response.
+    /// Sends a request to the leader's observer ([`Observer::answer_request`]) and waits up to `max_wait` for the
+    /// response.
     ///
     /// # Errors
     /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond or was replaced. It may have received the request.
-    pub async fn ask_leader(&self, request: Bytes, patience: Duration) -> Result<Bytes, Refusal> {
+    pub async fn ask_leader(&self, request: Bytes, max_wait: Duration) -> Result<Bytes, Refusal> {
         let leader = self.0.raft.metrics().borrow_watched().current_leader;
         let leader = leader.filter(|leader| *leader != self.0.identity.member_id);
         let leader = leader.ok_or(Refusal::NoLeader)?;
@@ -276,7 +277,7 @@ impl Consensus {
         };
         tokio::select! {
             biased;
-            answer = tokio::time::timeout(patience, asking) => match answer {
+            answer = tokio::time::timeout(max_wait, asking) => match answer {
                 Ok(Ok(answer::What::Response(answer))) => Ok(answer),
                 _ => Err(Refusal::NoLeader),
             },
@@ -315,13 +316,13 @@ impl Consensus {
     ///
     /// # Errors
     /// A disk is unresponsive, or is much slower than those of a majority. It may take seconds to find that out.
-    pub async fn check_disks(&self) -> Result<(), DiskTrouble> {
+    pub async fn check_disks(&self) -> Result<(), DiskProblem> {
         self.0.disks.check().await
     }
 
     /// The trouble of a disk, as far as the member's own work has shown it. Returns at once.
-    pub fn disk_trouble(&self, disk: Disk) -> Option<DiskTrouble> {
-        self.0.disks.trouble(disk)
+    pub fn disk_problem(&self, disk: Disk) -> Option<DiskProblem> {
+        self.0.disks.problem(disk)
     }
 
     /// How long the operation in progress on a disk has taken; zero if there is none.

@@ -58,14 +58,14 @@ impl Disk {
 
 /// A disk that is unresponsive, or is much slower than those of the other members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct DiskTrouble {
+pub struct DiskProblem {
     /// The disk.
     pub disk: Disk,
     /// The longest recent wait for it.
     pub waited: Duration,
 }
 
-impl fmt::Display for DiskTrouble {
+impl fmt::Display for DiskProblem {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (disk, secs) = (self.disk.name(), self.waited.as_secs_f64());
         write!(out, "the {disk} has waited {secs:.1} s for its disk")
@@ -150,29 +150,29 @@ impl Disks {
         self.state.lock().outpaced = outpaced;
     }
 
-    pub(crate) fn trouble(&self, disk: Disk) -> Option<DiskTrouble> {
+    pub(crate) fn problem(&self, disk: Disk) -> Option<DiskProblem> {
         let state = self.state.lock();
         let speed = state.speeds[disk as usize];
         let is_outpaced = speed.is_slow && state.outpaced == Some(disk);
-        (speed.is_stalled || is_outpaced).then_some(DiskTrouble {
+        (speed.is_stalled || is_outpaced).then_some(DiskProblem {
             disk,
             waited: speed.longest,
         })
     }
 
     /// Returns when the log has just synced, or a disk is in trouble.
-    pub(crate) async fn check(&self) -> Result<(), DiskTrouble> {
+    pub(crate) async fn check(&self) -> Result<(), DiskProblem> {
         let began = Instant::now();
         loop {
-            if let Some(trouble) = Disk::ALL.into_iter().find_map(|disk| self.trouble(disk)) {
-                return Err(trouble);
+            if let Some(problem) = Disk::ALL.into_iter().find_map(|disk| self.problem(disk)) {
+                return Err(problem);
             }
             if self.sync() {
                 return Ok(());
             }
             let (disk, waited) = (Disk::Log, began.elapsed());
             if waited > stalled_after(self.limit) {
-                return Err(DiskTrouble { disk, waited });
+                return Err(DiskProblem { disk, waited });
             }
             sleep(SYNC_STEP).await;
         }

@@ -9,7 +9,7 @@ use openraft::LogIdOptionExt as _;
 use crate::raft_handle::Raft;
 
 /// How long openraft may take to learn of a flush. After that, the next purge tries again.
-const PATIENCE: Duration = Duration::from_secs(10);
+const MAX_WAIT: Duration = Duration::from_secs(10);
 
 /// Runs until the flusher or the core ends.
 pub(crate) async fn follow(raft: Raft, mut purgeable: Purgeable) {
@@ -18,7 +18,7 @@ pub(crate) async fn follow(raft: Raft, mut purgeable: Purgeable) {
         if raft.trigger().snapshot().await.is_err() {
             return;
         }
-        let known = raft.wait(Some(PATIENCE));
+        let known = raft.wait(Some(MAX_WAIT));
         let known = known.metrics(
             |metrics| metrics.snapshot.next_index() >= position,
             "the store's last flush",

@@ -42,7 +42,7 @@ pub(crate) struct Failover {
     me: u64,
     election_timeout: Duration,
     /// How long a quorum waits for the reports of the remaining voters, one of which may have a longer log.
-    patience: Duration,
+    max_wait: Duration,
     /// The time in which a running leader connects again, which it does for its next heartbeat.
     reconnect_time: Duration,
 }
@@ -64,7 +64,7 @@ impl Failover {
             peers,
             me: config.identity.member_id,
             election_timeout: config.election_timeout,
-            patience: config.election_timeout / 4,
+            max_wait: config.election_timeout / 4,
             reconnect_time: (config.election_timeout / 4).max(2 * config.heartbeat),
         }
     }
@@ -143,7 +143,7 @@ impl Failover {
             .collect();
         loop {
             let mut reports = self.ask(&others, follower.vote).await;
-            let is_complete = reports.len() == others.len() || began.elapsed() >= self.patience;
+            let is_complete = reports.len() == others.len() || began.elapsed() >= self.max_wait;
             reports.insert(self.me, follower.last);
             if best(&reports) != Some(self.me) && !failpoint!(CampaignTogether) {
                 return false;
@@ -169,7 +169,7 @@ impl Failover {
 
     async fn report_of(&self, voter: u64) -> Option<(u64, LeaderLoss)> {
         let ping = self.peers.ping(voter, Ping::default());
-        let pong = timeout(self.patience, ping).await.ok()??;
+        let pong = timeout(self.max_wait, ping).await.ok()??;
         Some((voter, pong.leader_loss?))
     }
 }

@@ -27,7 +27,7 @@ pub(crate) struct StepDown {
     member_state: Arc<MemberState>,
     interval: Duration,
     /// The leader steps down after this long without an answer from a quorum.
-    patience: Duration,
+    max_wait: Duration,
 }
 
 impl StepDown {
@@ -36,7 +36,7 @@ impl StepDown {
             raft,
             member_state,
             interval: config.heartbeat,
-            patience: 2 * config.election_timeout,
+            max_wait: 2 * config.election_timeout,
         }
     }
 
@@ -49,7 +49,7 @@ impl StepDown {
             let mut confirmed = Instant::now();
             while leading.borrow().leader == leader {
                 confirmed = confirmed.max(self.last_confirmed().unwrap_or(confirmed));
-                if confirmed.elapsed() > self.patience && !self.step_down().await {
+                if confirmed.elapsed() > self.max_wait && !self.step_down().await {
                     return;
                 }
                 sleep(self.interval).await;

@@ -53,8 +53,8 @@ impl DialBacks {
         self.callers.lock().entry(member).or_default().answers = Some(answers.downgrade());
     }
 
-    /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `patience`.
-    pub(crate) async fn ask(&self, member: u64, patience: Duration) -> Option<OpenConnection> {
+    /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `max_wait`.
+    pub(crate) async fn ask(&self, member: u64, max_wait: Duration) -> Option<OpenConnection> {
         let (deliver, delivered) = oneshot::channel();
         {
             let mut callers = self.callers.lock();
@@ -65,7 +65,7 @@ impl DialBacks {
             caller.waiting.retain(|dial| !dial.is_closed());
             caller.waiting.push_back(deliver);
         }
-        let Ok(connection) = timeout(patience, delivered).await else {
+        let Ok(connection) = timeout(max_wait, delivered).await else {
             // The connection of a dead host stays open, and must not delay every dial.
             self.callers.lock().get_mut(&member)?.answers = None;
             return None;

@@ -61,25 +61,25 @@ pub(super) fn head(body: &[impl AsRef<[u8]>]) -> [u8; HEAD_BYTES] {
 pub(crate) struct FrameReader<R> {
     from: R,
     buffer: BytesMut,
-    most_bytes: usize,
+    max_bytes: usize,
     /// The metrics of the sending member, once it is known.
     metrics: Option<Arc<PeerMetrics>>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// Accepts frames of up to `most_bytes`.
-    pub(crate) fn new(from: R, most_bytes: usize) -> Self {
+    /// Accepts frames of up to `max_bytes`.
+    pub(crate) fn new(from: R, max_bytes: usize) -> Self {
         Self {
             from,
             buffer: BytesMut::new(),
-            most_bytes,
+            max_bytes,
             metrics: None,
         }
     }
 
     /// Accepts frames of up to [`MAX_BYTES`] from now on.
     pub(crate) fn accept_large_frames(&mut self) {
-        self.most_bytes = MAX_BYTES;
+        self.max_bytes = MAX_BYTES;
     }
 
     /// Counts the bytes that are read from now on.
@@ -124,7 +124,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             return Ok(HEAD_BYTES);
         };
         let length = u32::from_le_bytes(*length) as usize;
-        if length > self.most_bytes {
+        if length > self.max_bytes {
             return Err(invalid(format!(
                 "a message of {length} bytes exceeds the limit"
             )));

@@ -69,16 +69,16 @@ impl Roster {
     }
 }
 
-/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits within `patience`, returns the
+/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits within `max_wait`, returns the
 /// first response that lists a member: a member that is behind may know fewer members than others. Blocks for at most
-/// `patience`.
+/// `max_wait`.
 ///
 /// # Errors
 /// There was no such response: see [`NoRoster`].
 pub fn ask_for_members(
     peer_urls: &[String],
     tls: Option<&PeerTls>,
-    patience: Duration,
+    max_wait: Duration,
     fits: impl Fn(&Roster) -> bool,
 ) -> Result<Roster, NoRoster> {
     let runtime = Builder::new_current_thread().enable_all().build();
@@ -108,7 +108,7 @@ pub fn ask_for_members(
     };
     // On a timeout, an answer found so far is still returned.
     runtime
-        .block_on(async { timeout(patience, fitting).await })
+        .block_on(async { timeout(max_wait, fitting).await })
         .ok();
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();

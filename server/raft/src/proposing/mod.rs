@@ -1,6 +1,6 @@
-//! The first step of a write: its record waits in the `queue`, by its `urgency`, until the `proposer` puts it into a log
-//! entry or forwards it to the leader.
+//! The first step of a write: its record waits in the `queue`, by its `priority`, until the `proposer` puts it into a
+//! log entry or forwards it to the leader.
 
+pub(crate) mod priority;
 pub(crate) mod proposer;
 pub(crate) mod queue;
-pub(crate) mod urgency;

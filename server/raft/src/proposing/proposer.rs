@@ -2,7 +2,7 @@
 //!
 //! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them out. If no entry is in
 //! flight, it proposes at once. If another member leads, the requests are forwarded to it; without a leader they stay in the
-//! queue. They also wait there while the flusher is behind (`urgency.rs`).
+//! queue. They also wait there while the flusher is behind (`priority.rs`).
 //! A request is proposed again only if it certainly did not enter any log. Otherwise its `Replies` report the result, which
 //! may be unknown.
 
@@ -27,8 +27,8 @@ use crate::callbacks::ReplySink;
 use crate::leading::leadership::{Leader, Leadership};
 use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
+use crate::proposing::priority::Priority;
 use crate::proposing::queue::{Batch, EntryDraft, ProposalQueue, oldest};
-use crate::proposing::urgency::Urgency;
 use crate::raft_handle::Raft;
 use crate::task::spawn;
 use crate::types::encoding;
@@ -170,7 +170,7 @@ impl Proposer {
     async fn pass_on(&mut self) -> bool {
         let leader = self.leading.borrow().leader;
         while self.paused_until.is_none() {
-            let least = self.least_urgency();
+            let least = self.least_priority();
             match leader {
                 Leader::Me { term } => {
                     if let Some((draft, permit)) = self.queue.take(term, least) {
@@ -186,21 +186,21 @@ impl Proposer {
                 }
                 Leader::Unknown => break,
             }
-            return least > Urgency::Bulk && !self.queue.is_empty();
+            return least > Priority::Bulk && !self.queue.is_empty();
         }
         false
     }
 
-    fn least_urgency(&mut self) -> Urgency {
+    fn least_priority(&mut self) -> Priority {
         self.forget_answered();
         let unflushed = self.member_state.unflushed_bytes() + self.proposed_bytes;
-        Urgency::least_admitted(unflushed, self.unflushed_limit_bytes)
+        Priority::least_admitted(unflushed, self.unflushed_limit_bytes)
     }
 
-    fn next_forward(&self, least: Urgency) -> Option<Vec<Batch>> {
+    fn next_forward(&self, least: Priority) -> Option<Vec<Batch>> {
         match self.forwards_in_flight {
             ..MAX_FORWARDS => self.queue.take_forward(least),
-            MAX_FORWARDS => self.queue.take_forward(least.max(Urgency::Normal)),
+            MAX_FORWARDS => self.queue.take_forward(least.max(Priority::Normal)),
             _ => None,
         }
     }

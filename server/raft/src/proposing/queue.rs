@@ -17,13 +17,14 @@ use tokio::time::Instant;
 use crate::applying::replies::Waiters;
 use crate::callbacks::ReplySink;
 use crate::config::ENTRY_BYTES;
-use crate::proposing::urgency::Urgency;
+use crate::proposing::priority::Priority;
 use crate::status::{QueueDepth, Unit};
 use crate::types::type_config::InFlightPermit;
 
 /// Requests in one log entry. The limit bounds the time that applying an entry takes on the core thread.
 const ENTRY_REQUESTS: usize = 512;
-/// Requests of one urgency at which the queue is full for that urgency. At 50,000 requests per second this is a third of a second of work.
+/// Requests of one priority at which the queue is full for that priority. At 50,000 requests per second this is a third
+/// of a second of work.
 const WAITING_REQUESTS: usize = 16 << 10;
 const WAITING_BYTES: usize = 32 << 20;
 
@@ -34,9 +35,9 @@ pub(crate) struct ProposalQueue {
     in_flight: AtomicBool,
     /// Notified when the queue has work, or when the next entry may be proposed.
     pub(crate) wake: Notify,
-    /// Whether the queue is full, for each urgency.
+    /// Whether the queue is full, for each priority.
     full: [AtomicBool; 3],
-    /// Notified when the queue is no longer full for an urgency.
+    /// Notified when the queue is no longer full for a priority.
     room: Notify,
     pub(crate) deadline: Duration,
 }
@@ -44,7 +45,7 @@ pub(crate) struct ProposalQueue {
 #[derive(Default)]
 struct Queued {
     batches: VecDeque<Batch>,
-    /// The size of the batches' requests, for each urgency.
+    /// The size of the batches' requests, for each priority.
     sizes: [Size; 3],
     closed: bool,
 }
@@ -95,16 +96,16 @@ impl ProposalQueue {
         })
     }
 
-    /// Whether more requests of this urgency may be pushed.
-    pub(crate) fn has_room(&self, urgency: Urgency) -> bool {
-        !self.full[urgency as usize].load(Ordering::Relaxed)
+    /// Whether more requests of this priority may be pushed.
+    pub(crate) fn has_room(&self, priority: Priority) -> bool {
+        !self.full[priority as usize].load(Ordering::Relaxed)
     }
 
-    /// Waits until more requests of this urgency may be pushed.
-    pub(crate) async fn room(&self, urgency: Urgency) {
+    /// Waits until more requests of this priority may be pushed.
+    pub(crate) async fn room(&self, priority: Priority) {
         loop {
             let changed = self.room.notified();
-            if self.has_room(urgency) {
+            if self.has_room(priority) {
                 return;
             }
             changed.await;
@@ -182,7 +183,7 @@ impl ProposalQueue {
 
     /// The queue's length, in requests and in bytes.
     pub(crate) fn depth(&self) -> (QueueDepth, QueueDepth) {
-        let waiting = self.waiting.lock().size_from(Urgency::Bulk);
+        let waiting = self.waiting.lock().size_from(Priority::Bulk);
         let depth = |unit, depth: usize, limit: usize| QueueDepth {
             name: "proposals",
             unit,
@@ -201,12 +202,12 @@ impl ProposalQueue {
         self.wake.notify_one();
     }
 
-    /// Takes the requests for one entry, of urgency `least` or more. Returns `None` until the permits of the previous entry are
-    /// dropped.
+    /// Takes the requests for one entry, of priority `least` or more. Returns `None` until the permits of the previous
+    /// entry are dropped.
     pub(crate) fn take(
         self: &Arc<Self>,
         term: u64,
-        least: Urgency,
+        least: Priority,
     ) -> Option<(EntryDraft, InFlightPermit)> {
         if self.in_flight.load(Ordering::SeqCst) {
             return None;
@@ -221,14 +222,14 @@ impl ProposalQueue {
     }
 
     /// Takes the requests for one message to the leader. Requests that only this member may propose are refused.
-    pub(crate) fn take_forward(&self, least: Urgency) -> Option<Vec<Batch>> {
+    pub(crate) fn take_forward(&self, least: Priority) -> Option<Vec<Batch>> {
         self.take_batches(least, |term_bound| term_bound.is_none())
     }
 
     /// Takes the next entry's batches for which `meant` returns true for their term. Refuses the others.
     fn take_batches(
         &self,
-        least: Urgency,
+        least: Priority,
         meant: impl Fn(Option<u64>) -> bool,
     ) -> Option<Vec<Batch>> {
         loop {
@@ -284,7 +285,7 @@ impl Queued {
 
     fn count(&mut self, batch: &Batch) {
         for (_, record) in &batch.requests {
-            let size = &mut self.sizes[Urgency::of(record) as usize];
+            let size = &mut self.sizes[Priority::of(record) as usize];
             size.requests += 1;
             size.bytes += record.payload.len();
         }
@@ -292,14 +293,14 @@ impl Queued {
 
     fn discount(&mut self, batch: &Batch) {
         for (_, record) in &batch.requests {
-            let size = &mut self.sizes[Urgency::of(record) as usize];
+            let size = &mut self.sizes[Priority::of(record) as usize];
             size.requests -= 1;
             size.bytes -= record.payload.len();
         }
     }
 
-    /// The size of all requests of urgency `least` or more.
-    fn size_from(&self, least: Urgency) -> Size {
+    /// The size of all requests of priority `least` or more.
+    fn size_from(&self, least: Priority) -> Size {
         let sizes = &self.sizes[least as usize..];
         Size {
             requests: sizes.iter().map(|size| size.requests).sum(),
@@ -307,20 +308,21 @@ impl Queued {
         }
     }
 
-    fn next_entry(&mut self, least: Urgency) -> Vec<Batch> {
+    fn next_entry(&mut self, least: Priority) -> Vec<Batch> {
         if self.size_from(least).requests == 0 {
             return Vec::new();
         }
         let taken = match least {
-            Urgency::Bulk => first_entry(&mut self.batches),
+            Priority::Bulk => first_entry(&mut self.batches),
             _ => self.overtake(least),
         };
         taken.iter().for_each(|batch| self.discount(batch));
         taken
     }
 
-    /// Takes an entry of the requests of urgency `least` or more. Those that do not fit move to the front of the queue.
-    fn overtake(&mut self, least: Urgency) -> Vec<Batch> {
+    /// Takes an entry of the requests of priority `least` or more. Those that do not fit move to the front of the
+    /// queue.
+    fn overtake(&mut self, least: Priority) -> Vec<Batch> {
         let mut urgent = VecDeque::new();
         self.batches.retain_mut(|batch| {
             urgent.extend(batch.take_urgent(least));
@@ -421,9 +423,9 @@ impl Batch {
         }
     }
 
-    /// Splits off the requests of urgency `least` or more. A forwarded batch is taken whole or not at all.
-    fn take_urgent(&mut self, least: Urgency) -> Option<Self> {
-        let is_urgent = |(_, record): &(u64, Record)| Urgency::of(record) >= least;
+    /// Splits off the requests of priority `least` or more. A forwarded batch is taken whole or not at all.
+    fn take_urgent(&mut self, least: Priority) -> Option<Self> {
+        let is_urgent = |(_, record): &(u64, Record)| Priority::of(record) >= least;
         let can_take = match self.forwarded {
             Some(_) => self.requests.iter().all(is_urgent),
             None => self.requests.iter().any(is_urgent),

@@ -99,7 +99,7 @@ pub(crate) struct ReadContext {
     /// Reads that wait longer are refused.
     pub(crate) deadline: Duration,
     /// How long the leader waits for a quorum in one round.
-    pub(crate) patience: Duration,
+    pub(crate) max_wait: Duration,
 }
 
 /// A running round. Its result is a position, or `None` if it failed.
@@ -117,7 +117,7 @@ impl ReadRounds {
         // Reads whose round succeeded, by the position that must be applied before they are answered.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
         let mut retry_at = None;
-        let mut overdue = tokio::time::interval(context.patience);
+        let mut overdue = tokio::time::interval(context.max_wait);
         loop {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
                 // Reads that are still in the channel would need a round of their own.
@@ -256,7 +256,7 @@ impl ReadContext {
     }
 
     fn round_with(&self, leader: Leader) -> Round {
-        let (raft, peers, patience) = (self.raft.clone(), self.peers.clone(), self.patience);
+        let (raft, peers, max_wait) = (self.raft.clone(), self.peers.clone(), self.max_wait);
         match leader {
             Leader::Me { .. } => {
                 let (me, first) = (self.me, self.first_asked.clone());
@@ -268,7 +268,7 @@ impl ReadContext {
                         _ => {
                             // The next round asks another member first.
                             first.fetch_add(1, Ordering::Relaxed);
-                            confirm_by_heartbeats(raft, patience).await
+                            confirm_by_heartbeats(raft, max_wait).await
                         }
                     }
                 })
@@ -281,7 +281,7 @@ impl ReadContext {
                     let call = connections
                         .calls
                         .call(ask::What::ReadIndex(ReadIndex { vote }));
-                    match tokio::time::timeout(2 * patience, call).await {
+                    match tokio::time::timeout(2 * max_wait, call).await {
                         Ok(Ok(answer::What::ReadIndex(position))) => Some(position),
                         _ => None,
                     }
@@ -336,8 +336,8 @@ fn has_responded(raft: &Raft, member: u64) -> bool {
     matches!(responses.and_then(|all| all.get(&member)), Some(Some(_)))
 }
 
-async fn confirm_by_heartbeats(raft: Raft, patience: Duration) -> Option<Position> {
-    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(patience);
+async fn confirm_by_heartbeats(raft: Raft, max_wait: Duration) -> Option<Position> {
+    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(max_wait);
     match raft.get_read_linearizer(option).await {
         Ok(current) => Some(position_after(current.read_log_id().log_id().index)),
         Err(RaftError::APIError(_) | RaftError::Fatal(_)) => None,

@@ -16,16 +16,16 @@ use crate::peers::frame;
 /// How long an answer that is not urgent may wait for another one.
 pub(super) const DEFERRED_ANSWER_DELAY: Duration = Duration::from_millis(50);
 
-/// Writes answers until all senders are gone. Answers that are not urgent wait for up to `patience`.
+/// Writes answers until all senders are gone. Answers that are not urgent wait for up to `max_wait`.
 pub(super) async fn write(
     mut answers: mpsc::Receiver<Answer>,
     mut writer: impl AsyncWrite + Unpin,
-    patience: Duration,
+    max_wait: Duration,
     sent_bytes: &Counter,
 ) -> io::Result<()> {
     let mut out = BytesMut::new();
     while let Some(mut answer) = answers.recv().await {
-        let until = Instant::now() + patience;
+        let until = Instant::now() + max_wait;
         let mut all_deferrable = true;
         loop {
             all_deferrable &= is_deferrable(&answer);
@@ -71,10 +71,10 @@ mod tests {
     });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it an answer.
-    fn start_writer(patience: Duration) -> (DuplexStream, impl AsyncFn(answer::What)) {
+    fn start_writer(max_wait: Duration) -> (DuplexStream, impl AsyncFn(answer::What)) {
         let (near, far) = tokio::io::duplex(1 << 10);
         let (answers, written) = mpsc::channel(8);
-        tokio::spawn(async move { write(written, near, patience, &Counter::default()).await });
+        tokio::spawn(async move { write(written, near, max_wait, &Counter::default()).await });
         let send = async move |what| {
             let answer = Answer {
                 id: 1,

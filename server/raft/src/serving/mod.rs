@@ -1,14 +1,14 @@
 //! Serves the connections that other members dialled: checks the handshake, then passes the connection on by its purpose.
 
 mod answers;
+pub(crate) mod bootstrap_listener;
 mod calls;
 mod connection_limit;
 mod hash;
+mod hello;
 mod listener;
-pub(crate) mod lobby;
 mod log;
 mod snapshot;
-mod welcome;
 
 use std::io;
 use std::sync::{Arc, Once};
@@ -190,7 +190,7 @@ async fn connection(
         });
     }
     let Some(hello) = hello? else { return Ok(()) };
-    let (welcome, conflict) = server.welcome(&hello).await;
+    let (welcome, conflict) = server.respond_to_hello(&hello).await;
     let sent = send(&mut writer, &welcome).await;
     if let Some(conflict) = conflict {
         server.shared.histories.resolve(conflict);

@@ -17,7 +17,7 @@ use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::member_list::{Roster, ask_each};
 use crate::serving::PeerListener;
-use crate::serving::lobby::Lobby;
+use crate::serving::bootstrap_listener::BootstrapListener;
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
@@ -31,7 +31,7 @@ const UNLISTED_CLUSTER: &str = "this member has belonged to a cluster that no me
     list one of its running members. To begin a new cluster, stop its members, empty this data directory and restart";
 
 /// A member without data.
-pub struct Newcomer<'a> {
+pub struct EmptyMember<'a> {
     /// The id of the cluster that the initial members would bootstrap.
     pub cluster_id: u64,
     /// The initial members, with the ids that they would have.
@@ -55,13 +55,14 @@ pub enum Start {
     Join(Identity),
 }
 
-impl Newcomer<'_> {
+impl EmptyMember<'_> {
     /// Returns once the member can start. `waiting` gets the reason for each further round.
     ///
     /// # Errors
     /// The peer ports cannot be served.
     pub async fn find_cluster(&self, waiting: &dyn Fn(&str)) -> io::Result<Start> {
-        let lobby = Lobby::open(self.listeners, self.tls, self.cluster_id).await?;
+        let bootstrap_listener =
+            BootstrapListener::open(self.listeners, self.tls, self.cluster_id).await?;
         let opened = Instant::now();
         let mut learned = BTreeSet::new();
         loop {
@@ -81,14 +82,16 @@ impl Newcomer<'_> {
             let members = rosters.iter().flatten().flat_map(|it| &it.members);
             learned = members.flat_map(|it| it.peer_urls.clone()).collect();
             match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
-                Ok(Start::Bootstrap(_)) if self.was_removed || lobby.former_id().is_some() => {
+                Ok(Start::Bootstrap(_))
+                    if self.was_removed || bootstrap_listener.former_id().is_some() =>
+                {
                     waiting(UNLISTED_CLUSTER)
                 }
                 Ok(Start::Bootstrap(_)) if opened.elapsed() < QUIET_PERIOD => {
                     waiting("listening for members of an existing cluster");
                 }
                 Ok(start) => {
-                    lobby.close().await;
+                    bootstrap_listener.close().await;
                     return Ok(start);
                 }
                 Err(reason) => waiting(&reason),
@@ -102,10 +105,11 @@ impl Newcomer<'_> {
     /// # Errors
     /// The peer ports cannot be served.
     pub async fn former_id(&self) -> io::Result<Option<u64>> {
-        let lobby = Lobby::open(self.listeners, self.tls, self.cluster_id).await?;
+        let bootstrap_listener =
+            BootstrapListener::open(self.listeners, self.tls, self.cluster_id).await?;
         sleep(SHORT_QUIET_PERIOD).await;
-        let former_id = lobby.former_id();
-        lobby.close().await;
+        let former_id = bootstrap_listener.former_id();
+        bootstrap_listener.close().await;
         Ok(former_id)
     }
 
@@ -216,7 +220,7 @@ mod tests {
 
     /// The decision of member `me`, after members 2 and 3 have responded.
     fn decide(me: u64, second: Option<Roster>, third: Option<Roster>) -> Result<Start, String> {
-        let newcomer = Newcomer {
+        let empty_member = EmptyMember {
             cluster_id: CLUSTER,
             initial_members: &members(&[]),
             peer_urls: &[url(me)],
@@ -225,7 +229,7 @@ mod tests {
             tls: None,
         };
         let response = |id, roster: Option<Roster>| (url(id), roster.ok_or("refused".to_owned()));
-        newcomer.decide(&[response(2, second), response(3, third)])
+        empty_member.decide(&[response(2, second), response(3, third)])
     }
 
     fn id(member_id: u64) -> Identity {

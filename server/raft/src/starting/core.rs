@@ -47,7 +47,7 @@ use crate::types::member_info::MemberInfo;
 /// How long a clean stop waits for open proposals.
 const DRAIN: Duration = Duration::from_secs(5);
 /// How long a start waits for disk space after the ballast was removed, and how often it checks.
-const SPACE_PATIENCE: Duration = Duration::from_secs(2);
+const MAX_SPACE_WAIT: Duration = Duration::from_secs(2);
 const SPACE_STEP: Duration = Duration::from_millis(50);
 /// How long the thread waits at its end for work on blocking threads, such as a slow name resolution.
 const LAST_ASIDES: Duration = Duration::from_secs(2);
@@ -208,7 +208,7 @@ impl Core {
             first_asked: Arc::default(),
             answer_limit: self.config.answer_limit(),
             deadline: self.config.proposal_deadline(),
-            patience: self.config.election_timeout,
+            max_wait: self.config.election_timeout,
         }));
         spawn(heartbeats::send(
             raft.clone(),
@@ -331,7 +331,7 @@ async fn lead(
 
 /// Returns if the log still lacks disk space after the flusher had time to remove the ballast.
 async fn lacks_space(wal: &Wal, flush_interval: Duration) {
-    while wal.lacks_space_for() < flush_interval + SPACE_PATIENCE {
+    while wal.lacks_space_for() < flush_interval + MAX_SPACE_WAIT {
         tokio::time::sleep(SPACE_STEP).await;
     }
 }

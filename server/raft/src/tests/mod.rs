@@ -1,7 +1,7 @@
 //! Tests of a whole member, from proposals to restarts.
 
 mod cluster;
-mod ending;
+mod fatal_errors;
 mod log_storage;
 mod machine;
 mod member;

@@ -20,7 +20,7 @@ const INLINE_BYTES: usize = 64 << 10;
 
 thread_local! {
     /// A shard converts one large message at a time, because the decoded form can take twenty times its size.
-    static TURN: Arc<Semaphore> = Arc::new(Semaphore::new(1));
+    static PERMIT: Arc<Semaphore> = Arc::new(Semaphore::new(1));
 }
 
 // JSON must carry every transaction that gRPC carries, and no deeper one.
@@ -73,8 +73,8 @@ async fn run<T: Send + 'static>(
     if length <= INLINE_BYTES {
         return Ok(work());
     }
-    let turn = TURN.with(Arc::clone).acquire_owned().await;
-    let work = move || (work(), turn).0;
+    let permit = PERMIT.with(Arc::clone).acquire_owned().await;
+    let work = move || (work(), permit).0;
     // The runtime drops blocking tasks only when the member stops.
     Ok(spawn_blocking(work).await.map_err(|_| Refusal::Stopped)?)
 }

@@ -11,7 +11,7 @@ use crate::budget::Share;
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::ReceivedMeter;
 use crate::net::deframer::Deframer;
-use crate::net::intake::Gate;
+use crate::net::request_budget::Gate;
 
 /// The messages from the client.
 pub struct Incoming {

@@ -85,10 +85,10 @@ async fn calls_of_a_client_that_never_reads_wait_at_the_memory_limit() {
 
 #[tokio::test]
 async fn a_client_that_does_not_answer_pings_is_disconnected() {
-    let (interval, patience) = (Duration::from_millis(100), Duration::from_millis(100));
+    let (interval, max_wait) = (Duration::from_millis(100), Duration::from_millis(100));
     let port = Port::with(Keepalive {
         interval,
-        timeout: patience,
+        timeout: max_wait,
         ..Keepalive::default()
     });
     let address = port.address;

@@ -43,8 +43,8 @@ impl Replication {
     ) -> Result<StatusResponse, GrpcStatus> {
         let member = &self.member;
         member.require_root(metadata).await?;
-        let (standing, lineage) = (member.standing(), member.reader.lineage());
-        let report = standing.report;
+        let (role_status, lineage) = (member.role_status(), member.reader.lineage());
+        let report = role_status.report;
         Ok(StatusResponse {
             role: member.role().into(),
             revision: member.reader.store().current(),
@@ -53,12 +53,12 @@ impl Replication {
             lag_ms: report
                 .lag
                 .map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
-            problem: standing.problem.unwrap_or_default(),
+            problem: role_status.problem.unwrap_or_default(),
             timeline: member.reader.timeline(),
             promotion: lineage.promotion.clone(),
             successor: lineage.successor.clone(),
             held: !lineage.hold.is_empty(),
-            two_primaries: standing.two_primaries,
+            two_primaries: role_status.two_primaries,
             ticket: Some(ticket::issue(&lineage)),
         })
     }
@@ -191,8 +191,8 @@ impl Replication {
 /// This member may apply a demotion before the leader does, which renews leases without the log. A leader that has
 /// applied it answers no question about leases.
 async fn leader_stops_renewing(member: &LocalMember) {
-    let patience = member.config.consensus.election_timeout;
-    while leader_request::remaining(&member.consensus, 0, patience)
+    let max_wait = member.config.consensus.election_timeout;
+    while leader_request::remaining(&member.consensus, 0, max_wait)
         .await
         .is_ok()
     {

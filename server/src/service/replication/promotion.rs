@@ -167,19 +167,20 @@ async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
 }
 
 fn source_term(member: &LocalMember) -> u64 {
-    member.standing().report.source_term
+    member.role_status().report.source_term
 }
 
 fn two_primaries(member: &LocalMember) -> String {
-    let standing = member.standing();
-    if let Some(urls) = standing.report.other_successor {
+    let role_status = member.role_status();
+    if let Some(urls) = role_status.report.other_successor {
         return format!(
             "the source has switched over to the cluster at {urls}; if that cluster is still running, there are two \
              primaries now (split brain)"
         );
     }
     // A promotion may have stopped the source since it last answered.
-    match (standing.report.source_is_primary && !has_begun(member)) || standing.two_primaries {
+    match (role_status.report.source_is_primary && !has_begun(member)) || role_status.two_primaries
+    {
         true => SOURCE_RUNS.to_owned(),
         false => SOURCE_MAY_RUN.to_owned(),
     }

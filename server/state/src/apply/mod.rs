@@ -24,8 +24,8 @@ use crate::requests::request::{Command, Request};
 use crate::standby::lineage;
 use crate::table::SOURCE_ALARM;
 use crate::{
-    Allowance, AuthChange, Format, LeaseChange, Limits, Refusal, Requests, RoleState, alarm, auth,
-    lease,
+    AuthChange, Format, LeaseChange, Limits, Refusal, Requests, ResponseBudget, RoleState, alarm,
+    auth, lease,
 };
 
 /// What each answer may take, even if earlier records of its entry have used up the memory.
@@ -151,14 +151,19 @@ impl State {
         let mut outcomes = Vec::with_capacity(requests.commands.len());
         let mut left_bytes = self.answer_bytes;
         for command in requests.commands {
-            let mut allowance = Allowance::new(left_bytes.max(SMALL_ANSWER_BYTES));
-            let outcome =
-                self.outcome(command, Log::Own, position, &mut changes, &mut allowance)?;
-            if allowance.is_exceeded() {
+            let mut response_budget = ResponseBudget::new(left_bytes.max(SMALL_ANSWER_BYTES));
+            let outcome = self.outcome(
+                command,
+                Log::Own,
+                position,
+                &mut changes,
+                &mut response_budget,
+            )?;
+            if response_budget.is_exceeded() {
                 let revision = self.writer.revision();
                 outcomes.push(outcome.and(Err(Refusal::AnswerDropped { revision })));
             } else {
-                left_bytes = left_bytes.saturating_sub(allowance.needed_bytes());
+                left_bytes = left_bytes.saturating_sub(response_budget.needed_bytes());
                 outcomes.push(outcome);
             }
         }
@@ -210,9 +215,9 @@ impl State {
         log: Log,
         position: u64,
         changes: &mut Changes,
-        allowance: &mut Allowance,
+        response_budget: &mut ResponseBudget,
     ) -> Result<Outcome, Fatal> {
-        match self.reply(command, log, position, changes, allowance) {
+        match self.reply(command, log, position, changes, response_budget) {
             Ok(reply) => Ok(Ok(reply)),
             Err(ApplyError::Refused(refusal)) => Ok(Err(refusal)),
             Err(ApplyError::Fatal(fatal)) => Err(fatal),
@@ -226,7 +231,7 @@ impl State {
         log: Log,
         position: u64,
         changes: &mut Changes,
-        allowance: &mut Allowance,
+        response_budget: &mut ResponseBudget,
     ) -> Result<Reply, ApplyError> {
         let Self {
             writer,
@@ -249,7 +254,12 @@ impl State {
             Request::Put(request) => {
                 admit(Effect::Grows)?;
                 shared.authorize(caller, |authorizer| authorizer.put(&request))?;
-                Reply::Put(put::put(&mut writer.begin(), lessor, &request, allowance)?)
+                Reply::Put(put::put(
+                    &mut writer.begin(),
+                    lessor,
+                    &request,
+                    response_budget,
+                )?)
             }
             Request::Txn(request) => {
                 let effect = if quota::txn_cost(&request) > 0 {
@@ -259,7 +269,12 @@ impl State {
                 };
                 admit(effect)?;
                 shared.authorize(caller, |authorizer| authorizer.txn(&request))?;
-                Reply::Txn(txn::txn(&mut writer.begin(), lessor, &request, allowance)?)
+                Reply::Txn(txn::txn(
+                    &mut writer.begin(),
+                    lessor,
+                    &request,
+                    response_budget,
+                )?)
             }
             Request::DeleteRange(request) => {
                 admit(Effect::Changes)?;
@@ -268,7 +283,7 @@ impl State {
                     &mut writer.begin(),
                     lessor,
                     &request,
-                    allowance,
+                    response_budget,
                 )?)
             }
             Request::Compaction(request) => {

@@ -13,7 +13,7 @@ use crate::standby::copy::Copied;
 use crate::standby::rollback::roll_back;
 use crate::standby::succession::{self, Writes};
 use crate::standby::{cluster_role, timeline};
-use crate::{Allowance, Conflict, Refusal, RoleState, lease};
+use crate::{Conflict, Refusal, ResponseBudget, RoleState, lease};
 
 impl State {
     /// Applies changes of the source. Its records have the outcomes that they had there, because they meet the same
@@ -50,7 +50,7 @@ impl State {
             if command.stamp.is_empty() || failpoint!(DropSourceAuthor) {
                 command.stamp = loaded.clone();
             }
-            let unanswered = &mut Allowance::new(0);
+            let unanswered = &mut ResponseBudget::new(0);
             let _as_at_the_source =
                 self.outcome(command, Log::Source, position, changes, unanswered)?;
         }

@@ -4,7 +4,7 @@ use keystead_mvcc::{Read, ReadError, Txn};
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, RangeRequest};
 
 use super::range;
-use crate::Allowance;
+use crate::ResponseBudget;
 use crate::header::header;
 use crate::lease::Lessor;
 
@@ -14,11 +14,15 @@ pub(crate) fn delete_range(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &DeleteRangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<DeleteRangeResponse, ReadError> {
     let (key, end) = (&request.key, &request.range_end);
     let prev_kvs = match previous_values(request) {
-        Some(previous) => range::select(txn, &previous, allowance)?.decode()?.kvs,
+        Some(previous) => {
+            range::select(txn, &previous, response_budget)?
+                .decode()?
+                .kvs
+        }
         None => Vec::new(),
     };
     let deleted = txn.delete_range(key, end, &mut |key, meta| lessor.detach(key, meta));

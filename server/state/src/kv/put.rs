@@ -5,21 +5,21 @@ use keystead_proto::etcdserverpb::{PutRequest, PutResponse};
 
 use super::range::{decode_row, key_value, latest};
 use crate::Refusal;
-use crate::allowance::{Allowance, ROW_BYTES};
 use crate::error::ApplyError;
 use crate::header::header;
 use crate::lease::Lessor;
+use crate::response_budget::{ROW_BYTES, ResponseBudget};
 
 /// Applies a put outside of a transaction.
 pub(crate) fn put(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &PutRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<PutResponse, ApplyError> {
     verify_lease(lessor, request)?;
     verify_key(txn, request)?;
-    write(txn, lessor, request, allowance)
+    write(txn, lessor, request, response_budget)
 }
 
 /// Checks a put before its transaction writes anything. The order of the checks is etcd's; outside of a transaction
@@ -42,7 +42,7 @@ pub(crate) fn write(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &PutRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<PutResponse, ApplyError> {
     let before = if request.ignore_value || request.prev_kv {
         latest(txn, &request.key)?
@@ -61,7 +61,7 @@ pub(crate) fn write(
     let replaced = txn.put(&request.key, value, lease);
     lessor.move_key(&request.key, replaced.map_or(0, |meta| meta.lease), lease);
     let prev_kv = before
-        .filter(|row| request.prev_kv && allowance.spend(row.payload.len() + ROW_BYTES))
+        .filter(|row| request.prev_kv && response_budget.spend(row.payload.len() + ROW_BYTES))
         .map(decode_row)
         .transpose()?;
     Ok(PutResponse {

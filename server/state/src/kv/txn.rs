@@ -19,7 +19,7 @@ use super::{put, range};
 use crate::error::ApplyError;
 use crate::header::header;
 use crate::lease::Lessor;
-use crate::{Allowance, Refusal};
+use crate::{Refusal, ResponseBudget};
 
 /// Whether a transaction only reads, so that it need not go through the log. A transaction with a nested one never
 /// counts as read-only.
@@ -43,7 +43,7 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
 pub fn read(
     read: &impl Read,
     request: &TxnRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<TxnResponse, Refusal> {
     let succeeded = all_hold(read, request)?;
     let ops = branch(request, succeeded);
@@ -53,11 +53,11 @@ pub fn read(
         }
     }
     let answer = |op: &RequestOp| match &op.request {
-        Some(Request::RequestRange(request)) => execute_range(read, request, allowance),
+        Some(Request::RequestRange(request)) => execute_range(read, request, response_budget),
         _ => Ok(ResponseOp { response: None }),
     };
     let responses = ops.iter().map(answer).collect::<Result<_, _>>()?;
-    allowance.check()?;
+    response_budget.check()?;
     Ok(TxnResponse {
         header: Some(header(read.current())),
         succeeded,
@@ -70,12 +70,18 @@ pub(crate) fn txn(
     txn: &mut Txn<'_>,
     lessor: &Lessor,
     request: &TxnRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<TxnResponse, ApplyError> {
     let mut path = Vec::with_capacity(1);
     choose(txn, request, &mut path)?;
     verify(txn, lessor, request, &mut Path(path.iter()))?;
-    let mut response = execute(txn, lessor, request, &mut Path(path.iter()), allowance)?;
+    let mut response = execute(
+        txn,
+        lessor,
+        request,
+        &mut Path(path.iter()),
+        response_budget,
+    )?;
     response.header = Some(header(txn.current()));
     Ok(response)
 }
@@ -125,7 +131,7 @@ fn execute(
     lessor: &Lessor,
     request: &TxnRequest,
     path: &mut Path<'_>,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<TxnResponse, ApplyError> {
     let succeeded = path.step();
     let ops = branch(request, succeeded);
@@ -133,16 +139,23 @@ fn execute(
     for op in ops {
         let response = match &op.request {
             Some(Request::RequestRange(request)) => {
-                execute_range(txn, request, allowance)?.response
+                execute_range(txn, request, response_budget)?.response
             }
             Some(Request::RequestPut(request)) => Some(Response::ResponsePut(put::write(
-                txn, lessor, request, allowance,
+                txn,
+                lessor,
+                request,
+                response_budget,
             )?)),
             Some(Request::RequestDeleteRange(request)) => Some(Response::ResponseDeleteRange(
-                delete_range(txn, lessor, request, allowance)?,
+                delete_range(txn, lessor, request, response_budget)?,
             )),
             Some(Request::RequestTxn(nested)) => Some(Response::ResponseTxn(execute(
-                txn, lessor, nested, path, allowance,
+                txn,
+                lessor,
+                nested,
+                path,
+                response_budget,
             )?)),
             None => None,
         };
@@ -159,9 +172,9 @@ fn execute(
 fn execute_range(
     read: &impl Read,
     request: &RangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<ResponseOp, ReadError> {
-    let response = range::select(read, request, allowance)?.decode()?;
+    let response = range::select(read, request, response_budget)?.decode()?;
     Ok(ResponseOp {
         response: Some(Response::ResponseRange(response)),
     })

@@ -14,7 +14,7 @@ use prost::Message as _;
 use crate::nesting;
 
 /// Bytes from which on nothing more is added: a key alone may have a megabyte.
-const MOST_BYTES: usize = 2 << 10;
+const MAX_BYTES: usize = 2 << 10;
 
 /// A record of the log.
 pub fn record(record: &Record) -> String {
@@ -74,7 +74,7 @@ impl Text {
     }
 
     fn is_full(&self) -> bool {
-        self.0.len() >= MOST_BYTES
+        self.0.len() >= MAX_BYTES
     }
 
     fn range(&mut self, request: &RangeRequest) {
@@ -179,7 +179,7 @@ impl Text {
         }
         self.0.push_str(name);
         self.0.push_str(":\"");
-        for byte in value.iter().take(MOST_BYTES) {
+        for byte in value.iter().take(MAX_BYTES) {
             match byte {
                 b'\n' => self.0.push_str("\\n"),
                 b'\r' => self.0.push_str("\\r"),
@@ -283,7 +283,7 @@ mod tests {
             ..TxnRequest::default()
         });
         assert!(
-            text.len() < 2 * MOST_BYTES && text.ends_with("... "),
+            text.len() < 2 * MAX_BYTES && text.ends_with("... "),
             "{text}"
         );
     }

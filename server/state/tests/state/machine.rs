@@ -4,7 +4,9 @@ use bytes::Bytes;
 use keystead_mvcc::{Flusher, Options, Store};
 use keystead_proto::etcdserverpb::{Member, RangeRequest, TxnRequest};
 use keystead_proto::internal::Record;
-use keystead_state::{Allowance, Applied, Limits, Outcome, Reader, Requests, State, range, txn};
+use keystead_state::{
+    Applied, Limits, Outcome, Reader, Requests, ResponseBudget, State, range, txn,
+};
 use tempfile::TempDir;
 
 use crate::records::show;
@@ -117,7 +119,7 @@ impl Machine {
         match txn::read(
             &self.reader.store().view(),
             request,
-            &mut Allowance::new(usize::MAX),
+            &mut ResponseBudget::new(usize::MAX),
         ) {
             Ok(response) => crate::records::show_txn(&response),
             Err(refusal) => format!("{refusal:?}"),

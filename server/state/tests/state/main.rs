@@ -2,7 +2,6 @@
 //! a model too.
 
 mod alarm;
-mod allowance;
 mod auth;
 mod auth_records;
 mod check;
@@ -20,6 +19,7 @@ mod random_programs;
 mod range;
 mod records;
 mod requests;
+mod response_budget;
 mod standby;
 mod standby_records;
 mod succession;

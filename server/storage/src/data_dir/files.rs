@@ -49,9 +49,9 @@ fn make_level_by_level(path: &Path) -> io::Result<bool> {
     sync_dir(parent).map(|()| true)
 }
 
-/// Writes the file `name` in `folder` atomically and durably: the synced file `draft` is renamed.
-pub(super) fn replace(folder: &Path, draft: &str, name: &str, text: &str) -> io::Result<()> {
-    let draft = folder.join(draft);
+/// Writes the file `name` in `subdir` atomically and durably: the synced file `draft` is renamed.
+pub(super) fn replace(subdir: &Path, draft: &str, name: &str, text: &str) -> io::Result<()> {
+    let draft = subdir.join(draft);
     let mut file = OpenOptions::new()
         .create(true)
         .truncate(true)
@@ -60,8 +60,8 @@ pub(super) fn replace(folder: &Path, draft: &str, name: &str, text: &str) -> io:
         .open(&draft)?;
     file.write_all(text.as_bytes())?;
     sync_all(&file)?;
-    fs::rename(draft, folder.join(name))?;
-    sync_dir(folder)
+    fs::rename(draft, subdir.join(name))?;
+    sync_dir(subdir)
 }
 
 /// Whether there is a file, a directory or a link of this name. An error is not taken for absence.
@@ -99,15 +99,15 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
     }
 }
 
-/// Locks the file `LOCK` in `folder` of the data directory `dir`, until the result is dropped.
-pub(super) fn lock(dir: &Path, folder: &Path) -> Result<File, DataDirError> {
+/// Locks the file `LOCK` in `subdir` of the data directory `dir`, until the result is dropped.
+pub(super) fn lock(dir: &Path, subdir: &Path) -> Result<File, DataDirError> {
     let fail = DataDirError::io(dir, "lock the directory");
     let file = OpenOptions::new()
         .create(true)
         .truncate(false)
         .write(true)
         .mode(0o600)
-        .open(folder.join(LOCK))
+        .open(subdir.join(LOCK))
         .map_err(&fail)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),

@@ -55,13 +55,13 @@ fn parse(dir: &Path, text: &str) -> Result<Identity, DataDirError> {
     })
 }
 
-/// Writes the file in `folder` atomically: a synced draft is renamed.
-pub(super) fn write(folder: &Path, identity: Identity) -> io::Result<()> {
+/// Writes the file in `subdir` atomically: a synced draft is renamed.
+pub(super) fn write(subdir: &Path, identity: Identity) -> io::Result<()> {
     let Identity {
         cluster_id,
         member_id,
     } = identity;
     let text =
         format!("{MAGIC}\nversion {VERSION}\ncluster {cluster_id:016x}\nmember {member_id:016x}\n");
-    files::replace(folder, DRAFT, FORMAT, &text)
+    files::replace(subdir, DRAFT, FORMAT, &text)
 }

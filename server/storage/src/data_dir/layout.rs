@@ -25,7 +25,7 @@ impl Layout {
     pub(super) fn of(dir: &Path) -> Result<Self, DataDirError> {
         let fail = DataDirError::io(dir, "list the directory");
         let member = dir.join(MEMBER);
-        let has = |folder: &Path, name| files::exists(&folder.join(name)).map_err(&fail);
+        let has = |subdir: &Path, name| files::exists(&subdir.join(name)).map_err(&fail);
         let mixed = |first, second| DataDirError::Mixed {
             dir: dir.to_owned(),
             first,
@@ -59,7 +59,7 @@ impl Layout {
         if has(&member, RESTORING)? || has(dir, RESTORING)? {
             return Err(DataDirError::Unfinished(dir.to_owned()));
         }
-        let identity = |folder: &Path, name| format_file::read(dir, &folder.join(name));
+        let identity = |subdir: &Path, name| format_file::read(dir, &subdir.join(name));
         if current {
             identity(&member, FORMAT).map(Self::Current)
         } else if flat {
@@ -80,7 +80,7 @@ impl Layout {
     }
 }
 
-/// Empty folders are no data: they may be mount points that wait for a new member.
+/// Empty directories are no data: they may be mount points that wait for a new member.
 fn refuse_data_without_format(dir: &Path) -> Result<(), DataDirError> {
     let member = Path::new(MEMBER);
     for part in [Path::new(STORE), &member.join(STORE), &member.join(WAL)] {

@@ -22,14 +22,14 @@ use super::names::{BALLAST, DRAFT, FORMAT, INSTALLING, LOCK, MEMBER, MIGRATING, 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Step {
     Begin,
-    MakeFolder,
+    CreateDir,
     Move(&'static str),
     Complete,
 }
 
 pub(super) const STEPS: [Step; 7] = [
     Step::Begin,
-    Step::MakeFolder,
+    Step::CreateDir,
     Step::Move(WAL),
     Step::Move(STORE),
     Step::Move(INSTALLING),
@@ -72,7 +72,7 @@ impl Step {
                 fs::rename(dir.join(FORMAT), dir.join(MIGRATING))?
             }
             Self::Begin => {}
-            Self::MakeFolder => files::make(&member).or_else(|_| {
+            Self::CreateDir => files::make(&member).or_else(|_| {
                 // On a full disk, the ballast makes room.
                 files::remove(&dir.join(BALLAST))?;
                 files::make(&member)
@@ -101,7 +101,7 @@ fn move_down(dir: &Path, name: &str, wal_dir: Option<&Path>) -> io::Result<()> {
         _ => false,
     };
     if holds_wal_dir(&to) {
-        // The log is in its place already, and the folder at the top was never used.
+        // The log is in its place already, and the directory at the top was never used.
         fs::remove_dir(&from).ok();
         return Ok(());
     }

@@ -54,8 +54,8 @@ use names::{DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, WAL};
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
 pub struct DataDir {
-    /// The folder with the member's files.
-    folder: PathBuf,
+    /// The directory with the member's files.
+    subdir: PathBuf,
     /// Closing this descriptor releases the lock.
     _lock: File,
 }
@@ -98,25 +98,25 @@ impl DataDir {
                 expected: identity,
             });
         }
-        let folder = match layout {
+        let subdir = match layout {
             Layout::Empty | Layout::Current(_) => path.join(MEMBER),
             Layout::Flat(_) => path.to_owned(),
             Layout::Migrating(_) => return Err(DataDirError::Migrating(path.to_owned())),
         };
         let fail = |verb| DataDirError::io(path, verb);
-        make(&folder).map_err(fail("make the directory"))?;
-        let _lock = files::lock(path, &folder)?;
+        make(&subdir).map_err(fail("make the directory"))?;
+        let _lock = files::lock(path, &subdir)?;
         if Layout::of(path)? != layout {
             return Err(DataDirError::InUse(path.to_owned()));
         }
         if layout == Layout::Empty {
             for name in [INCARNATION, FORCED, DIVERGED, REMOVED] {
-                files::remove(&folder.join(name))
+                files::remove(&subdir.join(name))
                     .map_err(fail("remove a file of an earlier member"))?;
             }
-            format_file::write(&folder, identity).map_err(fail("write FORMAT"))?;
+            format_file::write(&subdir, identity).map_err(fail("write FORMAT"))?;
         }
-        let data_dir = Self { folder, _lock };
+        let data_dir = Self { subdir, _lock };
         for part in [data_dir.wal(), data_dir.store()] {
             make(&part).map_err(fail("make a sub-directory"))?;
         }
@@ -125,11 +125,11 @@ impl DataDir {
 
     /// The directory of the write-ahead log.
     pub fn wal(&self) -> PathBuf {
-        self.folder.join(WAL)
+        self.subdir.join(WAL)
     }
 
     /// The directory of the multi-version store.
     pub fn store(&self) -> PathBuf {
-        self.folder.join(STORE)
+        self.subdir.join(STORE)
     }
 }

@@ -20,7 +20,7 @@ const FAILURES: [(Errno, bool, bool); 4] = [
 /// How many evenly spaced operations fail in the short run, beside the sync after each rename.
 const SHORT_SAMPLES: u64 = 2;
 /// How long a procedure may go on after its fault. A member may wait for a full disk for ever.
-const PATIENCE: Duration = Duration::from_millis(500);
+const WAIT: Duration = Duration::from_millis(500);
 
 /// One run of a procedure.
 #[derive(Default)]
@@ -80,7 +80,7 @@ impl Trial {
             while !self.fault.is_some_and(is_reached) {
                 sleep(Duration::from_millis(20)).await;
             }
-            sleep(PATIENCE).await;
+            sleep(WAIT).await;
         };
         let succeeded = tokio::select! {
             succeeded = work => succeeded,

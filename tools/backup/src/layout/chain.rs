@@ -3,14 +3,14 @@
 use std::collections::HashMap;
 
 use super::head::{Head, Label, read_heads, read_label};
-use super::names::{ChainId, Folder, Mark, Piece, Role, Snapshot};
+use super::names::{ChainDir, ChainId, Mark, Piece, Role, Snapshot};
 use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
 /// What the storage has of a chain.
 pub(crate) struct Chain {
-    pub folder: Folder,
+    pub dir: ChainDir,
     /// The last one.
     pub head: Result<Head, Problem>,
     /// When its heads were written, in order.
@@ -63,8 +63,8 @@ impl Chain {
     ///
     /// # Errors
     /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
-    pub(crate) async fn list(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
-        let mut chain = Chain::of_heads(storage, folder).await?;
+    pub(crate) async fn list(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
+        let mut chain = Chain::of_heads(storage, dir).await?;
         chain.add_pieces(storage, None).await?;
         chain.add_snapshots(storage).await?;
         chain.recover_label(storage).await?;
@@ -72,8 +72,8 @@ impl Chain {
     }
 
     /// Like [`Chain::list`], without the pieces.
-    pub(crate) async fn outline(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
-        let mut chain = Chain::of_heads(storage, folder).await?;
+    pub(crate) async fn outline(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
+        let mut chain = Chain::of_heads(storage, dir).await?;
         chain.add_snapshots(storage).await?;
         chain.recover_label(storage).await?;
         Ok(chain)
@@ -82,10 +82,10 @@ impl Chain {
     /// Lists only what a restore of the state at `head` needs: the snapshots, and the pieces after the last one.
     pub(crate) async fn leading_to(
         storage: &Storage,
-        folder: Folder,
+        dir: ChainDir,
         head: Head,
     ) -> Result<Chain, Error> {
-        let mut chain = Chain::new(folder, Ok(head));
+        let mut chain = Chain::new(dir, Ok(head));
         chain.add_snapshots(storage).await?;
         if let Some(last) = chain.snapshots.iter().rfind(|it| it.is_complete()) {
             chain.add_pieces(storage, Some(last.name.mark)).await?;
@@ -97,9 +97,9 @@ impl Chain {
         Ok(chain)
     }
 
-    fn new(folder: Folder, head: Result<Head, Problem>) -> Chain {
+    fn new(dir: ChainDir, head: Result<Head, Problem>) -> Chain {
         Chain {
-            folder,
+            dir,
             head,
             heads: Vec::new(),
             label: Label::default(),
@@ -109,8 +109,8 @@ impl Chain {
         }
     }
 
-    async fn of_heads(storage: &Storage, folder: Folder) -> Result<Chain, Error> {
-        let (heads, last) = read_heads(storage, folder).await?;
+    async fn of_heads(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
+        let (heads, last) = read_heads(storage, dir).await?;
         let (head, label) = match last {
             Ok((head, label)) => (Ok(head), label),
             Err(problem) => (Err(problem), Label::default()),
@@ -118,12 +118,12 @@ impl Chain {
         Ok(Chain {
             heads,
             label,
-            ..Chain::new(folder, head)
+            ..Chain::new(dir, head)
         })
     }
 
     async fn add_pieces(&mut self, storage: &Storage, after: Option<Mark>) -> Result<(), Error> {
-        let (changes, after) = (self.folder.changes(), after.map(|it| it.to_string()));
+        let (changes, after) = (self.dir.changes(), after.map(|it| it.to_string()));
         let add = |name: &str, bytes| {
             self.pieces.extend(Piece::parse(name));
             self.size_bytes += bytes;
@@ -135,7 +135,7 @@ impl Chain {
     }
 
     async fn add_snapshots(&mut self, storage: &Storage) -> Result<(), Error> {
-        let (snapshots, mut objects) = (self.folder.snapshots(), HashMap::<_, Vec<_>>::new());
+        let (snapshots, mut objects) = (self.dir.snapshots(), HashMap::<_, Vec<_>>::new());
         let add = |name: &str, bytes| {
             if let Some((snapshot, role)) = Snapshot::parse(name) {
                 objects.entry(snapshot).or_default().push(role);
@@ -154,7 +154,7 @@ impl Chain {
     async fn recover_label(&mut self, storage: &Storage) -> Result<(), Error> {
         let markers = self.snapshots.iter().rev().filter_map(|it| {
             let role = Role::Stored(it.stored_at()?);
-            Some(self.folder.snapshot(&it.name, role))
+            Some(self.dir.snapshot(&it.name, role))
         });
         for name in Vec::from_iter(markers.take_while(|_| self.head.is_err())) {
             match read_label(storage, &name).await {
@@ -171,8 +171,8 @@ impl Chain {
     /// Sorts chains in the order in which they began. Chains of the first layout have no counter, so they sort by time.
     pub(crate) fn rank(&self) -> (u64, Time, ChainId) {
         match self.label.generation {
-            0 => (0, self.last_time(), self.folder.chain),
-            generation => (generation, Time::default(), self.folder.chain),
+            0 => (0, self.last_time(), self.dir.chain),
+            generation => (generation, Time::default(), self.dir.chain),
         }
     }
 
@@ -233,16 +233,16 @@ impl Chain {
     }
 }
 
-/// The folders of all chains, of whichever cluster id.
-pub(crate) async fn folders(storage: &Storage) -> Result<Vec<Folder>, Error> {
-    let mut folders = Vec::new();
-    for name in storage.folders("").await? {
+/// The directories of all chains, of whichever cluster id.
+pub(crate) async fn dirs(storage: &Storage) -> Result<Vec<ChainDir>, Error> {
+    let mut dirs = Vec::new();
+    for name in storage.dirs("").await? {
         let id = u64::from_str_radix(&name, 16).ok();
         if let Some(cluster) = id.filter(|id| format!("{id:016x}") == name) {
-            let names = storage.folders(&name).await?;
+            let names = storage.dirs(&name).await?;
             let chains = names.iter().filter_map(|it| it.parse::<ChainId>().ok());
-            folders.extend(chains.map(|chain| Folder { cluster, chain }));
+            dirs.extend(chains.map(|chain| ChainDir { cluster, chain }));
         }
     }
-    Ok(folders)
+    Ok(dirs)
 }

@@ -4,7 +4,7 @@ use keystead_proto::internal::{Cursor, Timeline};
 use prost::Message;
 
 use super::frame::{self, damaged};
-use super::names::{Folder, Mark};
+use super::names::{ChainDir, Mark};
 use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
@@ -94,17 +94,17 @@ pub(crate) async fn write_head(
 /// [`Error::Storage`] and [`Problem::Newer`].
 pub(crate) async fn read_heads(
     storage: &Storage,
-    folder: Folder,
+    dir: ChainDir,
 ) -> Result<(Vec<RunTime>, Result<(Head, Label), Problem>), Error> {
     for _ in 0..LISTINGS {
         let mut heads = Vec::new();
         let add = |name: &str, _| heads.extend(name.parse().map(RunTime));
-        storage.list(&folder.heads(), None, add).await?;
+        storage.list(&dir.heads(), None, add).await?;
         heads.sort();
         if heads.is_empty() {
             heads.push(RunTime(0));
         }
-        match read_head(storage, &folder.head(heads[heads.len() - 1])).await {
+        match read_head(storage, &dir.head(heads[heads.len() - 1])).await {
             Ok(last) => return Ok((heads, Ok(last))),
             Err(Error::Problem(Problem::Missing(_))) => {}
             Err(Error::Problem(damage @ Problem::Damaged { .. })) => {
@@ -113,7 +113,7 @@ pub(crate) async fn read_heads(
             Err(error) => return Err(error),
         }
     }
-    Ok((Vec::new(), Err(Problem::Missing(folder.heads()))))
+    Ok((Vec::new(), Err(Problem::Missing(dir.heads()))))
 }
 
 async fn read_head(storage: &Storage, name: &str) -> Result<(Head, Label), Error> {

@@ -16,10 +16,10 @@ mod names;
 mod packed;
 mod runs;
 
-pub(crate) use chain::{Chain, StoredSnapshot, folders};
+pub(crate) use chain::{Chain, StoredSnapshot, dirs};
 pub(crate) use frame::check;
 pub(crate) use head::{Head, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;
-pub(crate) use names::{Folder, Mark, Piece, Role, Snapshot};
+pub(crate) use names::{ChainDir, Mark, Piece, Role, Snapshot};
 pub(crate) use packed::{Entry, PieceEnd, read, read_end, read_piece, write};
 pub(crate) use runs::Run;

@@ -25,14 +25,14 @@ impl FromStr for ChainId {
     }
 }
 
-/// The folder of a chain.
+/// The directory of a chain.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Folder {
+pub(crate) struct ChainDir {
     pub cluster: u64,
     pub chain: ChainId,
 }
 
-impl Folder {
+impl ChainDir {
     pub(crate) fn heads(self) -> String {
         format!("{self}/heads")
     }
@@ -68,7 +68,7 @@ impl Folder {
     }
 }
 
-impl fmt::Display for Folder {
+impl fmt::Display for ChainDir {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{:016x}/{}", self.cluster, self.chain)
     }

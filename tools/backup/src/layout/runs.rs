@@ -71,7 +71,7 @@ impl Chain {
     /// The problem of the changes that are missing between two marks.
     pub(crate) fn missing_changes(&self, after: Mark, end: Mark) -> Problem {
         Problem::MissingChanges {
-            name: self.folder.piece(&Piece { after, end }),
+            name: self.dir.piece(&Piece { after, end }),
             after: after.revision,
             last: end.revision,
         }
@@ -94,11 +94,11 @@ impl Chain {
             self.oldest().is_some() || runs.first().is_none_or(begins)
         };
         if !finished.first().is_some_and(is_first) {
-            problems.push(Problem::MissingSnapshot(self.folder.to_string()));
+            problems.push(Problem::MissingSnapshot(self.dir.to_string()));
         }
         for snapshot in finished {
             let names = snapshot.missing_parts();
-            let names = names.map(|part| self.folder.snapshot(&snapshot.name, part));
+            let names = names.map(|part| self.dir.snapshot(&snapshot.name, part));
             problems.extend(names.map(Problem::Missing));
         }
         let holes = runs.windows(2);

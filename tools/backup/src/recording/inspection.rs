@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Backup;
 use super::queue::{Coverage, Queue};
 use crate::error::Error;
-use crate::layout::{Chain, Folder, Head, folders};
+use crate::layout::{Chain, ChainDir, Head, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
@@ -58,18 +58,18 @@ pub(super) async fn watch_earlier(backup: &Backup) -> Infallible {
 
 async fn inspect_earlier(backup: &Backup) -> Result<(), Error> {
     let (storage, metrics) = (&backup.storage, &backup.metrics);
-    let Some((folder, head)) = metrics.promised() else {
+    let Some((dir, head)) = metrics.promised() else {
         return Ok(());
     };
     let chains = begun_chains(storage).await?;
     let newest = chains.iter().max_by_key(|it| it.rank());
     // A restore takes the newest chain. If that is another recorder's, it may have another history.
-    if newest.is_some_and(|it| it.folder != folder) {
+    if newest.is_some_and(|it| it.dir != dir) {
         metrics.is_withheld.set(true);
-    } else if is_restorable(confirmed_coverage(storage, folder, head).await?) {
+    } else if is_restorable(confirmed_coverage(storage, dir, head).await?) {
         metrics.is_withheld.set(false);
     } else if !metrics.is_withheld.replace(true) {
-        report_loss(backup, folder);
+        report_loss(backup, dir);
     }
     Ok(())
 }
@@ -77,8 +77,8 @@ async fn inspect_earlier(backup: &Backup) -> Result<(), Error> {
 /// The outlines of the chains whose first snapshot was stored.
 pub(super) async fn begun_chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
     let mut chains = Vec::new();
-    for folder in folders(storage).await? {
-        chains.extend(Some(Chain::outline(storage, folder).await?).filter(Chain::has_begun));
+    for dir in dirs(storage).await? {
+        chains.extend(Some(Chain::outline(storage, dir).await?).filter(Chain::has_begun));
     }
     Ok(chains)
 }
@@ -96,19 +96,19 @@ fn pause(backup: &Backup, last_inspection: Duration) -> Duration {
 async fn inspect(
     backup: &Backup,
     queue: &Queue,
-    older: &mut Vec<Folder>,
+    older: &mut Vec<ChainDir>,
 ) -> Result<Option<Coverage>, Error> {
-    let (storage, own) = (&backup.storage, queue.folder);
-    let mut others = folders(storage).await?;
+    let (storage, own) = (&backup.storage, queue.dir);
+    let mut others = dirs(storage).await?;
     older.retain(|it| others.contains(it));
     others.retain(|it| *it != own && !older.contains(it));
-    for folder in others {
-        let chain = Chain::outline(storage, folder).await?;
+    for dir in others {
+        let chain = Chain::outline(storage, dir).await?;
         if chain.rank() > (queue.label.generation, Time::default(), own.chain) {
-            tracing::info!(chain = %folder.chain, "another backup agent has started a later chain");
+            tracing::info!(chain = %dir.chain, "another backup agent has started a later chain");
             return Ok(None);
         }
-        older.extend(chain.has_begun().then_some(folder));
+        older.extend(chain.has_begun().then_some(dir));
     }
     let (head, known) = queue.read(|state| (state.stored.head, state.coverage));
     let found = confirmed_coverage(storage, own, head).await?;
@@ -123,8 +123,8 @@ async fn inspect(
     Ok(found)
 }
 
-fn report_loss(backup: &Backup, folder: Folder) {
-    let error = Error::Vanished(folder.to_string());
+fn report_loss(backup: &Backup, dir: ChainDir) {
+    let error = Error::Vanished(dir.to_string());
     backup.report("restore the newest state", &error);
 }
 
@@ -135,22 +135,22 @@ pub(super) fn is_restorable(coverage: Option<Coverage>) -> bool {
 /// Lists again before it believes in a loss: another recorder's retention may have worked between two listings.
 async fn confirmed_coverage(
     storage: &Storage,
-    folder: Folder,
+    dir: ChainDir,
     head: Head,
 ) -> Result<Option<Coverage>, Error> {
-    match coverage(storage, folder, head).await? {
+    match coverage(storage, dir, head).await? {
         found if is_restorable(found) => Ok(found),
-        _ => coverage(storage, folder, head).await,
+        _ => coverage(storage, dir, head).await,
     }
 }
 
 /// How the state at `head` would be restored. `None` if the chain has no complete snapshot.
 pub(super) async fn coverage(
     storage: &Storage,
-    folder: Folder,
+    dir: ChainDir,
     head: Head,
 ) -> Result<Option<Coverage>, Error> {
-    let chain = Chain::leading_to(storage, folder, head).await?;
+    let chain = Chain::leading_to(storage, dir, head).await?;
     let run = chain.runs().pop().filter(|_| chain.has_snapshot());
     Ok(run.map(|run| {
         let last = run.snapshots.last();

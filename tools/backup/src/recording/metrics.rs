@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::queue::State;
 use crate::error::Error;
-use crate::layout::{Folder, Head};
+use crate::layout::{ChainDir, Head};
 use crate::time::Time;
 
 #[derive(Default)]
@@ -19,7 +19,7 @@ pub(super) struct Metrics {
     cluster_errors: Counter,
     storage_errors: Counter,
     /// The newest state that was found to be restorable.
-    promised: Cell<Option<(Folder, Head)>>,
+    promised: Cell<Option<(ChainDir, Head)>>,
     /// Whether that state currently cannot be restored. This may be temporary, as with an unmounted volume.
     pub is_withheld: Cell<bool>,
     /// When the newest snapshot was taken, since 1970.
@@ -29,7 +29,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    pub(super) fn observe(&self, folder: Folder, queue: &State) {
+    pub(super) fn observe(&self, dir: ChainDir, queue: &State) {
         self.queued_bytes.set(queue.bytes);
         let Some(coverage) = queue.coverage else {
             return;
@@ -38,7 +38,7 @@ impl Metrics {
             return self.set_unrestorable();
         };
         self.snapshot.set(taken.since(Time::default()));
-        self.promised.set(Some((folder, queue.stored.head)));
+        self.promised.set(Some((dir, queue.stored.head)));
         self.is_withheld.set(false);
         if let Some(confirmed) = queue.stored.confirmed {
             self.known_lag.set(Some((Duration::ZERO, confirmed)));
@@ -46,8 +46,8 @@ impl Metrics {
     }
 
     /// Begins with what an earlier recorder has stored, so that a restart does not hide a lag.
-    pub(super) fn set_found(&self, folder: Folder, head: Head) {
-        self.promised.set(Some((folder, head)));
+    pub(super) fn set_found(&self, dir: ChainDir, head: Head) {
+        self.promised.set(Some((dir, head)));
         let lag = Time::now().since(head.current);
         self.known_lag.set(Some((lag, Instant::now())));
     }
@@ -57,7 +57,7 @@ impl Metrics {
         self.known_lag.set(None);
     }
 
-    pub(super) fn promised(&self) -> Option<(Folder, Head)> {
+    pub(super) fn promised(&self) -> Option<(ChainDir, Head)> {
         self.promised.get()
     }
 

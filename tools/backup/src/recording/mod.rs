@@ -154,7 +154,7 @@ impl Backup {
     /// Returns when the feed has ended and all that it gave is stored, or when the chain is given up.
     async fn record_chain(&self, start: Start) {
         let (place, source) = (start.place, &start.primary.source);
-        let queue = Queue::new(place.folder, place.label, place.head, start.run_time);
+        let queue = Queue::new(place.dir, place.label, place.head, start.run_time);
         let first = match place.origin {
             Origin::New(file) => Some(file),
             Origin::Continued(batch, last_head) => {

@@ -10,7 +10,7 @@ use keystead_proto::replication::Batch;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::layout::{Entry, Folder, Head, Label, Piece};
+use crate::layout::{ChainDir, Entry, Head, Label, Piece};
 use crate::time::{RunTime, Time};
 
 /// The recorder stops reading at this size, and the source's log or history must keep the rest. It bridges an absent
@@ -20,7 +20,7 @@ const QUEUE_BYTES: usize = 64 << 20;
 const PIECE_BYTES: usize = 8 << 20;
 
 pub(super) struct Queue {
-    pub folder: Folder,
+    pub dir: ChainDir,
     pub label: Label,
     /// Asks for an inspection.
     pub new_snapshot: Notify,
@@ -108,7 +108,7 @@ impl State {
 
 impl Queue {
     /// `run_time` is the highest that is stored.
-    pub(super) fn new(folder: Folder, label: Label, head: Head, run_time: RunTime) -> Queue {
+    pub(super) fn new(dir: ChainDir, label: Label, head: Head, run_time: RunTime) -> Queue {
         let confirmed = None;
         let state = watch::Sender::new(State {
             entries: VecDeque::new(),
@@ -121,7 +121,7 @@ impl Queue {
             is_closed: false,
         });
         Queue {
-            folder,
+            dir,
             label,
             new_snapshot: Notify::new(),
             began: (run_time.after(Duration::from_millis(1)), Instant::now()),

@@ -61,7 +61,7 @@ impl Recorder<'_> {
             match read {
                 Ok(batch) => self.queue.push(batch),
                 Err(why @ FeedError::NeedsSnapshot(_)) => {
-                    return tracing::warn!(chain = %self.queue.folder.chain, %why, "the change feed has stopped");
+                    return tracing::warn!(chain = %self.queue.dir.chain, %why, "the change feed has stopped");
                 }
                 // The feed pauses by itself.
                 Err(error) => self.backup.report("read changes", &error.into()),

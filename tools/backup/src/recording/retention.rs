@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use super::Backup;
 use super::queue::Queue;
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, Role, StoredSnapshot, folders};
+use crate::layout::{self, Chain, Role, StoredSnapshot, dirs};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
@@ -41,9 +41,9 @@ impl Pass<'_> {
     async fn run(&self, own: &Queue) -> Result<(), Error> {
         let storage = &self.backup.storage;
         let mut chains = Vec::new();
-        for folder in folders(storage).await? {
-            storage.remove_drafts(&folder.to_string()).await?;
-            chains.push(Chain::list(storage, folder).await?);
+        for dir in dirs(storage).await? {
+            storage.remove_drafts(&dir.to_string()).await?;
+            chains.push(Chain::list(storage, dir).await?);
         }
         // A chain that has ended is the last known state until a later one reaches back a whole retention.
         let covers = |chain: &&Chain| chain.kept_snapshots().iter().any(|it| self.is_base(it));
@@ -54,7 +54,7 @@ impl Pass<'_> {
                 true => self.is_expired(chain.last_run_time()) && Some(chain.rank()) < covered,
                 false => is_abandoned(chain.last_time()),
             };
-            result = result.and(match is_old && chain.folder != own.folder {
+            result = result.and(match is_old && chain.dir != own.dir {
                 true => remove_chain(storage, chain).await,
                 false => self.trim(chain).await,
             });
@@ -83,7 +83,7 @@ impl Pass<'_> {
 
     async fn is_intact(&self, chain: &Chain, snapshot: &StoredSnapshot) -> Result<bool, Error> {
         for number in 1..=snapshot.name.parts {
-            let name = chain.folder.snapshot(&snapshot.name, Role::Part(number));
+            let name = chain.dir.snapshot(&snapshot.name, Role::Part(number));
             match layout::check(&self.backup.storage, &name).await {
                 Ok(()) => {}
                 // Another recorder's retention is further.
@@ -110,7 +110,7 @@ impl Pass<'_> {
         let heads = chain.heads.iter().rev().skip(1);
         let heads = heads.filter(|it| self.is_expired(**it));
         let names = abandoned.flat_map(|it| object_names(chain, it));
-        let names = names.chain(heads.map(|it| chain.folder.head(*it)));
+        let names = names.chain(heads.map(|it| chain.dir.head(*it)));
         let removed = self.backup.storage.delete(names.collect()).await;
         if let Some(base) = self.base(chain).await? {
             remove_before(self.backup, chain, base).await?;
@@ -127,13 +127,13 @@ async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) ->
     let snapshots = chain.snapshots.iter().take_while(|it| it.name != base.name);
     let pieces = &chain.pieces[..chain.pieces.len() - chain.pieces_after(&base.name.mark).len()];
     let names = snapshots.flat_map(|it| object_names(chain, it));
-    let names = Vec::from_iter(names.chain(pieces.iter().map(|it| chain.folder.piece(it))));
+    let names = Vec::from_iter(names.chain(pieces.iter().map(|it| chain.dir.piece(it))));
     if names.is_empty() || base.has(Role::Oldest) {
         return backup.storage.delete(names).await;
     }
     let revision = base.name.mark.revision;
-    tracing::info!(chain = %chain.folder.chain, revision, "removing the objects older than a snapshot");
-    let marker = chain.folder.snapshot(&base.name, Role::Oldest);
+    tracing::info!(chain = %chain.dir.chain, revision, "removing the objects older than a snapshot");
+    let marker = chain.dir.snapshot(&base.name, Role::Oldest);
     let mark = || layout::write_marker(&backup.storage, &marker, &chain.label);
     // A full disk has room for the marker only afterwards. Until then, readers report what is removed as missing.
     let is_marked = mark().await.is_ok();
@@ -146,17 +146,17 @@ async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) ->
 
 /// Readers skip a chain without a head and a finished snapshot, so those go first.
 async fn remove_chain(storage: &Storage, chain: &Chain) -> Result<(), Error> {
-    tracing::info!(chain = %chain.folder.chain, "removing a chain that has ended");
+    tracing::info!(chain = %chain.dir.chain, "removing a chain that has ended");
     let snapshots = chain.snapshots.iter();
     let names = snapshots.flat_map(|it| object_names(chain, it));
     let heads = [RunTime(0)].into_iter().chain(chain.heads.iter().copied());
-    let names = names.chain(heads.map(|it| chain.folder.head(it)));
+    let names = names.chain(heads.map(|it| chain.dir.head(it)));
     storage.delete(names.collect()).await?;
-    let pieces = chain.pieces.iter().map(|piece| chain.folder.piece(piece));
+    let pieces = chain.pieces.iter().map(|piece| chain.dir.piece(piece));
     storage.delete(pieces.collect()).await
 }
 
 fn object_names(chain: &Chain, snapshot: &StoredSnapshot) -> Vec<String> {
-    let name = |role: &Role| chain.folder.snapshot(&snapshot.name, *role);
+    let name = |role: &Role| chain.dir.snapshot(&snapshot.name, *role);
     snapshot.objects.iter().map(name).collect()
 }

@@ -171,7 +171,7 @@ async fn add(
 async fn store_parts(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
     let (storage, recipients) = (&backup.storage, &backup.options.recipients);
     let store = async |number| {
-        let name = queue.folder.snapshot(&file.name, Role::Part(number));
+        let name = queue.dir.snapshot(&file.name, Role::Part(number));
         let write = || async {
             let content = vec![file.part(number).await?];
             layout::write(storage, recipients, &name, content, None).await
@@ -184,9 +184,9 @@ async fn store_parts(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
 
 async fn finish(backup: &Backup, queue: &Queue, file: &SnapshotFile) {
     let role = Role::Stored(queue.run_time());
-    let name = queue.folder.snapshot(&file.name, role);
+    let name = queue.dir.snapshot(&file.name, role);
     let write = || layout::write_marker(&backup.storage, &name, &queue.label);
     backup.write("store a snapshot", write).await;
     let (revision, bytes) = (file.name.mark.revision, file.size_bytes);
-    tracing::info!(chain = %queue.folder.chain, revision, bytes, "stored a snapshot");
+    tracing::info!(chain = %queue.dir.chain, revision, bytes, "stored a snapshot");
 }

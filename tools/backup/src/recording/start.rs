@@ -14,7 +14,7 @@ use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
 use super::uploader::HEAD_INTERVAL;
 use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, ChainId, Folder, Head, Label, Piece, PieceEnd};
+use crate::layout::{self, Chain, ChainDir, ChainId, Head, Label, Piece, PieceEnd};
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
@@ -33,7 +33,7 @@ pub(super) struct Start {
 }
 
 pub(super) struct Place {
-    pub folder: Folder,
+    pub dir: ChainDir,
     pub label: Label,
     pub head: Head,
     pub feed: Feed,
@@ -89,9 +89,9 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
         None => None,
     };
     if let Some((chain, Some(head))) = newest.filter(|_| is_first && backup.metrics.is_blank()) {
-        let coverage = inspection::coverage(storage, chain.folder, head).await?;
+        let coverage = inspection::coverage(storage, chain.dir, head).await?;
         if inspection::is_restorable(coverage) && !is_ahead_of_clock(&head) {
-            backup.metrics.set_found(chain.folder, head);
+            backup.metrics.set_found(chain.dir, head);
         }
     }
     let poller = RolePoller::start(&backup.client)?;
@@ -120,10 +120,10 @@ fn admit(backup: &Backup, primary: &Primary, all: &[Chain], newest: &Chain) -> R
     let (url, cluster) = (backup.storage.to_string(), primary.cluster_id());
     let is_own = |chain: &Chain| {
         let timeline = chain.label.timeline.as_ref();
-        chain.folder.cluster == cluster || timeline.is_some_and(|it| primary.continues(it))
+        chain.dir.cluster == cluster || timeline.is_some_and(|it| primary.continues(it))
     };
     if !all.iter().any(is_own) {
-        let found = newest.folder.cluster;
+        let found = newest.dir.cluster;
         return Err(Error::OtherCluster {
             url,
             found,
@@ -144,7 +144,7 @@ async fn follow(
     head: Option<Head>,
     is_first: bool,
 ) -> Result<Option<Place>, Error> {
-    let (folder, has_keys) = (chain.folder, has_keys(backup, chain));
+    let (dir, has_keys) = (chain.dir, has_keys(backup, chain));
     let gap = match resume(primary, chain, head).await {
         // A recorder that has just started first reads what it has missed, and then ends a chain that is ahead.
         Ok(place)
@@ -152,12 +152,12 @@ async fn follow(
                 && chain.has_snapshot()
                 && (is_first || !is_ahead_of_clock(&place.head)) =>
         {
-            tracing::info!(chain = %folder.chain, revision = place.head.mark.revision, "continuing the chain");
+            tracing::info!(chain = %dir.chain, revision = place.head.mark.revision, "continuing the chain");
             return Ok(Some(place));
         }
         Ok(_) => None,
         Err(FeedError::NeedsSnapshot(why)) => {
-            tracing::warn!(chain = %folder.chain, %why, "the chain ends");
+            tracing::warn!(chain = %dir.chain, %why, "the chain ends");
             Some(why)
         }
         Err(error) => return Err(error.into()),
@@ -180,8 +180,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
     // Without a digest, a restored source that has passed the position would be taken for the original.
     let head = head.filter(|it| it.cursor.digest != 0);
     let head = head.ok_or_else(|| GapReason::Log("its end is not known".to_owned()))?;
-    if head.cursor.by_revision != primary.is_etcd() || chain.folder.cluster != primary.cluster_id()
-    {
+    if head.cursor.by_revision != primary.is_etcd() || chain.dir.cluster != primary.cluster_id() {
         return Err(GapReason::OtherCluster.into());
     }
     let opened = Instant::now();
@@ -193,7 +192,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
         return Err(GapReason::Restored.into());
     }
     Ok(Place {
-        folder: chain.folder,
+        dir: chain.dir,
         label: Label {
             generation: chain.label.generation.max(CONTINUED),
             timeline: batch.timeline.clone(),
@@ -227,14 +226,14 @@ async fn begin(
     if let Some((chain, earlier)) = after {
         let ancestry = Ancestry::of(&file.snapshot, &file.path(), &earlier).await?;
         let is_sure = ancestry == Ancestry::Continues && has_keys(backup, chain);
-        if !is_sure && is_recorded(&backup.storage, chain.folder).await? {
+        if !is_sure && is_recorded(&backup.storage, chain.dir).await? {
             return Err(Error::OtherRecorder(backup.storage.to_string()));
         }
         label.generation = label.generation.max(chain.label.generation + 1);
         label.history = match ancestry {
             Ancestry::Continues | Ancestry::Unknown => chain.label.history,
             Ancestry::Other => {
-                tracing::warn!(chain = %chain.folder.chain, "the cluster's history differs from that of the last chain");
+                tracing::warn!(chain = %chain.dir.chain, "the cluster's history differs from that of the last chain");
                 history.unwrap_or_else(|| fastrand::u64(1..))
             }
         };
@@ -243,7 +242,7 @@ async fn begin(
     tracing::info!(%chain, revision = file.snapshot.revision, "began a chain");
     backup.metrics.chains.add(1);
     Ok(Some(Place {
-        folder: Folder { cluster, chain },
+        dir: ChainDir { cluster, chain },
         label,
         head: file.head(),
         feed,
@@ -253,9 +252,9 @@ async fn begin(
 }
 
 /// Whether another recorder still works on the chain. One that is just leaving it writes one more head.
-async fn is_recorded(storage: &Storage, folder: Folder) -> Result<bool, Error> {
+async fn is_recorded(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
     let last_head = async || {
-        let (heads, _) = layout::read_heads(storage, folder).await?;
+        let (heads, _) = layout::read_heads(storage, dir).await?;
         Ok::<_, Error>(heads.last().copied())
     };
     let (mut latest, mut since, mut advances) = (last_head().await?, Instant::now(), 0);
@@ -271,19 +270,19 @@ async fn is_recorded(storage: &Storage, folder: Folder) -> Result<bool, Error> {
 
 /// A killed recorder has written some pieces after its last head. `None` if the chain has no intact head.
 async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error> {
-    let (folder, Ok(head)) = (chain.folder, chain.head.clone()) else {
+    let (dir, Ok(head)) = (chain.dir, chain.head.clone()) else {
         return Ok(None);
     };
     let mut later = Vec::new();
     let add = |name: &str, _| later.extend(Piece::parse(name));
     let mark = head.mark.to_string();
-    storage.list(&folder.changes(), Some(&mark), add).await?;
+    storage.list(&dir.changes(), Some(&mark), add).await?;
     let last = later.iter().max_by_key(|piece| piece.end.order());
     let Some(last) = last.filter(|piece| piece.end.order() > head.mark.order()) else {
         return Ok(Some(head));
     };
     Ok(Some(
-        match layout::read_end(storage, &folder.piece(last)).await {
+        match layout::read_end(storage, &dir.piece(last)).await {
             Ok(PieceEnd::Head(end)) => end,
             Ok(PieceEnd::After(entries)) => Head {
                 mark: last.end,

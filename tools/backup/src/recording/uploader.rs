@@ -19,7 +19,7 @@ pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
 pub(super) async fn upload(backup: &Backup, queue: &Queue) {
     let reporting = async {
         let report = |state: &State| {
-            backup.metrics.observe(queue.folder, state);
+            backup.metrics.observe(queue.dir, state);
             false
         };
         queue.wait_until(report).await;
@@ -28,7 +28,7 @@ pub(super) async fn upload(backup: &Backup, queue: &Queue) {
         () = write_all(backup, queue) => {}
         () = reporting => {}
     }
-    queue.read(|state| backup.metrics.observe(queue.folder, state));
+    queue.read(|state| backup.metrics.observe(queue.dir, state));
 }
 
 async fn write_all(backup: &Backup, queue: &Queue) {
@@ -58,7 +58,7 @@ async fn write_piece(backup: &Backup, queue: &Queue) {
     let Some((piece, end, content)) = queue.read(State::next_piece) else {
         return;
     };
-    let (name, recipients) = (queue.folder.piece(&piece), &backup.options.recipients);
+    let (name, recipients) = (queue.dir.piece(&piece), &backup.options.recipients);
     let write = || {
         layout::write(
             &backup.storage,
@@ -77,11 +77,11 @@ pub(super) async fn write_head(backup: &Backup, queue: &Queue) {
     let (head, before) = queue.read(|state| (state.stored.head, state.last_head));
     let unused = RunTime(before.map_or(0, |it| it.0 + 1));
     let now = queue.run_time().max(unused);
-    let name = queue.folder.head(now);
+    let name = queue.dir.head(now);
     let write = || layout::write_head(&backup.storage, &name, &head, &queue.label);
     backup.write("store the chain's head", write).await;
     queue.set_last_head(now);
-    let names = Vec::from_iter(before.map(|it| queue.folder.head(it)));
+    let names = Vec::from_iter(before.map(|it| queue.dir.head(it)));
     if let Err(error) = backup.storage.delete(names).await {
         // A bucket may lock its objects for a time. The retention removes the head later.
         tracing::debug!(%error, "cannot remove a head");

@@ -1,7 +1,7 @@
-//! Reads a backup: `target` chooses a span, `player` replays it, and `restore` and `verify` are the two commands.
+//! Reads a backup: `target` chooses a span, `replayer` replays it, and `restore` and `verify` are the two commands.
 //! `state` serves `keystead undo`.
 
-mod player;
+mod replayer;
 mod restore;
 mod state;
 mod target;

@@ -8,7 +8,7 @@ use keystead_server::snapshot::{Replay, ReplayError};
 use tempfile::NamedTempFile;
 
 use super::on_thread;
-use super::player::{Ended, Limit, Player, Reading};
+use super::replayer::{Ended, Limit, Reading, Replayer};
 use super::target::{Choice, Target};
 use crate::error::{Error, Problem};
 use crate::keys::Identities;
@@ -74,9 +74,9 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let chains = chains_for(storage, target, request.chain).await?;
     let choice = target.choose(&chains)?;
     let mut reading = Reading::new(storage, &request.identities, choice.chain, &request.scratch);
-    let player = play(&mut reading, &choice, target).await?;
-    let time = player.current;
-    let saved = save(player.replay, path).map_err(unwritable)?;
+    let replayer = replay(&mut reading, &choice, target).await?;
+    let time = replayer.current;
+    let saved = save(replayer.replay, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
     problems.append(&mut reading.problems);
     let others = if target == Target::Newest {
@@ -106,7 +106,7 @@ pub(super) async fn chains_for(
 ) -> Result<Vec<Chain>, Error> {
     let mut chains = chains(storage).await?;
     if let Some(id) = only {
-        chains.retain(|chain| chain.folder.chain == id);
+        chains.retain(|chain| chain.dir.chain == id);
         if chains.is_empty() {
             return Err(target.unavailable(format!("the backup has no chain {id}")));
         }
@@ -114,11 +114,11 @@ pub(super) async fn chains_for(
     Ok(chains)
 }
 
-pub(super) async fn play(
+pub(super) async fn replay(
     reading: &mut Reading<'_>,
     choice: &Choice<'_>,
     target: Target,
-) -> Result<Player, Error> {
+) -> Result<Replayer, Error> {
     let unavailable = |reading: &Reading, last: String| {
         let problems = reading.problems.iter().map(ToString::to_string);
         target.unavailable(Vec::from_iter(problems.chain([last])).join("; "))
@@ -126,35 +126,35 @@ pub(super) async fn play(
     let mut loaded = None;
     let snapshots = choice.run.snapshots.iter().rev();
     for snapshot in snapshots.filter(|it| target.allows(it)) {
-        let player = reading.load(snapshot).await;
-        loaded = reading.note(player)?;
+        let replayer = reading.load(snapshot).await;
+        loaded = reading.note(replayer)?;
         if loaded.is_some() {
             break;
         }
     }
     let no_snapshot = || unavailable(reading, "there is no earlier snapshot".to_owned());
-    let mut player = loaded.ok_or_else(no_snapshot)?;
+    let mut replayer = loaded.ok_or_else(no_snapshot)?;
     let mut limit = Limit::NONE;
     match target {
         Target::Newest => {}
         Target::Revision(revision) => limit.revision = revision,
         Target::Time(time) => limit.time = time,
     }
-    let ended = reading.play(&mut player, limit).await?;
-    let has_all = ended == Ended::AtLastPiece && player.mark.order() >= choice.run.to.order();
+    let ended = reading.replay(&mut replayer, limit).await?;
+    let has_all = ended == Ended::AtLastPiece && replayer.mark.order() >= choice.run.to.order();
     if has_all {
-        player.current = player.current.max(choice.run.until.min(limit.time));
+        replayer.current = replayer.current.max(choice.run.until.min(limit.time));
     }
     let is_reached = match target {
-        Target::Revision(revision) => player.replay.revision() == revision,
-        Target::Time(time) if time <= player.point().time => true,
+        Target::Revision(revision) => replayer.replay.revision() == revision,
+        Target::Time(time) if time <= replayer.point().time => true,
         Target::Newest | Target::Time(_) => ended == Ended::AtLimit || has_all,
     };
     if !is_reached {
-        let last = format!("the last state before that is {}", player.point());
+        let last = format!("the last state before that is {}", replayer.point());
         return Err(unavailable(reading, last));
     }
-    Ok(player)
+    Ok(replayer)
 }
 
 /// A private file beside `path`, which must not exist.

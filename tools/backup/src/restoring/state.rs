@@ -7,8 +7,8 @@ use keystead_proto::mvccpb::KeyValue;
 use keystead_server::snapshot::Replay;
 
 use super::on_thread;
-use super::player::Reading;
-use super::restore::{chains_for, play};
+use super::replayer::Reading;
+use super::restore::{chains_for, replay};
 use super::target::Target;
 use crate::error::Error;
 use crate::keys::Identities;
@@ -51,7 +51,7 @@ impl Archive {
         let mut reading =
             Reading::new(&self.storage, &self.identities, choice.chain, &self.scratch);
         Ok(State {
-            replay: play(&mut reading, &choice, target).await?.replay,
+            replay: replay(&mut reading, &choice, target).await?.replay,
             span: choice.span,
         })
     }

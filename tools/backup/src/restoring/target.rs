@@ -58,9 +58,9 @@ impl Target {
             self.refuse_replaced_source(&all)?;
         }
         let newest = chains.last();
-        let newest = newest.and_then(|chain| Some((chain.folder, chain.runs().pop()?.from)));
+        let newest = newest.and_then(|chain| Some((chain.dir, chain.runs().pop()?.from)));
         all.retain(|Choice { chain, run, span }| match self {
-            Target::Newest => Some((chain.folder, run.from)) == newest,
+            Target::Newest => Some((chain.dir, run.from)) == newest,
             Target::Revision(it) => (span.first.revision..=span.last.revision).contains(&it),
             Target::Time(time) => (span.first.time..=span.last.time).contains(&time),
         });

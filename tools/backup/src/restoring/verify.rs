@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use futures::{StreamExt, stream};
 
 use super::on_thread;
-use super::player::{Limit, Player, READS_AT_ONCE, Reading, replay_error};
+use super::replayer::{Limit, READS_AT_ONCE, Reading, Replayer, replay_error};
 use crate::error::{Error, Problem};
 use crate::keys::Identities;
 use crate::layout::{self, Chain, Role, Run, Snapshot};
@@ -57,49 +57,49 @@ async fn verify_chains(
 }
 
 async fn replay(reading: &mut Reading<'_>, run: &Run) -> Result<(), Error> {
-    let mut playing = None;
+    let mut replaying = None;
     for snapshot in &run.snapshots {
         let mut limit = Limit::NONE;
         match snapshot.mark.by_revision {
             true => limit.revision = snapshot.mark.revision,
             false => limit.position = snapshot.mark.position,
         }
-        playing = play(reading, playing, limit).await?;
+        replaying = replay_to(reading, replaying, limit).await?;
         let loaded = reading.load(snapshot).await;
         let Some(mut loaded) = reading.note(loaded)? else {
             continue;
         };
-        if let Some(mut replayed) = playing.filter(|it| it.position >= snapshot.mark.position) {
+        if let Some(mut replayed) = replaying.filter(|it| it.position >= snapshot.mark.position) {
             let compared = compare(reading.chain, snapshot, &mut replayed, &mut loaded);
             reading.note(compared)?;
         }
-        playing = Some(loaded);
+        replaying = Some(loaded);
     }
-    play(reading, playing, Limit::NONE).await.map(drop)
+    replay_to(reading, replaying, Limit::NONE).await.map(drop)
 }
 
-/// Returns the player, unless it has failed.
-async fn play(
+/// Returns the replayer, unless it has failed.
+async fn replay_to(
     reading: &mut Reading<'_>,
-    player: Option<Player>,
+    replayer: Option<Replayer>,
     limit: Limit,
-) -> Result<Option<Player>, Error> {
-    let Some(mut player) = player else {
+) -> Result<Option<Replayer>, Error> {
+    let Some(mut replayer) = replayer else {
         return Ok(None);
     };
-    let ended = reading.play(&mut player, limit).await;
-    Ok(reading.note(ended)?.map(|_| player))
+    let ended = reading.replay(&mut replayer, limit).await;
+    Ok(reading.note(ended)?.map(|_| replayer))
 }
 
 fn compare(
     chain: &Chain,
     snapshot: &Snapshot,
-    replayed: &mut Player,
-    loaded: &mut Player,
+    replayed: &mut Replayer,
+    loaded: &mut Replayer,
 ) -> Result<(), Error> {
-    let name = chain.folder.snapshot(snapshot, Role::Part(1));
-    let [ours, theirs] = [replayed, loaded].map(|player| {
-        let contents = player.replay.contents();
+    let name = chain.dir.snapshot(snapshot, Role::Part(1));
+    let [ours, theirs] = [replayed, loaded].map(|replayer| {
+        let contents = replayer.replay.contents();
         contents.map_err(|error| replay_error(name.clone(), error))
     });
     let (ours, theirs) = (ours?, theirs?);
@@ -121,13 +121,13 @@ fn compare(
 
 /// Checks the pieces that no replay has needed.
 async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
-    let (storage, identities, folder) = (reading.storage, reading.identities, reading.chain.folder);
+    let (storage, identities, dir) = (reading.storage, reading.identities, reading.chain.dir);
     let mut rest = reading.chain.kept_pieces().to_vec();
     rest.retain(|piece| !reading.intact.contains(piece) && !reading.unusable.contains(piece));
     let read = async |piece| {
         (
             piece,
-            layout::read_piece(storage, identities, &folder.piece(&piece)).await,
+            layout::read_piece(storage, identities, &dir.piece(&piece)).await,
         )
     };
     let mut rest = stream::iter(rest).map(read).buffered(READS_AT_ONCE);
@@ -147,7 +147,7 @@ async fn forget_what_has_expired(reading: &mut Reading<'_>) -> Result<(), Error>
         .retain(|it| !matches!(it, Problem::Missing(_)));
     if reading.problems.len() < listed {
         let known = reading.chain.problems();
-        let now = Chain::list(reading.storage, reading.chain.folder).await?;
+        let now = Chain::list(reading.storage, reading.chain.dir).await?;
         let new = now.problems().into_iter().filter(|it| !known.contains(it));
         reading.problems.extend(new);
     }

@@ -54,7 +54,8 @@ impl Directory {
         ))
     }
 
-    /// Creates the top folder of an object. The directory itself may be an unmounted disk, so it is not created again.
+    /// Creates the top directory of an object. The directory itself may be an unmounted disk, so it is not created
+    /// again.
     pub(super) async fn prepare(&self, name: &str) -> Result<(), Error> {
         let top = self.0.join(name.split('/').next().unwrap_or_default());
         self.work(move |dir| dir.metadata().and_then(|_| create_private(&top)))
@@ -62,11 +63,11 @@ impl Directory {
     }
 
     /// The object store's listing fails on other people's files, if they have unusual names or are links that form a loop.
-    pub(super) async fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
-        let folder = self.0.join(folder);
-        self.work(move |dir| {
-            dir.metadata()?;
-            let mut found = entries(&folder)?;
+    pub(super) async fn dirs(&self, dir: &str) -> Result<Vec<String>, Error> {
+        let dir = self.0.join(dir);
+        self.work(move |root| {
+            root.metadata()?;
+            let mut found = entries(&dir)?;
             found.retain(|entry| !entry.file_type().is_ok_and(|it| it.is_file()));
             let names = found.iter().map(DirEntry::file_name);
             let mut names = Vec::from_iter(names.filter_map(|name| name.into_string().ok()));
@@ -77,9 +78,9 @@ impl Directory {
     }
 
     /// The object store writes `NAME#1` and then renames it. Its listings hide such drafts.
-    pub(super) async fn remove_drafts(&self, folder: &str) -> Result<(), Error> {
-        let folder = self.0.join(folder);
-        self.work(move |_| remove_drafts(&folder)).await
+    pub(super) async fn remove_drafts(&self, dir: &str) -> Result<(), Error> {
+        let dir = self.0.join(dir);
+        self.work(move |_| remove_drafts(&dir)).await
     }
 
     /// Works in another thread, so that a disk that hangs does not stop the metrics.
@@ -98,7 +99,7 @@ impl Directory {
     }
 }
 
-/// Empty if the folder does not exist.
+/// Empty if the directory does not exist.
 fn entries(dir: &Path) -> io::Result<Vec<DirEntry>> {
     match dir.read_dir() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -106,7 +107,7 @@ fn entries(dir: &Path) -> io::Result<Vec<DirEntry>> {
     }
 }
 
-/// Also removes the folders that had nothing else.
+/// Also removes the directories that had nothing else.
 fn remove_drafts(dir: &Path) -> io::Result<()> {
     let was_idle = is_abandoned(dir);
     for entry in entries(dir)? {

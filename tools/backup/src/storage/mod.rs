@@ -111,13 +111,13 @@ impl Storage {
         }
     }
 
-    /// The names of the folders in `folder`.
-    pub(crate) async fn folders(&self, folder: &str) -> Result<Vec<String>, Error> {
+    /// The names of the directories in `dir`.
+    pub(crate) async fn dirs(&self, dir: &str) -> Result<Vec<String>, Error> {
         if let Some(directory) = &self.directory {
-            return directory.folders(folder).await;
+            return directory.dirs(dir).await;
         }
-        let folder = ObjectPath::from(folder);
-        let found = self.objects.list_with_delimiter(Some(&folder)).await?;
+        let dir = ObjectPath::from(dir);
+        let found = self.objects.list_with_delimiter(Some(&dir)).await?;
         let names = found
             .common_prefixes
             .iter()
@@ -125,18 +125,18 @@ impl Storage {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Calls `each` with the last part of the name and the size of the objects in `folder`. It may leave out those whose
+    /// Calls `each` with the last part of the name and the size of the objects in `dir`. It may leave out those whose
     /// names sort before `after`.
     pub(crate) async fn list(
         &self,
-        folder: &str,
+        dir: &str,
         after: Option<&str>,
         mut each: impl FnMut(&str, u64),
     ) -> Result<(), Error> {
-        let folder = ObjectPath::from(folder);
-        let mut found = match after.map(|name| folder.clone().join(name)) {
-            Some(offset) => self.objects.list_with_offset(Some(&folder), &offset),
-            None => self.objects.list(Some(&folder)),
+        let dir = ObjectPath::from(dir);
+        let mut found = match after.map(|name| dir.clone().join(name)) {
+            Some(offset) => self.objects.list_with_offset(Some(&dir), &offset),
+            None => self.objects.list(Some(&dir)),
         };
         while let Some(object) = found.try_next().await? {
             each(object.location.filename().unwrap_or_default(), object.size);
@@ -157,10 +157,10 @@ impl Storage {
         Ok(())
     }
 
-    /// Removes what killed writers have left below `folder`. A bucket does that by itself.
-    pub(crate) async fn remove_drafts(&self, folder: &str) -> Result<(), Error> {
+    /// Removes what killed writers have left below `dir`. A bucket does that by itself.
+    pub(crate) async fn remove_drafts(&self, dir: &str) -> Result<(), Error> {
         match &self.directory {
-            Some(directory) => directory.remove_drafts(folder).await,
+            Some(directory) => directory.remove_drafts(dir).await,
             None => Ok(()),
         }
     }

@@ -15,7 +15,7 @@ use std::time::Duration;
 use keystead_client::relay::Relay;
 use keystead_proto::internal::{CopiedRow, Copy, Cursor, Record, RecordKind};
 use keystead_proto::replication::{Batch, Change};
-use keystead_server::snapshot::FileCut;
+use keystead_server::snapshot::EndState;
 use keystead_state::Format;
 use prost::Message;
 use tokio::sync::watch;
@@ -72,21 +72,21 @@ impl History {
         }
     }
 
-    pub(crate) fn after_snapshot(relay: Relay, cluster_id: u64, cut: &FileCut) -> Self {
+    pub(crate) fn after_snapshot(relay: Relay, cluster_id: u64, end_state: &EndState) -> Self {
         let digest = Digest {
-            users: digest::of_users(cut.auth_revision, cut.auth_enabled),
-            rows: digest::of_rows(&cut.last_rows),
+            users: digest::of_users(end_state.auth_revision, end_state.auth_enabled),
+            rows: digest::of_rows(&end_state.last_rows),
         };
         let cursor = Cursor {
             origin: cluster_id,
             by_revision: true,
-            position: cut.revision as u64,
+            position: end_state.revision as u64,
             digest: digest.into(),
         };
         Self {
             backlog: Backlog::after_snapshot(),
-            leases: Leases::of_snapshot(&cut.leases),
-            compacted: cut.compacted,
+            leases: Leases::of_snapshot(&end_state.leases),
+            compacted: end_state.compacted,
             ..Self::after(relay, cursor)
         }
     }

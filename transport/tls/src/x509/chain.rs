@@ -102,14 +102,10 @@ fn check_issuer(
 ) -> Result<(), Cause> {
     let Some(extensions) = &issuer.extensions else {
         // A certificate before version 3 cannot say that it is an authority. Only trust makes it one.
-        return if is_root {
-            Ok(())
-        } else {
-            Err(Cause::NotAnAuthority)
-        };
+        return if is_root { Ok(()) } else { Err(Cause::NotACa) };
     };
     match extensions.path_length {
-        _ if !extensions.is_authority => Err(Cause::NotAnAuthority),
+        _ if !extensions.is_authority => Err(Cause::NotACa),
         _ if !extensions.signs_certificates => Err(Cause::NoCertificateSigning),
         Some(limit) if authorities_below > limit as usize => Err(Cause::PathLength(limit)),
         _ => Ok(()),

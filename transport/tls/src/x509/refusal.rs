@@ -33,7 +33,7 @@ pub(crate) enum Cause {
     #[error("is signed by unknown authority {0:?} (UnknownIssuer)")]
     UnknownIssuer(String),
     #[error("must not issue certificates: its basic constraints lack CA:TRUE")]
-    NotAnAuthority,
+    NotACa,
     #[error("must not issue certificates: its key usage lacks keyCertSign")]
     NoCertificateSigning,
     #[error("allows only {0} intermediate CAs below it (pathlen)")]

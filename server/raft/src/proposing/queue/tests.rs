@@ -23,7 +23,7 @@ fn record(size: usize) -> Record {
 }
 
 fn sizes(queue: &Arc<ProposalQueue>) -> Option<Vec<usize>> {
-    let (draft, _) = queue.take(1, Urgency::Bulk)?;
+    let (draft, _) = queue.take(1, Priority::Bulk)?;
     Some(
         draft
             .records
@@ -70,7 +70,7 @@ fn the_next_entry_waits_until_the_last_permit_is_dropped() {
     let queue = ProposalQueue::new(Duration::from_secs(1));
     let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
     queue.push(&sink, vec![(0, record(1))]);
-    let (_, permit) = queue.take(1, Urgency::Bulk).unwrap();
+    let (_, permit) = queue.take(1, Priority::Bulk).unwrap();
     queue.push(&sink, vec![(1, record(2))]);
     let copy = permit.clone();
     drop(permit);
@@ -87,7 +87,7 @@ fn a_leaders_own_requests_are_proposed_in_its_term_or_refused() {
         let sink: Arc<dyn ReplySink> = told.clone();
         queue.push_in_term(&sink, vec![(7, record(1))], 3);
         assert_eq!(
-            queue.take(term, Urgency::Bulk).is_none(),
+            queue.take(term, Priority::Bulk).is_none(),
             refused,
             "term {term}"
         );
@@ -111,7 +111,7 @@ fn overdue_dropped_and_late_requests_are_refused() {
         waiters.refuse(&Refusal::Timeout);
     }
     queue.push(&sink, vec![(9, record(1))]);
-    let (draft, _) = queue.take(1, Urgency::Bulk).unwrap();
+    let (draft, _) = queue.take(1, Priority::Bulk).unwrap();
     drop(Replies::to(draft.waiters));
     queue.close();
     queue.push(&sink, vec![(10, record(1))]);
@@ -139,8 +139,8 @@ fn a_queue_that_is_full_of_puts_refuses_nothing_and_has_room_for_deletions() {
     queue.push(&sink, vec![(1, record(WAITING_BYTES))]);
     queue.push(&sink, vec![(2, record(1))]);
     assert!(told.0.lock().is_empty());
-    assert!(queue.has_room(Urgency::Normal));
-    let mut room = std::pin::pin!(queue.room(Urgency::Bulk));
+    assert!(queue.has_room(Priority::Normal));
+    let mut room = std::pin::pin!(queue.room(Priority::Bulk));
     assert_eq!(room.as_mut().now_or_never(), None);
     assert_eq!(sizes(&queue), Some(vec![WAITING_BYTES]));
     assert_eq!(room.now_or_never(), Some(()));
@@ -164,10 +164,10 @@ fn urgent_requests_overtake_those_that_wait_but_never_leave_their_forwarded_batc
     );
     queue.push_forwarded(sink, vec![record(4), deletion(5)], forwarded);
     for (least, expected) in [
-        (Urgency::Essential, &[3][..]),
-        (Urgency::Normal, &[2]),
-        (Urgency::Normal, &[]),
-        (Urgency::Bulk, &[1, 4, 5]),
+        (Priority::Essential, &[3][..]),
+        (Priority::Normal, &[2]),
+        (Priority::Normal, &[]),
+        (Priority::Bulk, &[1, 4, 5]),
     ] {
         let records = queue
             .take(1, least)

@@ -1,8 +1,8 @@
-//! Collects the rows of a response in their order, within an [`Allowance`].
+//! Collects the rows of a response in their order, within an [`ResponseBudget`].
 
 use keystead_mvcc::{KeyValueRef, Meta, ReadError, Revision, Row, Scan};
 
-use crate::allowance::{Allowance, ROW_BYTES};
+use crate::response_budget::{ROW_BYTES, ResponseBudget};
 
 /// Rows that are added one by one are read this many at a time, so that a disk can serve them together.
 const BATCH_ROWS: usize = 256;
@@ -10,16 +10,16 @@ const BATCH_ROWS: usize = 256;
 /// The rows so far. The methods that add rows return false when no more are wanted.
 pub(super) struct Collector<'a> {
     scan: &'a Scan<'a>,
-    allowance: &'a mut Allowance,
+    response_budget: &'a mut ResponseBudget,
     rows: Vec<Row>,
     unread: Vec<Revision>,
 }
 
 impl<'a> Collector<'a> {
-    pub(super) fn new(scan: &'a Scan<'a>, allowance: &'a mut Allowance) -> Self {
+    pub(super) fn new(scan: &'a Scan<'a>, response_budget: &'a mut ResponseBudget) -> Self {
         Self {
             scan,
-            allowance,
+            response_budget,
             rows: Vec::new(),
             unread: Vec::new(),
         }
@@ -31,10 +31,10 @@ impl<'a> Collector<'a> {
     }
 
     pub(super) fn add_row(&mut self, row: Row) -> bool {
-        if self.allowance.spend(row.payload.len() + ROW_BYTES) {
+        if self.response_budget.spend(row.payload.len() + ROW_BYTES) {
             self.rows.push(row);
         }
-        self.allowance.wants_more()
+        self.response_budget.wants_more()
     }
 
     /// Adds the row of `revision`. It is read later, with others.
@@ -49,23 +49,23 @@ impl<'a> Collector<'a> {
     /// Reads the rows of `revisions` while they fit, and measures the others.
     pub(super) fn add_revisions(&mut self, revisions: &[Revision]) -> Result<bool, ReadError> {
         let (scan, mut rest) = (self.scan, revisions);
-        if !self.allowance.is_exceeded() {
+        if !self.response_budget.is_exceeded() {
             scan.rows(revisions, |row| {
                 rest = &rest[1..];
-                Ok(self.add_row(row) && !self.allowance.is_exceeded())
+                Ok(self.add_row(row) && !self.response_budget.is_exceeded())
             })?;
         }
-        if !rest.is_empty() && self.allowance.wants_more() {
+        if !rest.is_empty() && self.response_budget.wants_more() {
             let bytes = scan.size_bytes(rest)? + rest.len() * ROW_BYTES;
-            self.allowance.spend(bytes);
+            self.response_budget.spend(bytes);
         }
-        Ok(self.allowance.wants_more())
+        Ok(self.response_budget.wants_more())
     }
 
-    /// Returns the rows, or none if they exceed the allowance.
+    /// Returns the rows, or none if they exceed the budget.
     pub(super) fn finish(mut self) -> Result<Vec<Row>, ReadError> {
         self.read_unread()?;
-        Ok(match self.allowance.is_exceeded() {
+        Ok(match self.response_budget.is_exceeded() {
             true => Vec::new(),
             false => self.rows,
         })

@@ -19,7 +19,7 @@ use keystead_proto::mvccpb::KeyValue;
 use prost::Message;
 
 use crate::Refusal;
-use crate::allowance::{Allowance, ROW_BYTES};
+use crate::response_budget::{ROW_BYTES, ResponseBudget};
 use collector::{Collector, key_row};
 use ranking::{Candidate, Ranking, SortKey};
 
@@ -70,7 +70,7 @@ impl RangeAnswer {
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when the requested revision cannot be read;
 /// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows.
 pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeAnswer, Refusal> {
-    within(read, request, &mut Allowance::new(usize::MAX))
+    within(read, request, &mut ResponseBudget::new(usize::MAX))
 }
 
 /// Like [`range`], for a result that may be large.
@@ -80,23 +80,23 @@ pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeAnswer, Re
 pub fn within(
     read: &impl Read,
     request: &RangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<RangeAnswer, Refusal> {
-    let answer = select(read, request, allowance)?;
-    allowance.check()?;
+    let answer = select(read, request, response_budget)?;
+    response_budget.check()?;
     Ok(answer)
 }
 
-/// Like [`within`], with the store's own errors. The answer lacks its rows if they exceed the allowance.
+/// Like [`within`], with the store's own errors. The answer lacks its rows if they exceed the budget.
 pub(crate) fn select(
     read: &impl Read,
     request: &RangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<RangeAnswer, ReadError> {
     let plan = Plan::of(request);
     let is_get = request.range_end.is_empty() && !plan.filters && !request.keys_only;
-    let wants_rows = !request.count_only && allowance.wants_more();
-    let before = *allowance;
+    let wants_rows = !request.count_only && response_budget.wants_more();
+    let before = *response_budget;
     loop {
         let page = read.read(&Query {
             key: &request.key,
@@ -112,22 +112,24 @@ pub(crate) fn select(
             current: page.current,
         };
         if is_get || !wants_rows || page.count == 0 {
-            let fits = |row: &Row| allowance.spend(row.payload.len() + ROW_BYTES);
+            let fits = |row: &Row| response_budget.spend(row.payload.len() + ROW_BYTES);
             answer.rows.retain(fits);
             return Ok(answer);
         }
         let scan = read.scan(&request.key, &request.range_end, page.revision);
         let found = match plan.sort {
-            Some(sort) => sorted(&scan, request, sort, plan.fetch, allowance),
-            None if plan.filters || request.keys_only => filtered(&scan, request, allowance),
-            None => whole(&scan, plan.fetch, allowance).map(|rows| (rows, page.count as usize)),
+            Some(sort) => sorted(&scan, request, sort, plan.fetch, response_budget),
+            None if plan.filters || request.keys_only => filtered(&scan, request, response_budget),
+            None => {
+                whole(&scan, plan.fetch, response_budget).map(|rows| (rows, page.count as usize))
+            }
         };
         match found {
             // A compaction has passed the latest revision meanwhile. Each retry needs a newer one.
             Err(ReadError::Compacted)
                 if request.revision <= 0 && read.current() > page.revision =>
             {
-                *allowance = before;
+                *response_budget = before;
             }
             found => {
                 let (rows, matches) = found?;
@@ -139,8 +141,12 @@ pub(crate) fn select(
 }
 
 /// Returns the first `limit` rows (0 for all).
-fn whole(scan: &Scan<'_>, limit: usize, allowance: &mut Allowance) -> Result<Vec<Row>, ReadError> {
-    let mut collector = Collector::new(scan, allowance);
+fn whole(
+    scan: &Scan<'_>,
+    limit: usize,
+    response_budget: &mut ResponseBudget,
+) -> Result<Vec<Row>, ReadError> {
+    let mut collector = Collector::new(scan, response_budget);
     scan.revisions(limit, |some| collector.add_revisions(some))?;
     collector.finish()
 }
@@ -149,9 +155,9 @@ fn whole(scan: &Scan<'_>, limit: usize, allowance: &mut Allowance) -> Result<Vec
 fn filtered(
     scan: &Scan<'_>,
     request: &RangeRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<(Vec<Row>, usize), ReadError> {
-    let (mut collector, mut matches) = (Collector::new(scan, allowance), 0);
+    let (mut collector, mut matches) = (Collector::new(scan, response_budget), 0);
     scan.metas(|key, meta| {
         if !passes(request, meta.mod_revision.main, meta.create_revision) {
             return Ok(true);
@@ -174,21 +180,21 @@ fn sorted(
     request: &RangeRequest,
     (target, descending): (SortTarget, bool),
     fetch: usize,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<(Vec<Row>, usize), ReadError> {
     let mut ranking = Ranking::new(descending, limit_of(request));
-    let room_bytes = allowance.left_bytes();
+    let room_bytes = response_budget.left_bytes();
     match target {
         SortTarget::Value => rank_by_value(scan, request, fetch, room_bytes, &mut ranking)?,
         _ => rank_by_meta(scan, request, fetch, room_bytes, &mut ranking)?,
     }
     let matches = ranking.offered();
     if ranking.held_bytes() > room_bytes {
-        allowance.spend(ranking.held_bytes());
+        response_budget.spend(ranking.held_bytes());
         return Ok((Vec::new(), matches));
     }
     let strips = request.keys_only && target == SortTarget::Value;
-    let mut collector = Collector::new(scan, allowance);
+    let mut collector = Collector::new(scan, response_budget);
     for candidate in ranking.into_sorted() {
         let wants_more = match candidate {
             Candidate::Read(row) if strips => collector.add_row(Row {

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use keystead_mvcc::{Revision, Row};
 
-use crate::allowance::ROW_BYTES;
+use crate::response_budget::ROW_BYTES;
 
 /// The best candidates so far.
 pub(super) struct Ranking {

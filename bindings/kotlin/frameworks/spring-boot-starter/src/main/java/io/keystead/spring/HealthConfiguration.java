@@ -23,7 +23,7 @@ import org.springframework.core.type.AnnotatedTypeMetadata;
 class HealthConfiguration {
     private static final String BEAN = "keysteadHealthIndicator";
 
-    /** Longer than an election, and shorter than the patience of most probes. */
+    /** Longer than an election, and shorter than the timeout of most probes. */
     private static final Duration DEADLINE = Duration.ofSeconds(3);
 
     private record Answer(String status, Map<String, Object> details) {}

@@ -1,7 +1,7 @@
 //! Limits the memory of a response while it is read.
 //!
-//! An allowance decides only what the caller gets to see. It never changes what a request does to the state, so members
-//! with different allowances stay equal.
+//! A budget decides only what the caller gets to see. It never changes what a request does to the state, so members
+//! with different budgets stay equal.
 
 use crate::Refusal;
 
@@ -11,13 +11,13 @@ pub(crate) const ROW_BYTES: usize = 80;
 /// The bytes that the rows of one response may take. A read that exceeds them drops its rows, and only measures the
 /// rest.
 #[derive(Clone, Copy, Debug)]
-pub struct Allowance {
+pub struct ResponseBudget {
     limit_bytes: usize,
     measured_bytes: usize,
     needed_bytes: usize,
 }
 
-impl Allowance {
+impl ResponseBudget {
     /// Allows `limit_bytes`. The read stops as soon as it exceeds them.
     pub fn new(limit_bytes: usize) -> Self {
         Self {

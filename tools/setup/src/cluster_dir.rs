@@ -8,7 +8,7 @@ use std::time::Duration;
 use keystead_client::profile;
 use keystead_tls::{CaKind, CaName, Revocation};
 
-use crate::authority::{Authority, Subject, Usage, random_id};
+use crate::ca::{CertificateAuthority, Subject, Usage, random_id};
 use crate::configuration::{self, CONFIGURATION, Configuration, InitialCluster, SETTINGS, SITE};
 use crate::error::{Error, Result};
 use crate::files::{self, Contents};
@@ -26,12 +26,12 @@ pub(crate) const PEER_CA_KEY: &str = "peer-ca.key";
 pub(crate) const ROOT: &str = "root";
 
 /// A cluster directory created by `keystead init`, with its certificate authorities (CAs).
-pub struct ClusterFolder {
+pub struct ClusterDir {
     pub(crate) path: PathBuf,
     /// Signs the certificates of the client ports and of users.
-    pub(crate) clients: Authority,
+    pub(crate) clients: CertificateAuthority,
     /// Signs those of the peer ports, which check no permissions.
-    pub(crate) peers: Authority,
+    pub(crate) peers: CertificateAuthority,
 }
 
 /// A member whose directory is ready to be copied to its host.
@@ -42,18 +42,18 @@ pub struct NewMember {
     /// Where it is to run.
     pub host: Host,
     /// The member's directory.
-    pub folder: PathBuf,
+    pub dir: PathBuf,
     /// The name of the administrator's profile for its cluster.
     pub site: String,
 }
 
-impl ClusterFolder {
+impl ClusterDir {
     /// Creates the directory of a new cluster with a member on each host. `path` must be missing or empty.
     ///
     /// # Errors
     /// After [`Error::File`] the directory may be partially written. After any other error nothing was written.
     pub fn create(path: &Path, hosts: &[Host], validity: Duration) -> Result<Vec<NewMember>> {
-        let members = founders(path, hosts, ADMIN, 1)?;
+        let members = initial_members(path, hosts, ADMIN, 1)?;
         if path.exists() && !files::entries(path)?.is_empty() {
             return Err(Error::Exists(path.to_owned()));
         }
@@ -61,10 +61,10 @@ impl ClusterFolder {
         let id = random_id()?;
         let authority = |kind| {
             let cluster = id.clone();
-            Authority::new(CaName { kind, cluster }.common_name())
+            CertificateAuthority::new(CaName { kind, cluster }.common_name())
         };
         let generation = Revocation::next_generation([]);
-        let folder = ClusterFolder {
+        let dir = ClusterDir {
             path: path.to_owned(),
             clients: authority(CaKind::Clients)?,
             peers: authority(CaKind::Members)?,
@@ -78,23 +78,23 @@ impl ClusterFolder {
             settings: format!("{SETTINGS}initial-cluster-token: keystead-{id}\n"),
         };
         let endpoints = Vec::from_iter(hosts.iter().map(Host::client_url));
-        let mut folders = vec![
-            (path.join(AUTHORITY), folder.authorities()),
+        let mut dirs = vec![
+            (path.join(AUTHORITY), dir.authorities()),
             (
-                ClusterFolder::admin(path),
-                folder.profile(Subject::new(ROOT, generation), &endpoints, validity)?,
+                ClusterDir::admin(path),
+                dir.profile(Subject::new(ROOT, generation), &endpoints, validity)?,
             ),
         ];
         for member in &members {
-            folders.push((
-                member.folder.clone(),
-                folder.member(member, generation, &cluster, None, validity)?,
+            dirs.push((
+                member.dir.clone(),
+                dir.member(member, generation, &cluster, None, validity)?,
             ));
         }
         let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
         created.map_err(Error::at(path))?;
-        for (path, contents) in &folders {
-            files::create_folder(path, contents)?;
+        for (path, contents) in &dirs {
+            files::create_private_dir(path, contents)?;
         }
         Ok(members)
     }
@@ -103,15 +103,15 @@ impl ClusterFolder {
     ///
     /// # Errors
     /// [`Error::NoCluster`], or [`Error::File`] for a CA that is unreadable or damaged.
-    pub fn open(path: &Path) -> Result<ClusterFolder> {
+    pub fn open(path: &Path) -> Result<ClusterDir> {
         let file = |name| path.join(AUTHORITY).join(name);
         if !file(CLIENT_CA_KEY).try_exists().unwrap_or(true) {
             return Err(Error::NoCluster(path.to_owned()));
         }
-        Ok(ClusterFolder {
+        Ok(ClusterDir {
             path: path.to_owned(),
-            clients: Authority::read(&file(CLIENT_CA), &file(CLIENT_CA_KEY))?,
-            peers: Authority::read(&file(PEER_CA), &file(PEER_CA_KEY))?,
+            clients: CertificateAuthority::read(&file(CLIENT_CA), &file(CLIENT_CA_KEY))?,
+            peers: CertificateAuthority::read(&file(PEER_CA), &file(PEER_CA_KEY))?,
         })
     }
 
@@ -120,32 +120,31 @@ impl ClusterFolder {
         path.join(ADMIN)
     }
 
-    pub(crate) fn authority(&self, kind: CaKind) -> &Authority {
+    pub(crate) fn authority(&self, kind: CaKind) -> &CertificateAuthority {
         match kind {
             CaKind::Clients => &self.clients,
             CaKind::Members => &self.peers,
         }
     }
 
-    /// The folders in this one that contain `file`.
-    pub(crate) fn folders_with(&self, file: &str) -> Result<Vec<PathBuf>> {
-        let mut folders = files::entries(&self.path)?;
-        folders.retain(|folder| folder.join(file).exists());
-        Ok(folders)
+    /// The directories in this one that contain `file`.
+    pub(crate) fn dirs_with(&self, file: &str) -> Result<Vec<PathBuf>> {
+        let mut dirs = files::entries(&self.path)?;
+        dirs.retain(|dir| dir.join(file).exists());
+        Ok(dirs)
     }
 
     /// The directories of all members, with their configurations.
     pub(crate) fn members(&self) -> Result<Vec<(PathBuf, Configuration)>> {
-        let folders = self.folders_with(CONFIGURATION)?.into_iter();
-        folders
-            .map(|it| Ok((it.clone(), Configuration::read(&it)?)))
+        let dirs = self.dirs_with(CONFIGURATION)?.into_iter();
+        dirs.map(|it| Ok((it.clone(), Configuration::read(&it)?)))
             .collect()
     }
 
     /// The number of the next member of a site. It follows those of all directories, and of the `listed` names.
     pub(crate) fn next_number(&self, site: &str, listed: &[String]) -> Result<u64> {
-        let folders = files::entries(&self.path)?;
-        let names = folders
+        let dirs = files::entries(&self.path)?;
+        let names = dirs
             .iter()
             .map(|it| name_of(it))
             .chain(listed.iter().cloned());
@@ -154,14 +153,14 @@ impl ClusterFolder {
     }
 
     /// Moves a directory to where renewals do not find it. It is not deleted, because it may hold data.
-    pub(crate) fn put_away(&self, folder: &Path) -> Result<()> {
+    pub(crate) fn put_away(&self, dir: &Path) -> Result<()> {
         let removed = self.path.join(REMOVED);
         fs::create_dir_all(&removed).map_err(Error::at(&removed))?;
-        let mut place = removed.join(name_of(folder));
+        let mut place = removed.join(name_of(dir));
         while place.exists() {
             place.as_mut_os_string().push("+");
         }
-        fs::rename(folder, place).map_err(Error::at(folder))
+        fs::rename(dir, place).map_err(Error::at(dir))
     }
 
     /// A new profile trusts the same CAs as the administrator's.
@@ -174,7 +173,7 @@ impl ClusterFolder {
         let issued = self
             .clients
             .issue(user, Vec::new(), Usage::User, validity)?;
-        let trusted = ClusterFolder::admin(&self.path).join(CLIENT_CA);
+        let trusted = ClusterDir::admin(&self.path).join(CLIENT_CA);
         Ok(vec![
             (profile::ENDPOINTS, endpoints_file(endpoints)),
             (CLIENT_CA, self.clients.bundle_keeping(&trusted)?),
@@ -205,7 +204,7 @@ impl ClusterFolder {
         let peer = self
             .peers
             .issue(subject, peer_hosts, Usage::Peer, validity)?;
-        let bundle = |authority: &Authority, file: &str| match model {
+        let bundle = |authority: &CertificateAuthority, file: &str| match model {
             Some(model) => authority.bundle_keeping(&model.join(file)),
             None => Ok(authority.bundle()),
         };
@@ -239,8 +238,8 @@ pub(crate) fn endpoints_file(endpoints: &[String]) -> String {
 }
 
 /// The name of the member or profile in a directory.
-pub(crate) fn name_of(folder: &Path) -> String {
-    let name = folder.file_name().unwrap_or_default();
+pub(crate) fn name_of(dir: &Path) -> String {
+    let name = dir.file_name().unwrap_or_default();
     name.to_string_lossy().into_owned()
 }
 
@@ -253,7 +252,7 @@ pub(crate) fn prefix(site: &str) -> String {
 }
 
 /// Names the members of a new cluster from the number `first` on, and checks that they can run together.
-pub(crate) fn founders(
+pub(crate) fn initial_members(
     path: &Path,
     hosts: &[Host],
     site: &str,
@@ -276,7 +275,7 @@ pub(crate) fn founders(
             return Err(Error::Loopback(host.bracketed()));
         }
         members.push(NewMember {
-            folder: path.join(&name),
+            dir: path.join(&name),
             host: host.clone(),
             site: site.to_owned(),
             name,

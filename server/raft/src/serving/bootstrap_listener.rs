@@ -22,7 +22,7 @@ use crate::task::boxed;
 const MAX_CONNECTIONS: usize = 64;
 
 /// Serves the ports until it is closed or dropped.
-pub(crate) struct Lobby {
+pub(crate) struct BootstrapListener {
     ports: JoinSet<()>,
     responder: Arc<Responder>,
 }
@@ -33,7 +33,7 @@ struct Responder {
     former_id: Mutex<Option<u64>>,
 }
 
-impl Lobby {
+impl BootstrapListener {
     /// Begins to serve. `cluster_id` is the id that this member would bootstrap.
     pub(crate) async fn open(
         listeners: &[PeerListener],

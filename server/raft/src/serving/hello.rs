@@ -12,7 +12,7 @@ use crate::peers::histories::Conflict;
 impl PeerServer {
     /// Decides whether to accept a connection. Resolve the conflict after the response was sent, because it may stop this
     /// member.
-    pub(super) async fn welcome(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
+    pub(super) async fn respond_to_hello(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
         let (response, conflict) = match refusal(hello, self.shared.me) {
             Some(refusal) => self.refuse(hello, refusal),
             None if hello.line() == Line::Inquiry => (self.roster(hello).await, None),

@@ -5,17 +5,17 @@ use std::sync::Arc;
 
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
-/// A fixed number of turns, given in the order of the calls.
-pub(crate) struct Turns {
+/// A fixed number of permits, given in the order of the calls.
+pub(crate) struct ConcurrencyLimit {
     free: Arc<Semaphore>,
     /// Each waiting call holds a receiver.
     waiting: watch::Sender<()>,
 }
 
-/// A turn. Dropping it gives it to the next call.
-pub(crate) type Turn = OwnedSemaphorePermit;
+/// A permit. Dropping it gives it to the next call.
+pub(crate) type Permit = OwnedSemaphorePermit;
 
-impl Turns {
+impl ConcurrencyLimit {
     /// More hashes at once would only share the same disk and cores.
     pub(crate) fn for_hashes() -> Self {
         Self::new(4)
@@ -33,15 +33,15 @@ impl Turns {
         }
     }
 
-    /// Waits for a turn.
-    pub(crate) async fn take(&self) -> Turn {
+    /// Waits for a permit.
+    pub(crate) async fn take(&self) -> Permit {
         let _waiting = self.waiting.subscribe();
-        let turn = self.free.clone().acquire_owned().await;
-        turn.expect("the semaphore is never closed")
+        let permit = self.free.clone().acquire_owned().await;
+        permit.expect("the semaphore is never closed")
     }
 
-    /// Whether a call waits for a turn.
-    pub(crate) fn are_awaited(&self) -> bool {
+    /// Whether a call waits for a permit.
+    pub(crate) fn has_waiters(&self) -> bool {
         self.free.available_permits() == 0 && self.waiting.receiver_count() > 0
     }
 }

@@ -20,7 +20,7 @@ use crate::error::GrpcStatus;
 const CONNECTION_BYTES: usize = 16 << 20;
 
 /// What the calls of one connection share.
-pub(super) struct Intake {
+pub(super) struct RequestBudget {
     budget: Budget,
     small_bytes: usize,
     own: Pool,
@@ -31,7 +31,7 @@ pub(super) struct Intake {
 
 /// Admits the messages of one call.
 pub(super) struct Gate {
-    intake: Rc<Intake>,
+    request_budget: Rc<RequestBudget>,
     has_full_window: bool,
     /// Boxed, because most messages arrive whole.
     incomplete: Option<Box<Incomplete>>,
@@ -52,7 +52,7 @@ enum Incomplete {
     },
 }
 
-impl Intake {
+impl RequestBudget {
     pub(super) fn new(budget: Budget, windows: Rc<StreamWindows>) -> Rc<Self> {
         Rc::new(Self {
             small_bytes: budget.small_request_bytes(),
@@ -75,9 +75,9 @@ impl Intake {
 }
 
 impl Gate {
-    pub(super) fn new(intake: Rc<Intake>) -> Self {
+    pub(super) fn new(request_budget: Rc<RequestBudget>) -> Self {
         Self {
-            intake,
+            request_budget,
             has_full_window: false,
             incomplete: None,
         }
@@ -85,7 +85,7 @@ impl Gate {
 
     /// The most bytes of a message, with its prefix, that may be read before it is admitted.
     pub(super) fn small_bytes(&self) -> usize {
-        self.intake.small_bytes
+        self.request_budget.small_bytes
     }
 
     /// Ready when there is memory for the incomplete message, which has `bytes` with its prefix.
@@ -98,16 +98,18 @@ impl Gate {
         bytes: usize,
         body: &RecvStream,
     ) -> Poll<Result<(), GrpcStatus>> {
-        let intake = &self.intake;
+        let request_budget = &self.request_budget;
         let memory = match self.incomplete.as_deref_mut() {
-            None if bytes > intake.small_bytes => intake.try_admit(bytes),
+            None if bytes > request_budget.small_bytes => request_budget.try_admit(bytes),
             Some(Incomplete::Waiting { memory, .. }) => Some(ready!(memory.poll_unpin(cx))),
             _ => return Poll::Ready(Ok(())),
         };
         let Some(memory) = memory else {
             self.incomplete = Some(Box::new(Incomplete::Waiting {
-                _place: intake.budget.place_for_large(intake.small_bytes)?,
-                memory: intake.clone().admit(bytes).boxed_local(),
+                _place: request_budget
+                    .budget
+                    .place_for_large(request_budget.small_bytes)?,
+                memory: request_budget.clone().admit(bytes).boxed_local(),
             }));
             return self.poll_admit(cx, bytes, body);
         };
@@ -120,7 +122,7 @@ impl Gate {
     /// Notes that `bytes` were read.
     pub(super) fn received(&self, bytes: usize) {
         if let Some(Incomplete::Admitted { .. }) = self.incomplete.as_deref() {
-            let received = &self.intake.received_bytes;
+            let received = &self.request_budget.received_bytes;
             received.set(received.get().wrapping_add(bytes));
         }
     }
@@ -137,22 +139,25 @@ impl Gate {
         read_bytes: usize,
         incomplete_bytes: Option<usize>,
     ) -> Result<(), GrpcStatus> {
-        let intake = &self.intake;
+        let request_budget = &self.request_budget;
         match (self.incomplete.as_deref_mut(), incomplete_bytes) {
             (Some(Incomplete::Waiting { .. }), _) => return Ok(()),
             (Some(Incomplete::Admitted { stall, .. }), _) => {
-                let (received, pool) = (intake.received_bytes.get(), &intake.budget.requests);
+                let (received, pool) = (
+                    request_budget.received_bytes.get(),
+                    &request_budget.budget.requests,
+                );
                 if stall.poll(cx, received, &[pool]).is_ready() {
                     return Err(GrpcStatus::STALLED_REQUEST);
                 }
             }
             (None, Some(bytes)) => {
-                let _place = intake.budget.place_for_small(bytes)?;
+                let _place = request_budget.budget.place_for_small(bytes)?;
                 self.incomplete = Some(Box::new(Incomplete::Small { _place }));
             }
             _ => {}
         }
-        if intake.windows.is_nearly_used(read_bytes) {
+        if request_budget.windows.is_nearly_used(read_bytes) {
             self.open_window(body);
         }
         Ok(())
@@ -167,12 +172,16 @@ impl Gate {
             Some(Incomplete::Admitted { memory, .. }) => memory,
             _ => Vec::new(),
         };
-        let intake = &self.intake;
-        if bytes > memory.last().map_or(intake.small_bytes, Share::bytes) {
+        let request_budget = &self.request_budget;
+        if bytes
+            > memory
+                .last()
+                .map_or(request_budget.small_bytes, Share::bytes)
+        {
             drop(memory);
-            memory = match intake.try_admit(bytes) {
+            memory = match request_budget.try_admit(bytes) {
                 Some(memory) => memory,
-                None => vec![intake.budget.place_for_large(bytes)?],
+                None => vec![request_budget.budget.place_for_large(bytes)?],
             };
         }
         Ok(memory)
@@ -180,7 +189,7 @@ impl Gate {
 
     fn open_window(&mut self, body: &RecvStream) {
         if !std::mem::replace(&mut self.has_full_window, true) {
-            self.intake.windows.open(body);
+            self.request_budget.windows.open(body);
         }
     }
 }

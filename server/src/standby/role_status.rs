@@ -4,15 +4,15 @@ use keystead_proto::internal::{Role, Stage};
 
 use super::error::StandbyError;
 use crate::member::local_member::LocalMember;
-use crate::replicator::{Report, Rival};
+use crate::replicator::{OtherPrimary, Report};
 
 const NO_LEADER: &str = "this member knows no leader, so the standby can neither follow its source nor be promoted; \
                          `keystead status` shows which members are down";
 const NO_SOURCE: &str = "this member runs without --standby-of, so the standby stops following whenever it is the \
                          leader; restart it with the flag";
 
-/// The replicated state and the replicator's report, judged together.
-pub(crate) struct Standing {
+/// The replicated state and the replicator's report, combined.
+pub(crate) struct RoleStatus {
     /// Empty if the member has no replicator.
     pub(crate) report: Report,
     /// The most urgent problem, and what to do.
@@ -23,13 +23,13 @@ pub(crate) struct Standing {
 }
 
 impl LocalMember {
-    pub(crate) fn standing(&self) -> Standing {
+    pub(crate) fn role_status(&self) -> RoleStatus {
         let replicator = self.config.replicator.as_ref();
         let report = replicator.map(|it| it.report()).unwrap_or_default();
         let (lineage, is_primary) = (self.reader.lineage(), self.role() == Role::Primary);
         let successor = lineage.successor.as_ref();
         let forced = successor.filter(|it| is_primary && it.stage() == Stage::Forced);
-        let rival = report.rival.filter(|_| is_primary);
+        let other_primary = report.other_primary.filter(|_| is_primary);
         let problem = match (forced, lineage.promotion.as_ref().map(|it| it.stage())) {
             (Some(successor), _) => Some(format!(
                 "the cluster at {} has taken over, and this one accepts writes too (split brain); use `keystead \
@@ -53,10 +53,10 @@ impl LocalMember {
             ),
             _ => self.obstacle().or_else(|| report.problem.clone()),
         };
-        Standing {
+        RoleStatus {
             problem,
-            two_primaries: forced.is_some() || rival.is_some(),
-            is_superseded: forced.is_some() || rival == Some(Rival::Newer),
+            two_primaries: forced.is_some() || other_primary.is_some(),
+            is_superseded: forced.is_some() || other_primary == Some(OtherPrimary::Newer),
             report,
         }
     }

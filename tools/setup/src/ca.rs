@@ -22,7 +22,7 @@ const DAY_SECS: u64 = 24 * 60 * 60;
 pub const DEFAULT_VALIDITY: Duration = Duration::from_secs(365 * DAY_SECS);
 const MIN_VALIDITY: Duration = Duration::from_secs(60);
 /// How long an authority is valid, and so the longest validity of a certificate.
-const AUTHORITY_VALIDITY: Duration = Duration::from_secs(3650 * DAY_SECS);
+const CA_VALIDITY: Duration = Duration::from_secs(3650 * DAY_SECS);
 /// A certificate begins this long before it is made, so that a host whose clock is behind accepts it.
 const CLOCK_SKEW: Duration = Duration::from_secs(5 * 60);
 /// The OID of `dnQualifier`, which holds the generation.
@@ -30,7 +30,7 @@ const DN_QUALIFIER: [u64; 4] = [2, 5, 4, 46];
 const END_OF_CERTIFICATE: &str = "-----END CERTIFICATE-----";
 
 /// An authority with its private key.
-pub(crate) struct Authority {
+pub(crate) struct CertificateAuthority {
     name: String,
     key: KeyPair,
     /// Its own certificate, in PEM.
@@ -76,13 +76,13 @@ pub(crate) struct Issued {
     pub(crate) key: String,
 }
 
-impl Authority {
-    pub(crate) fn new(name: String) -> Result<Authority> {
-        Authority::self_signed(name, new_key()?)
+impl CertificateAuthority {
+    pub(crate) fn new(name: String) -> Result<CertificateAuthority> {
+        CertificateAuthority::self_signed(name, new_key()?)
     }
 
     /// Reads the authority that has this key. The file may hold further certificates.
-    pub(crate) fn read(certificate_file: &Path, key_file: &Path) -> Result<Authority> {
+    pub(crate) fn read(certificate_file: &Path, key_file: &Path) -> Result<CertificateAuthority> {
         let key = KeyPair::from_pem(&files::read(key_file)?);
         let key = key.map_err(|error| Error::damaged(key_file, error))?;
         let (mut own, mut others) = (None, Vec::new());
@@ -98,7 +98,7 @@ impl Authority {
         }
         let foreign = || Error::damaged(key_file, "the key belongs to a different CA");
         let (name, certificate) = own.ok_or_else(foreign)?;
-        let mut authority = Authority {
+        let mut authority = CertificateAuthority {
             name,
             key,
             certificate,
@@ -112,11 +112,11 @@ impl Authority {
     }
 
     /// The same authority with new dates. Its name and key stay, so its old and new certificate accept the same others.
-    pub(crate) fn renewed(self) -> Result<Authority> {
-        Ok(Authority {
+    pub(crate) fn renewed(self) -> Result<CertificateAuthority> {
+        Ok(CertificateAuthority {
             others: self.others,
             foreign: self.foreign,
-            ..Authority::self_signed(self.name, self.key)?
+            ..CertificateAuthority::self_signed(self.name, self.key)?
         })
     }
 
@@ -209,12 +209,12 @@ impl Authority {
         })
     }
 
-    fn self_signed(name: String, key: KeyPair) -> Result<Authority> {
-        let mut params = params(Subject::new(&name, 0), Vec::new(), AUTHORITY_VALIDITY)?;
+    fn self_signed(name: String, key: KeyPair) -> Result<CertificateAuthority> {
+        let mut params = params(Subject::new(&name, 0), Vec::new(), CA_VALIDITY)?;
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate = params.self_signed(&key)?.pem();
-        Ok(Authority {
+        Ok(CertificateAuthority {
             name,
             key,
             certificate,
@@ -248,7 +248,7 @@ impl Authority {
 /// # Errors
 /// [`Error::Validity`].
 pub fn check_validity(validity: Duration) -> Result<Duration> {
-    match (MIN_VALIDITY..=AUTHORITY_VALIDITY).contains(&validity) {
+    match (MIN_VALIDITY..=CA_VALIDITY).contains(&validity) {
         true => Ok(validity),
         false => Err(Error::Validity),
     }
@@ -366,5 +366,5 @@ fn validity_of(certificate: &X509Certificate<'_>) -> Duration {
         .timestamp()
         .abs_diff(times.not_before.timestamp());
     let validity = Duration::from_secs(life_secs).saturating_sub(CLOCK_SKEW);
-    validity.clamp(MIN_VALIDITY, AUTHORITY_VALIDITY)
+    validity.clamp(MIN_VALIDITY, CA_VALIDITY)
 }

@@ -2,7 +2,7 @@
 
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
-use keystead_state::{Allowance, Refusal, range, rehearsal};
+use keystead_state::{Refusal, ResponseBudget, dry_run, range};
 
 use crate::machine::Machine;
 use crate::records::*;
@@ -48,22 +48,23 @@ fn a_read_needs_memory_only_for_its_answer() {
     };
     let sorted = [SortTarget::Key, SortTarget::Mod, SortTarget::Value].map(|it| (best(it), 1));
     for (request, rows) in [(keys, KEYS), (newest, 1)].into_iter().chain(sorted) {
-        let allowance = &mut Allowance::new(VALUE_BYTES * 3 / 2);
-        let answer = range::within(machine.reader.store(), &request, allowance);
+        let response_budget = &mut ResponseBudget::new(VALUE_BYTES * 3 / 2);
+        let answer = range::within(machine.reader.store(), &request, response_budget);
         assert_eq!(answer.map(|it| it.rows.len()), Ok(rows), "{request:?}");
     }
 }
 
 #[test]
-fn a_read_that_exceeds_its_allowance_tells_what_it_needs() {
+fn a_read_that_exceeds_its_budget_tells_what_it_needs() {
     let machine = fill(Machine::new()).restart();
-    let read = |mut allowance| range::within(machine.reader.store(), &all(), &mut allowance);
-    let refused = read(Allowance::new(VALUE_BYTES).measuring_up_to(usize::MAX));
+    let read =
+        |mut response_budget| range::within(machine.reader.store(), &all(), &mut response_budget);
+    let refused = read(ResponseBudget::new(VALUE_BYTES).measuring_up_to(usize::MAX));
     let Err(Refusal::AnswerTooLarge { needed_bytes, .. }) = refused else {
         panic!("{refused:?}");
     };
     assert_eq!(needed_bytes / VALUE_BYTES, KEYS);
-    let answer = read(Allowance::new(needed_bytes)).expect("it fits");
+    let answer = read(ResponseBudget::new(needed_bytes)).expect("it fits");
     assert_eq!(answer.rows.len(), KEYS);
 }
 
@@ -87,16 +88,16 @@ fn members_with_different_memory_apply_a_write_alike() {
 }
 
 #[test]
-fn a_rehearsal_counts_only_the_branch_that_would_run() {
+fn a_dry_run_counts_only_the_branch_that_would_run() {
     let machine = fill(Machine::new());
     let greedy = || [op(delete_with_previous())];
     for (request, fits) in [
         (if_then_else([], greedy(), []), false),
         (if_then_else([], [], greedy()), true),
     ] {
-        assert!(rehearsal::is_needed(&request));
-        let allowance = &mut Allowance::new(VALUE_BYTES);
-        let rehearsed = rehearsal::rehearse(machine.reader.store(), &request, allowance);
-        assert_eq!(rehearsed.is_ok(), fits);
+        assert!(dry_run::is_needed(&request));
+        let response_budget = &mut ResponseBudget::new(VALUE_BYTES);
+        let measured = dry_run::measure_response(machine.reader.store(), &request, response_budget);
+        assert_eq!(measured.is_ok(), fits);
     }
 }

@@ -11,47 +11,47 @@ use super::cost_estimate::sum;
 use crate::kv::delete_range::previous_values;
 use crate::kv::range;
 use crate::kv::txn::{all_hold, branch};
-use crate::{Allowance, Refusal};
+use crate::{Refusal, ResponseBudget};
 
 /// A write whose answer has at most this many rows is not worth a second read.
 const FEW_ROWS: u64 = 8;
 
 /// Whether the response to a transaction may have more than a few rows. It looks only at the request.
 pub fn is_needed(request: &TxnRequest) -> bool {
-    most_rows(request) > FEW_ROWS
+    max_rows(request) > FEW_ROWS
 }
 
-/// Reads what the response to a transaction would contain now, and counts it in `allowance`. Writes nothing.
+/// Reads what the response to a transaction would contain now, and counts it in `response_budget`. Writes nothing.
 ///
 /// # Errors
 /// [`Refusal::AnswerTooLarge`]. Other errors are left to the write itself.
-pub fn rehearse(
+pub fn measure_response(
     read: &impl Read,
     request: &TxnRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<(), Refusal> {
-    let _refused_when_applied = read_all(read, request, allowance);
-    allowance.check()
+    let _refused_when_applied = read_all(read, request, response_budget);
+    response_budget.check()
 }
 
 fn read_all(
     read: &impl Read,
     request: &TxnRequest,
-    allowance: &mut Allowance,
+    response_budget: &mut ResponseBudget,
 ) -> Result<(), ReadError> {
     for op in branch(request, all_hold(read, request)?) {
         if let Some(Request::RequestTxn(nested)) = &op.request {
-            read_all(read, nested, allowance)?;
+            read_all(read, nested, response_budget)?;
         } else if let Some(range) = answered_range(op) {
-            range::select(read, &range, allowance)?;
+            range::select(read, &range, response_budget)?;
         }
     }
     Ok(())
 }
 
-fn most_rows(request: &TxnRequest) -> u64 {
+fn max_rows(request: &TxnRequest) -> u64 {
     let of_op = |op: &RequestOp| match (&op.request, answered_range(op)) {
-        (Some(Request::RequestTxn(nested)), _) => most_rows(nested),
+        (Some(Request::RequestTxn(nested)), _) => max_rows(nested),
         (_, None) => 0,
         (_, Some(range)) if range.range_end.is_empty() => 1,
         (_, Some(range)) if range.limit > 0 => range.limit.unsigned_abs(),

@@ -2,9 +2,9 @@
 
 use keystead_proto::internal::{Record, RecordKind};
 
-/// How long a record keeps its turn as more and more data waits for a flush.
+/// How long a record is still admitted as more and more data waits for a flush.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Urgency {
+pub enum Priority {
     /// Puts, transactions and a source's changes, which cause the backlog. They wait first.
     Bulk,
     /// Deletions, compactions, leases and all other requests of clients.
@@ -13,7 +13,7 @@ pub enum Urgency {
     Essential,
 }
 
-impl Urgency {
+impl Priority {
     pub(crate) fn of(record: &Record) -> Self {
         match record.kind() {
             RecordKind::Put | RecordKind::Txn | RecordKind::Follow => Self::Bulk,
@@ -23,7 +23,7 @@ impl Urgency {
         }
     }
 
-    /// The least urgency that may enter the log while `unflushed_bytes` wait for a flush. The last quarter of the limit is kept
+    /// The least priority that may enter the log while `unflushed_bytes` wait for a flush. The last quarter of the limit is kept
     /// free of bulk.
     pub(crate) fn least_admitted(unflushed_bytes: u64, limit_bytes: u64) -> Self {
         if unflushed_bytes > limit_bytes {

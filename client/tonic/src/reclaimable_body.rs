@@ -11,24 +11,24 @@ use keystead_client::mutex::Mutex;
 use tonic::Status;
 use tonic::body::Body;
 
-/// The owner's side of a lent body.
-pub(crate) struct Loan(Arc<Mutex<Option<Body>>>);
+/// Holds the body until its owner or the connection takes it.
+pub(crate) struct BodySlot(Arc<Mutex<Option<Body>>>);
 
 /// The connection's side. It takes the body at its first read.
-struct LentBody {
-    loan: Loan,
+struct ReclaimableBody {
+    body_slot: BodySlot,
     taken: Option<Body>,
 }
 
-impl Loan {
-    /// Lends `body`, and returns what to send in its place.
-    pub(crate) fn new(body: Body) -> (Loan, Body) {
+impl BodySlot {
+    /// Stores `body`, and returns what to send in its place.
+    pub(crate) fn new(body: Body) -> (BodySlot, Body) {
         let shared = Arc::new(Mutex::new(Some(body)));
-        let lent = LentBody {
-            loan: Loan(shared.clone()),
+        let reclaimable = ReclaimableBody {
+            body_slot: BodySlot(shared.clone()),
             taken: None,
         };
-        (Loan(shared), Body::new(lent))
+        (BodySlot(shared), Body::new(reclaimable))
     }
 
     /// Takes the body, unless the other side has.
@@ -37,7 +37,7 @@ impl Loan {
     }
 }
 
-impl http_body::Body for LentBody {
+impl http_body::Body for ReclaimableBody {
     type Data = Bytes;
     type Error = Status;
 
@@ -46,7 +46,7 @@ impl http_body::Body for LentBody {
         cx: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
         if self.taken.is_none() {
-            self.taken = self.loan.take();
+            self.taken = self.body_slot.take();
         }
         match &mut self.taken {
             Some(body) => Pin::new(body).poll_frame(cx),

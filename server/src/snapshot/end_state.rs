@@ -12,7 +12,7 @@ use super::source::Source;
 
 /// The state at the end of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct FileCut {
+pub struct EndState {
     /// The position in the log of the member that saved the file.
     pub position: u64,
     /// The store's revision.
@@ -33,22 +33,22 @@ pub struct FileCut {
 ///
 /// # Errors
 /// Every [`FileProblem`] except those of the digest.
-pub fn cut(path: &Path) -> Result<FileCut, FileError> {
+pub fn read_end_state(path: &Path) -> Result<EndState, FileError> {
     read(path, i64::MAX).map_err(|problem| problem.of(path))
 }
 
 /// The changes of keys at one revision of a snapshot file. `None` if a compaction may have removed some. Blocks.
 ///
 /// # Errors
-/// Those of [`cut`].
+/// Those of [`read_end_state`].
 pub fn rows_at(path: &Path, revision: i64) -> Result<Option<Vec<CopiedRow>>, FileError> {
-    let cut = read(path, revision).map_err(|problem| problem.of(path))?;
-    let rows = (cut.revision == revision).then_some(cut.last_rows);
-    Ok((revision > cut.compacted).then(|| rows.unwrap_or_default()))
+    let end = read(path, revision).map_err(|problem| problem.of(path))?;
+    let rows = (end.revision == revision).then_some(end.last_rows);
+    Ok((revision > end.compacted).then(|| rows.unwrap_or_default()))
 }
 
 /// Leaves out the rows after the revision `last`.
-fn read(path: &Path, last: i64) -> Result<FileCut, FileProblem> {
+fn read(path: &Path, last: i64) -> Result<EndState, FileProblem> {
     let buckets = Source::open(path, &Progress::default())?.buckets;
     let facts = buckets.facts()?;
     let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
@@ -76,7 +76,7 @@ fn read(path: &Path, last: i64) -> Result<FileCut, FileProblem> {
         id: *id,
         ttl_secs: lease.ttl_secs,
     });
-    Ok(FileCut {
+    Ok(EndState {
         position: facts.applied.0,
         revision,
         compacted,

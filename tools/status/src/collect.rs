@@ -16,7 +16,7 @@ use crate::status::{Role, Status};
 /// A hash reads the whole history, so the data of a larger store is not compared.
 const MAX_HASHED_BYTES: i64 = 1 << 30;
 
-/// How much a survey asks.
+/// How much to collect.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Depth {
     /// Statuses, member lists and metrics.
@@ -26,13 +26,13 @@ pub(crate) enum Depth {
 }
 
 /// A connection to one address, and what its member has reported.
-struct Visit {
+struct Probe {
     client: Client,
     found: Endpoint,
 }
 
 /// Returns the cluster if any endpoint told its status, and why each other address did not.
-pub(crate) async fn survey(
+pub(crate) async fn cluster_state(
     options: &ConnectOptions,
     depth: Depth,
 ) -> (Option<Cluster>, Vec<Error>) {
@@ -40,13 +40,13 @@ pub(crate) async fn survey(
         // One member is enough. If none starts, the visits tell why.
         let _unreachable = Client::connect(options.clone()).await;
     }
-    let (mut visits, mut failures) = visit_all(&options.endpoints, options).await;
+    let (mut probes, mut failures) = probe_all(&options.endpoints, options).await;
     // The endpoints may also list the standby of a cluster, or a member that has left it.
-    visits.sort_by_key(|Visit { found, .. }| {
+    probes.sort_by_key(|Probe { found, .. }| {
         let has_no_leader = found.status.answer.leader == 0;
         (found.members.is_none(), !found.is_primary(), has_no_leader)
     });
-    let Some(first) = visits.first().map(|it| it.found.clone()) else {
+    let Some(first) = probes.first().map(|it| it.found.clone()) else {
         return (None, failures);
     };
     let listed = members(&first);
@@ -54,26 +54,26 @@ pub(crate) async fn survey(
     let silent = failures.iter().map(|it| it.endpoint.clone());
     let silent = Vec::from_iter(silent.filter(|it| !urls.clone().any(|url| is_url_of(url, it))));
 
-    let has_responded = |id| visits.iter().any(|it| it.found.id() == id);
+    let has_responded = |id| probes.iter().any(|it| it.found.id() == id);
     let missing = listed.iter().filter(|it| !has_responded(it.id));
     let urls = missing.flat_map(|member| member.client_urls.iter().cloned());
     let urls = Vec::from_iter(urls.filter(|url| is_worth_a_call(url, &options.endpoints)));
-    let (more, failed) = visit_all(&urls, options).await;
+    let (more, failed) = probe_all(&urls, options).await;
     // From this machine, an advertised address such as localhost may lead to another server.
-    let is_listed = |visit: &Visit| listed.iter().any(|it| it.id == visit.found.id());
-    visits.extend(more.into_iter().filter(is_listed));
+    let is_listed = |probe: &Probe| listed.iter().any(|it| it.id == probe.found.id());
+    probes.extend(more.into_iter().filter(is_listed));
     failures.extend(failed);
 
-    let mut own = visits.iter().map(|it| &it.found);
+    let mut own = probes.iter().map(|it| &it.found);
     let leader =
         own.find(|it| it.id() == first.status.answer.leader && first.shares_cluster_with(it));
     let committed = leader.unwrap_or(&first).status.answer.raft_index;
     // Entries that were committed between two visits must not count as lag.
-    join_all(visits.iter_mut().map(Visit::refresh)).await;
+    join_all(probes.iter_mut().map(Probe::refresh)).await;
     if depth == Depth::Data {
-        add_hashes(&mut visits).await;
+        add_hashes(&mut probes).await;
     }
-    let endpoints = Vec::from_iter(visits.into_iter().map(|it| it.found));
+    let endpoints = Vec::from_iter(probes.into_iter().map(|it| it.found));
     let own = Vec::from_iter(
         endpoints
             .iter()
@@ -92,7 +92,7 @@ pub(crate) async fn survey(
 }
 
 /// Asks the members of each cluster for their hash at the highest revision that all of them have.
-async fn add_hashes(visits: &mut [Visit]) {
+async fn add_hashes(probes: &mut [Probe]) {
     let can_hash = |it: &Endpoint| {
         let Status { answer, role, .. } = &it.status;
         !answer.is_learner
@@ -100,14 +100,14 @@ async fn add_hashes(visits: &mut [Visit]) {
             && answer.db_size_in_use_bytes <= MAX_HASHED_BYTES
     };
     let common_revision = |own: &Endpoint| {
-        let all = visits.iter().map(|it| &it.found);
+        let all = probes.iter().map(|it| &it.found);
         let peers = Vec::from_iter(all.filter(|it| can_hash(it) && own.shares_cluster_with(it)));
         let revisions = peers.iter().map(|it| it.status.answer.header.revision);
         revisions.min().filter(|_| can_hash(own) && peers.len() > 1)
     };
-    let revisions = Vec::from_iter(visits.iter().map(|it| common_revision(&it.found)));
-    let hashing = visits.iter_mut().zip(revisions);
-    join_all(hashing.map(|(visit, revision)| visit.hash(revision))).await;
+    let revisions = Vec::from_iter(probes.iter().map(|it| common_revision(&it.found)));
+    let hashing = probes.iter_mut().zip(revisions);
+    join_all(hashing.map(|(probe, revision)| probe.hash(revision))).await;
 }
 
 /// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
@@ -125,19 +125,19 @@ fn is_url_of(url: &str, endpoint: &str) -> bool {
     url == endpoint || url.strip_prefix("http://") == Some(endpoint)
 }
 
-async fn visit_all(addresses: &[String], options: &ConnectOptions) -> (Vec<Visit>, Vec<Error>) {
-    let (mut visits, mut failures) = (Vec::new(), Vec::new());
-    let results = join_all(addresses.iter().map(|it| Visit::to(it, options))).await;
+async fn probe_all(addresses: &[String], options: &ConnectOptions) -> (Vec<Probe>, Vec<Error>) {
+    let (mut probes, mut failures) = (Vec::new(), Vec::new());
+    let results = join_all(addresses.iter().map(|it| Probe::to(it, options))).await;
     for (result, address) in results.into_iter().zip(addresses) {
         match result {
-            Ok(visit) => visits.push(visit),
+            Ok(probe) => probes.push(probe),
             Err(mut failure) => {
                 failure.endpoint.clone_from(address);
                 failures.push(failure);
             }
         }
     }
-    (visits, failures)
+    (probes, failures)
 }
 
 /// A learner lists only itself.
@@ -152,15 +152,15 @@ fn members(endpoint: &Endpoint) -> Vec<keystead_client::Member> {
     })
 }
 
-fn member(listed: keystead_client::Member, visits: &[&Endpoint], committed: u64) -> Member {
-    let visit = visits.iter().find(|it| it.id() == listed.id);
-    let applied = visit.map(|it| it.status.answer.raft_applied_index);
+fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64) -> Member {
+    let probe = probes.iter().find(|it| it.id() == listed.id);
+    let applied = probe.map(|it| it.status.answer.raft_applied_index);
     Member {
         id: listed.id,
-        state: match visit {
+        state: match probe {
             Some(_) => State::Up,
             None if listed.client_urls.is_empty() => State::Unstarted,
-            None => state_by_peers(listed.id, visits),
+            None => state_by_peers(listed.id, probes),
         },
         name: match listed.name.is_empty() {
             true => format!("{:x}", listed.id),
@@ -168,23 +168,23 @@ fn member(listed: keystead_client::Member, visits: &[&Endpoint], committed: u64)
         },
         urls: listed.client_urls,
         is_learner: listed.is_learner,
-        status: visit.map(|it| it.status.clone()),
-        metrics: visit.and_then(|it| it.metrics.clone()),
+        status: probe.map(|it| it.status.clone()),
+        metrics: probe.and_then(|it| it.metrics.clone()),
         lag_entries: applied.map(|applied| committed.saturating_sub(applied)),
     }
 }
 
 /// Decides about a member that did not answer. This machine may only lack a route to it, so its peers' view counts.
-fn state_by_peers(id: u64, visits: &[&Endpoint]) -> State {
+fn state_by_peers(id: u64, probes: &[&Endpoint]) -> State {
     let remote = format!("{id:x}");
-    let is_linked = visits.iter().any(|visit| match &visit.metrics {
+    let is_linked = probes.iter().any(|probe| match &probe.metrics {
         Some(metrics) => metrics
             .samples("etcd_network_active_peers")
             .any(|it| it.label("Remote") == remote && it.value > 0.0),
-        None => visit.status.answer.leader == id,
+        None => probe.status.answer.leader == id,
     });
     // A frozen process keeps its connections open.
-    let reaches_several = visits.windows(2).any(|two| two[0].id() != two[1].id());
+    let reaches_several = probes.windows(2).any(|two| two[0].id() != two[1].id());
     match (is_linked, reaches_several) {
         (false, _) => State::Down,
         (true, true) => State::Silent,
@@ -192,8 +192,8 @@ fn state_by_peers(id: u64, visits: &[&Endpoint]) -> State {
     }
 }
 
-impl Visit {
-    async fn to(address: &str, options: &ConnectOptions) -> Result<Visit, Error> {
+impl Probe {
+    async fn to(address: &str, options: &ConnectOptions) -> Result<Probe, Error> {
         let client = Client::connect(ConnectOptions {
             endpoints: vec![address.to_owned()],
             sync_interval: None,
@@ -213,7 +213,7 @@ impl Visit {
             metrics: metrics(address, options).await,
             hash: None,
         };
-        Ok(Visit { client, found })
+        Ok(Probe { client, found })
     }
 
     async fn refresh(&mut self) {

@@ -16,7 +16,11 @@ const SIGABRT: i32 = 6;
 /// Runs the test `name` in a child process.
 fn child(name: &str, cause: &str) -> Output {
     Command::new(std::env::current_exe().unwrap())
-        .args([&format!("tests::ending::{name}"), "--exact", "--nocapture"])
+        .args([
+            &format!("tests::fatal_errors::{name}"),
+            "--exact",
+            "--nocapture",
+        ])
         .env(CAUSE, cause)
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())

@@ -22,7 +22,7 @@ pub enum Pick {
 }
 
 /// The endpoints of a resolver, and what it remembers between two choices.
-pub(super) struct Chooser {
+pub(super) struct Picker {
     zone: Option<String>,
     avoid_for: Duration,
     endpoints: Arc<[Endpoint]>,
@@ -43,9 +43,9 @@ struct Candidates {
     oldest_report: Option<Instant>,
 }
 
-impl Chooser {
-    pub(super) fn new(zone: Option<String>, avoid_for: Duration) -> Chooser {
-        Chooser {
+impl Picker {
+    pub(super) fn new(zone: Option<String>, avoid_for: Duration) -> Picker {
+        Picker {
             zone,
             avoid_for,
             endpoints: Arc::default(),
@@ -171,24 +171,24 @@ mod tests {
         ('a'..).zip(metadata).map(endpoint).collect()
     }
 
-    fn chooser(zone: Option<&str>, metadata: &[Value]) -> Chooser {
+    fn picker(zone: Option<&str>, metadata: &[Value]) -> Picker {
         fastrand::seed(1);
-        let mut chooser = Chooser::new(zone.map(str::to_owned), AVOID_FOR);
-        chooser.replace(endpoints(metadata));
-        chooser
+        let mut picker = Picker::new(zone.map(str::to_owned), AVOID_FOR);
+        picker.replace(endpoints(metadata));
+        picker
     }
 
     /// The addresses of 1,000 choices.
-    fn choices(chooser: &mut Chooser, pick: Pick, now: Instant) -> Vec<String> {
+    fn choices(picker: &mut Picker, pick: Pick, now: Instant) -> Vec<String> {
         let choice = |_| {
-            let index = chooser.pick(pick, now).expect("there are endpoints");
-            chooser.endpoints[index].address.clone()
+            let index = picker.pick(pick, now).expect("there are endpoints");
+            picker.endpoints[index].address.clone()
         };
         (0..1000).map(choice).collect()
     }
 
-    fn chosen(chooser: &mut Chooser, pick: Pick, now: Instant) -> String {
-        BTreeSet::from_iter(choices(chooser, pick, now))
+    fn chosen(picker: &mut Picker, pick: Pick, now: Instant) -> String {
+        BTreeSet::from_iter(choices(picker, pick, now))
             .into_iter()
             .collect()
     }
@@ -196,29 +196,29 @@ mod tests {
     #[test]
     fn a_reported_address_is_avoided_for_a_while_unless_all_are() {
         for pick in PICKS {
-            let mut chooser = chooser(None, &[Value::Null, Value::Null]);
+            let mut picker = picker(None, &[Value::Null, Value::Null]);
             let start = Instant::now();
-            assert_eq!(chosen(&mut chooser, pick, start), "ab");
-            chooser.avoid("a", start);
-            assert_eq!(chosen(&mut chooser, pick, start), "b");
-            chooser.avoid("b", start + AVOID_FOR / 2);
-            assert_eq!(chosen(&mut chooser, pick, start + AVOID_FOR / 2), "ab");
-            assert_eq!(chosen(&mut chooser, pick, start + AVOID_FOR), "a");
-            chooser.avoid("b", start + AVOID_FOR);
-            assert_eq!(chosen(&mut chooser, pick, start + AVOID_FOR * 3 / 2), "a");
-            assert_eq!(chosen(&mut chooser, pick, start + AVOID_FOR * 2), "ab");
+            assert_eq!(chosen(&mut picker, pick, start), "ab");
+            picker.avoid("a", start);
+            assert_eq!(chosen(&mut picker, pick, start), "b");
+            picker.avoid("b", start + AVOID_FOR / 2);
+            assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR / 2), "ab");
+            assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR), "a");
+            picker.avoid("b", start + AVOID_FOR);
+            assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR * 3 / 2), "a");
+            assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR * 2), "ab");
         }
     }
 
     #[test]
     fn only_reports_of_current_addresses_are_kept() {
-        let mut chooser = chooser(None, &[Value::Null, Value::Null]);
+        let mut picker = picker(None, &[Value::Null, Value::Null]);
         for address in ["a", "b", "unknown"] {
-            chooser.avoid(address, Instant::now());
+            picker.avoid(address, Instant::now());
         }
-        assert_eq!(chooser.reported.len(), 2);
-        chooser.replace(endpoints(&[Value::Null]));
-        assert_eq!(Vec::from_iter(chooser.reported.keys()), ["a"]);
+        assert_eq!(picker.reported.len(), 2);
+        picker.replace(endpoints(&[Value::Null]));
+        assert_eq!(Vec::from_iter(picker.reported.keys()), ["a"]);
     }
 
     #[test]
@@ -226,12 +226,12 @@ mod tests {
         let zones = [json!({"zone": "x"}), json!({"zone": "y"}), Value::Null];
         for pick in PICKS {
             let now = Instant::now();
-            assert_eq!(chosen(&mut chooser(None, &zones), pick, now), "abc");
-            assert_eq!(chosen(&mut chooser(Some("z"), &zones), pick, now), "abc");
-            let mut chooser = chooser(Some("x"), &zones);
-            assert_eq!(chosen(&mut chooser, pick, now), "a");
-            chooser.avoid("a", now);
-            assert_eq!(chosen(&mut chooser, pick, now), "bc");
+            assert_eq!(chosen(&mut picker(None, &zones), pick, now), "abc");
+            assert_eq!(chosen(&mut picker(Some("z"), &zones), pick, now), "abc");
+            let mut picker = picker(Some("x"), &zones);
+            assert_eq!(chosen(&mut picker, pick, now), "a");
+            picker.avoid("a", now);
+            assert_eq!(chosen(&mut picker, pick, now), "bc");
         }
     }
 
@@ -247,7 +247,7 @@ mod tests {
             (json!(f64::MAX), json!(f64::MAX), 450..=550),
         ] {
             let weights = [json!({"weight": first}), json!({"weight": second})];
-            let choices = choices(&mut chooser(None, &weights), Pick::Weighted, Instant::now());
+            let choices = choices(&mut picker(None, &weights), Pick::Weighted, Instant::now());
             let count = choices.iter().filter(|address| *address == "a").count();
             assert!(per_thousand.contains(&count), "{weights:?}: {count}");
         }

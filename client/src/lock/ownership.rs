@@ -1,4 +1,4 @@
-//! Notifies a holder when its time is over: its session is lost, or its key is no longer its own. Guards and the runs
+//! Notifies a holder when its ownership ends: its session is lost, or its key is no longer its own. Guards and the runs
 //! of jobs both use it.
 
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
-use crate::session::clock::Moment;
+use crate::session::clock::BootInstant;
 use crate::session::task::SessionHandle;
 use crate::session_state::{Loss, SessionState};
 use crate::watch::Watch;
@@ -24,7 +24,7 @@ const WATCH_AFTER: Duration = Duration::from_millis(500);
 
 /// The time for which this process holds something through a key and a session. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Tenure {
+pub(crate) struct Ownership {
     session: Arc<SessionHandle>,
     end: watch::Sender<Option<End>>,
 }
@@ -34,7 +34,7 @@ pub(crate) struct Tenure {
 struct End {
     loss: Loss,
     /// When the next holder may start. `None` if only the session's lease is known to limit that.
-    handover: Option<Moment>,
+    handover: Option<BootInstant>,
 }
 
 /// What became of a holder's key.
@@ -45,10 +45,10 @@ pub(crate) enum KeyChange {
     TakenAway { lease: i64 },
 }
 
-impl Tenure {
-    pub(crate) fn new(session: Arc<SessionHandle>) -> Tenure {
+impl Ownership {
+    pub(crate) fn new(session: Arc<SessionHandle>) -> Ownership {
         let end = watch::Sender::new(None);
-        Tenure { session, end }
+        Ownership { session, end }
     }
 
     pub(crate) fn state(&self) -> SessionState {
@@ -76,26 +76,26 @@ impl Tenure {
 
     /// The time until the next holder may start, if no further renewal succeeds.
     pub(crate) fn time_left(&self) -> Duration {
-        let now = Moment::now();
+        let now = BootInstant::now();
         let of_lease = self.session.validity().until_expiry(now);
         let handover = self.end.borrow().and_then(|end| end.handover);
         handover.map_or(of_lease, |handover| of_lease.min(now.until(handover)))
     }
 
-    /// Ends the tenure at once, and with it the watch of the key.
+    /// Ends the ownership at once, and with it the watch of the key.
     pub(crate) fn end(&self) {
-        self.publish(Loss::Revoked, Some(Moment::now()));
+        self.publish(Loss::Revoked, Some(BootInstant::now()));
     }
 
     /// Keeps the first cause and the earliest handover.
-    fn publish(&self, loss: Loss, handover: Option<Moment>) {
+    fn publish(&self, loss: Loss, handover: Option<BootInstant>) {
         self.end.send_modify(|end| {
             let end = end.get_or_insert(End { loss, handover });
             end.handover = end.handover.into_iter().chain(handover).min();
         });
     }
 
-    /// Watches `key` until the tenure ends, and ends it when the key is deleted or `judge` finds a change in it.
+    /// Watches `key` until the ownership ends, and ends it when the key is deleted or `judge` finds a change in it.
     pub(crate) async fn watch(
         self,
         client: Client,
@@ -119,12 +119,12 @@ impl Tenure {
         match change {
             Some(KeyChange::Gone(loss)) => {
                 tracing::warn!(?key, "a lock was lost: its key was deleted or replaced");
-                self.publish(loss, Some(Moment::now()));
+                self.publish(loss, Some(BootInstant::now()));
             }
             Some(KeyChange::TakenAway { lease }) => {
                 tracing::warn!(?key, "a lock was lost: an operator released it");
                 self.publish(Loss::Revoked, None);
-                let asked = Moment::now();
+                let asked = BootInstant::now();
                 if let Ok(lease) = Box::pin(client.time_to_live(lease)).await {
                     let handover = asked.after(lease.remaining.unwrap_or_default());
                     self.publish(Loss::Revoked, Some(handover));

@@ -59,7 +59,7 @@ pub(super) enum Ended {
     AtLastPiece,
 }
 
-pub(super) struct Player {
+pub(super) struct Replayer {
     pub replay: Replay,
     /// The end of the last piece that was applied completely.
     pub mark: Mark,
@@ -98,8 +98,8 @@ impl<'a> Reading<'a> {
         Ok(None)
     }
 
-    pub(super) async fn load(&self, snapshot: &Snapshot) -> Result<Player, Error> {
-        let name = |number| self.chain.folder.snapshot(snapshot, Role::Part(number));
+    pub(super) async fn load(&self, snapshot: &Snapshot) -> Result<Replayer, Error> {
+        let name = |number| self.chain.dir.snapshot(snapshot, Role::Part(number));
         let read = async |number| layout::read(self.storage, self.identities, &name(number)).await;
         let mut parts = stream::iter(1..=snapshot.parts)
             .map(read)
@@ -109,7 +109,7 @@ impl<'a> Reading<'a> {
             file.write_all(&part?).map_err(Error::Temporary)?;
         }
         let replay = Replay::open(file.path(), self.scratch);
-        let player = Player {
+        let replayer = Replayer {
             replay: replay.map_err(|error| replay_error(name(1), error))?,
             mark: snapshot.mark,
             position: snapshot.mark.position,
@@ -117,25 +117,29 @@ impl<'a> Reading<'a> {
             current: snapshot.mark.time,
             snapshot: *snapshot,
         };
-        let checked = player.check_revision(snapshot.mark.revision);
+        let checked = replayer.check_revision(snapshot.mark.revision);
         checked.map_err(|fault| fault.of(name(1)))?;
-        Ok(player)
+        Ok(replayer)
     }
 
-    /// Applies pieces up to the limit. After an error the player must be dropped.
-    pub(super) async fn play(&mut self, player: &mut Player, limit: Limit) -> Result<Ended, Error> {
-        let (storage, identities, folder) = (self.storage, self.identities, self.chain.folder);
+    /// Applies pieces up to the limit. After an error the replayer must be dropped.
+    pub(super) async fn replay(
+        &mut self,
+        replayer: &mut Replayer,
+        limit: Limit,
+    ) -> Result<Ended, Error> {
+        let (storage, identities, dir) = (self.storage, self.identities, self.chain.dir);
         'path: loop {
             let read = async |piece| {
                 (
                     piece,
-                    layout::read_piece(storage, identities, &folder.piece(&piece)).await,
+                    layout::read_piece(storage, identities, &dir.piece(&piece)).await,
                 )
             };
-            let path = self.path(player.mark);
+            let path = self.path(replayer.mark);
             let mut pieces = stream::iter(path).map(read).buffered(READS_AT_ONCE);
             loop {
-                if player.mark.time >= limit.time || player.position >= limit.position {
+                if replayer.mark.time >= limit.time || replayer.position >= limit.position {
                     return Ok(Ended::AtLimit);
                 }
                 let Some((piece, entries)) = pieces.next().await else {
@@ -147,12 +151,12 @@ impl<'a> Reading<'a> {
                 };
                 self.intact.insert(piece);
                 for entry in &entries {
-                    let applied = player.apply(entry, limit);
-                    if !applied.map_err(|fault| fault.of(folder.piece(&piece)))? {
+                    let applied = replayer.apply(entry, limit);
+                    if !applied.map_err(|fault| fault.of(dir.piece(&piece)))? {
                         return Ok(Ended::AtLimit);
                     }
                 }
-                player.mark = piece.end;
+                replayer.mark = piece.end;
             }
         }
     }
@@ -190,7 +194,7 @@ impl Fault {
     }
 }
 
-impl Player {
+impl Replayer {
     /// The state that was reached, with a time that restores it.
     pub(super) fn point(&self) -> Point {
         Point {
@@ -199,7 +203,7 @@ impl Player {
         }
     }
 
-    /// Applies what the entry has after the player's place. Returns false at the limit.
+    /// Applies what the entry has after the replayer's place. Returns false at the limit.
     fn apply(&mut self, entry: &Entry, limit: Limit) -> Result<bool, Fault> {
         let (batch, received) = (&entry.batch, Time(entry.received_ms));
         let (after, end) = (batch.after.unwrap_or_default(), keystead_feed::end(batch));

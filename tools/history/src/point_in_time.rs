@@ -1,4 +1,4 @@
-//! Reads what keys were: from the cluster's history, or from a backup.
+//! Reads keys as they were at an earlier point in time: from the cluster's history, or from a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
