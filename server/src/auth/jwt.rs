@@ -1,6 +1,14 @@
 //! JSON Web Tokens (RFC 7519) in compact form, with etcd's claims: the user, the expiry time and
 //! the revision of users and roles. Any member with the key can verify them. A token cannot be
 //! revoked: it is valid until it expires or until users and roles change.
+//!
+//! No JWT crate supports all of etcd's sign methods on aws-lc-rs, which TLS already uses:
+//!
+//! - jsonwebtoken 12 has no ES512, and rejects the `EC PRIVATE KEY` files that etcd accepts.
+//! - jwt-simple 0.15 and jwt-compact 0.9 have no ES512; biscuit 0.8 and jwt 0.16 have no EdDSA.
+//! - josekit 0.10 has both, but requires OpenSSL.
+//!
+//! This file therefore encodes the token itself. aws-lc-rs computes and verifies all signatures.
 
 use std::fmt;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
