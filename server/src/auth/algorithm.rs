@@ -1,4 +1,4 @@
-//! The signature algorithms of tokens: their names in RFC 7518 and their implementation in `ring`.
+//! The signature algorithms of tokens: their names in RFC 7518 and their implementation in aws-lc-rs.
 //! `keys.rs` and `jwt.rs` use them.
 
 use std::fmt;
@@ -23,22 +23,22 @@ pub(super) enum Family {
         sign: &'static dyn RsaEncoding,
         verify: &'static dyn VerificationAlgorithm,
     },
-    /// ECDSA on one curve. `curve` is the algorithm identifier in its public keys.
+    /// ECDSA on one curve. `curve` is its OID.
     Ecdsa {
         sign: &'static EcdsaSigningAlgorithm,
         verify: &'static dyn VerificationAlgorithm,
-        curve: &'static [u8],
+        curve: &'static str,
     },
     /// Ed25519.
     Ed25519,
 }
 
-/// The start of the algorithm identifiers of public keys in DER, as far as it must match.
-pub(super) const RSA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01";
-pub(super) const ED25519: &[u8] = b"\x06\x03\x2b\x65\x70";
-const P256: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07";
-const P384: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x22";
-const P521: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x23";
+/// The OIDs of key algorithms and curves.
+pub(super) const RSA: &str = "1.2.840.113549.1.1.1";
+pub(super) const ED25519: &str = "1.3.101.112";
+const P256: &str = "1.2.840.10045.3.1.7";
+const P384: &str = "1.3.132.0.34";
+const P521: &str = "1.3.132.0.35";
 
 impl Algorithm {
     /// Returns the algorithm with a name such as `RS256`, or None if it is not known.

@@ -8,6 +8,8 @@ use aws_lc_rs::signature::{
 };
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, SubjectPublicKeyInfoDer};
+use x509_parser::oid_registry::OID_KEY_TYPE_EC_PUBLIC_KEY;
+use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo, X509Certificate};
 
 use super::algorithm::{self, Algorithm, Family};
 
@@ -83,11 +85,11 @@ impl Keys {
     fn pair(
         signer: Option<Result<Signer, KeyError>>,
         public: Option<&[u8]>,
-        kind: &[u8],
+        key_type: &str,
         verify: &'static dyn VerificationAlgorithm,
     ) -> Result<Self, KeyError> {
         let signer = signer.transpose()?;
-        let public = public.map(|pem| public_key(pem, kind)).transpose()?;
+        let public = public.map(|pem| public_key(pem, key_type)).transpose()?;
         let public = match (signer.as_ref().map(Signer::public_key), public) {
             (None, None) => return Err(KeyError::Missing),
             (Some(derived), Some(given)) if derived != given => return Err(KeyError::Mismatch),
@@ -137,77 +139,26 @@ fn ed25519(pem: &[u8]) -> Result<Ed25519KeyPair, KeyError> {
 }
 
 /// Returns the bits of a public key from a PEM file with the key or its certificate.
-fn public_key(pem: &[u8], kind: &[u8]) -> Result<Vec<u8>, KeyError> {
-    let (found, bits) = match SubjectPublicKeyInfoDer::from_pem_slice(pem) {
-        Ok(info) => Der(&info).public_key().map(own),
-        Err(_) => {
-            let certificate = CertificateDer::from_pem_slice(pem).map_err(|_| KeyError::NoPem)?;
-            Der(&certificate).certified_key().map(own)
-        }
+fn public_key(pem: &[u8], key_type: &str) -> Result<Vec<u8>, KeyError> {
+    if let Ok(der) = SubjectPublicKeyInfoDer::from_pem_slice(pem) {
+        let (_, info) = SubjectPublicKeyInfo::from_der(&der).map_err(|_| KeyError::Unfit)?;
+        return key_bits(&info, key_type);
     }
-    .ok_or(KeyError::Unfit)?;
-    Some(bits)
-        .filter(|_| found.starts_with(kind))
-        .ok_or(KeyError::Unfit)
+    let der = CertificateDer::from_pem_slice(pem).map_err(|_| KeyError::NoPem)?;
+    let (_, certificate) = X509Certificate::from_der(&der).map_err(|_| KeyError::Unfit)?;
+    key_bits(certificate.public_key(), key_type)
 }
 
-fn own((kind, bits): (&[u8], &[u8])) -> (Vec<u8>, Vec<u8>) {
-    (kind.to_vec(), bits.to_vec())
-}
-
-/// DER elements, each with a tag, a length and contents.
-struct Der<'a>(&'a [u8]);
-
-const BIT_STRING: u8 = 0x03;
-const SEQUENCE: u8 = 0x30;
-const FIRST: u8 = 0xa0;
-
-impl<'a> Der<'a> {
-    /// Returns the tag and contents of the next element.
-    fn next(&mut self) -> Option<(u8, &'a [u8])> {
-        let (&[tag, short], rest) = self.0.split_first_chunk()?;
-        let (length, rest) = if short < 0x80 {
-            (usize::from(short), rest)
-        } else {
-            let (bytes, rest) = rest.split_at_checked(usize::from(short & 0x7f))?;
-            let length = bytes.iter().try_fold(0usize, |sum, byte| {
-                Some(sum.checked_mul(256)? + usize::from(*byte))
-            })?;
-            (length, rest)
-        };
-        let (contents, rest) = rest.split_at_checked(length)?;
-        self.0 = rest;
-        Some((tag, contents))
+/// `key_type` is the OID of the curve for an EC key, and of the algorithm for other keys.
+fn key_bits(info: &SubjectPublicKeyInfo<'_>, key_type: &str) -> Result<Vec<u8>, KeyError> {
+    let parameters = info.algorithm.parameters.as_ref();
+    let found = if info.algorithm.algorithm == OID_KEY_TYPE_EC_PUBLIC_KEY {
+        parameters.and_then(|curve| Some(curve.as_oid().ok()?.to_id_string()))
+    } else {
+        Some(info.algorithm.algorithm.to_id_string())
+    };
+    if found.as_deref() != Some(key_type) {
+        return Err(KeyError::Unfit);
     }
-
-    /// Returns the contents of the next element, which must have this tag.
-    fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
-        self.next()
-            .filter(|(found, _)| *found == tag)
-            .map(|(_, contents)| contents)
-    }
-
-    /// Returns the algorithm and the key of X.509's `SubjectPublicKeyInfo`.
-    fn public_key(mut self) -> Option<(&'a [u8], &'a [u8])> {
-        let mut info = Der(self.take(SEQUENCE)?);
-        Some((info.take(SEQUENCE)?, info.bits()?))
-    }
-
-    /// Returns the algorithm and the key of an X.509 `Certificate`.
-    fn certified_key(mut self) -> Option<(&'a [u8], &'a [u8])> {
-        let mut certificate = Der(self.take(SEQUENCE)?);
-        let mut signed = Der(certificate.take(SEQUENCE)?);
-        // The version is absent in version 1. Then follow the serial number, the signature
-        // algorithm, the issuer, the validity and the subject.
-        let versioned = signed.next()?.0 == FIRST;
-        for _ in 0..4 + usize::from(versioned) {
-            signed.next()?;
-        }
-        signed.public_key()
-    }
-
-    /// Returns a bit string that has whole bytes.
-    fn bits(&mut self) -> Option<&'a [u8]> {
-        self.take(BIT_STRING)?.strip_prefix(&[0])
-    }
+    Ok(info.subject_public_key.data.to_vec())
 }
