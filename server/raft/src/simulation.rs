@@ -19,7 +19,7 @@ use crate::member_state::MemberState;
 use crate::serving::PeerListener;
 use crate::starting::open::StartError;
 
-pub use crate::peers::faulty_connection::{Endpoints, Fate, NetworkFaults, inject_faults};
+pub use crate::peers::faulty_connection::{Endpoints, NetworkFaults, WriteOutcome, inject_faults};
 pub use keystead_storage::blocking::enter;
 pub use keystead_storage::halt::take_halts;
 

@@ -9,7 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use keystead_raft::simulation::{Endpoints, Fate, NetworkFaults};
+use keystead_raft::simulation::{Endpoints, NetworkFaults, WriteOutcome};
 
 use crate::world::World;
 
@@ -94,34 +94,39 @@ impl LinkFaults {
 }
 
 impl NetworkFaults for LinkFaults {
-    fn fate(&self, ends: Endpoints, bytes: usize) -> Fate {
+    fn write_outcome(&self, ends: Endpoints, bytes: usize) -> WriteOutcome {
         for fault in self.between(ends) {
             let mut random = self.random.borrow_mut();
             let chance = random.u8(..100);
-            let (count, fate): (fn(&mut _) -> &mut u64, _) = match fault {
+            let (count, write_outcome): (fn(&mut _) -> &mut u64, _) = match fault {
                 LinkFault::Late if chance < 12 => (
                     |it: &mut crate::coverage::Coverage| &mut it.messages_late,
-                    Fate::Late(Duration::from_millis(random.u64(20..400))),
+                    WriteOutcome::Late(Duration::from_millis(random.u64(20..400))),
                 ),
                 LinkFault::Cut if chance < 6 => (
                     |it| &mut it.connections_cut,
-                    Fate::Cut(random.usize(..bytes)),
+                    WriteOutcome::Cut(random.usize(..bytes)),
                 ),
                 LinkFault::Silent if chance < 3 => {
-                    (|it| &mut it.connections_silent, Fate::Swallowed)
+                    (|it| &mut it.connections_silent, WriteOutcome::Swallowed)
                 }
-                LinkFault::Stalled => (|it| &mut it.connections_stalled, Fate::Swallowed),
+                LinkFault::Stalled => (|it| &mut it.connections_stalled, WriteOutcome::Swallowed),
                 LinkFault::Rejected | LinkFault::PortClosed => {
-                    (|it| &mut it.connections_cut, Fate::Cut(0))
+                    (|it| &mut it.connections_cut, WriteOutcome::Cut(0))
                 }
                 _ => continue,
             };
             let mut facts = self.world.lock();
             *count(&mut facts.coverage) += 1;
-            facts.note(|| format!("{fate:?} on a connection from {} to {}", ends.0, ends.1));
-            return fate;
+            facts.note(|| {
+                format!(
+                    "{write_outcome:?} on a connection from {} to {}",
+                    ends.0, ends.1
+                )
+            });
+            return write_outcome;
         }
-        Fate::Sent
+        WriteOutcome::Sent
     }
 
     fn refuses(&self, ends: Endpoints) -> bool {

@@ -111,7 +111,8 @@ impl Members {
     /// Whether a member has ever responded to a ping of this one, or acknowledged an entry.
     fn has_responded(&self, id: u64) -> bool {
         let progress = self.metrics().replication.unwrap_or_default();
-        matches!(progress.get(&id), Some(Some(_))) || self.peers.shared.witness.seen(id).is_some()
+        matches!(progress.get(&id), Some(Some(_)))
+            || self.peers.shared.older_copy_check.seen(id).is_some()
     }
 
     fn leads(&self) -> bool {

@@ -123,14 +123,14 @@ async fn greet(
 ) -> Result<OpenConnection, HandshakeError> {
     let OpenConnection { frames, writer } = &mut connection;
     let hello = Hello {
-        seen: shared.witness.seen(target),
+        seen: shared.older_copy_check.seen(target),
         claim: Some(shared.histories.claim(target)),
         ..hello(shared.me, target, line)
     };
     let welcome = exchange(&hello, frames, writer).await?;
     compare_histories(shared, target, &welcome).await?;
     let welcome = accepted(welcome)?;
-    shared.witness.check(target, welcome.seen);
+    shared.older_copy_check.check(target, welcome.seen);
     let newest = Format::numbered(welcome.newest_format);
     let met = shared.agreement.meet(target, newest);
     met.map_err(HandshakeError::Refused)?;

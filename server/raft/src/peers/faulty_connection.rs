@@ -22,7 +22,7 @@ pub type Endpoints = (IpAddr, IpAddr);
 
 /// What happens to a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Fate {
+pub enum WriteOutcome {
     /// It is delivered.
     Sent,
     /// It is delayed, with everything after it on this connection, as if a packet was lost and sent again.
@@ -36,7 +36,7 @@ pub enum Fate {
 /// Chooses the faults of all connections on a thread.
 pub trait NetworkFaults {
     /// Chooses what happens to the next write of `bytes` bytes (at least one).
-    fn fate(&self, endpoints: Endpoints, bytes: usize) -> Fate;
+    fn write_outcome(&self, endpoints: Endpoints, bytes: usize) -> WriteOutcome;
 
     /// Whether a new connection is refused.
     fn refuses(&self, endpoints: Endpoints) -> bool;
@@ -126,11 +126,13 @@ impl AsyncWrite for FaultyConnection {
             && !bytes.is_empty()
         {
             let endpoints = self.endpoints;
-            match with_faults(Fate::Sent, |faults| faults.fate(endpoints, bytes.len())) {
-                Fate::Sent => {}
-                Fate::Late(by) => self.send_state = SendState::Stalled(Box::pin(sleep(by))),
-                Fate::Swallowed => self.send_state = SendState::Swallows,
-                Fate::Cut(after) => {
+            match with_faults(WriteOutcome::Sent, |faults| {
+                faults.write_outcome(endpoints, bytes.len())
+            }) {
+                WriteOutcome::Sent => {}
+                WriteOutcome::Late(by) => self.send_state = SendState::Stalled(Box::pin(sleep(by))),
+                WriteOutcome::Swallowed => self.send_state = SendState::Swallows,
+                WriteOutcome::Cut(after) => {
                     self.send_state = SendState::Broken;
                     let part = &bytes[..after.min(bytes.len())];
                     if !part.is_empty() {

@@ -67,7 +67,7 @@ use dial_back::DialBacks;
 use histories::Histories;
 use inbound::Inbound;
 use last_addresses::LastAddresses;
-use older_copy::Witness;
+use older_copy::OlderCopyCheck;
 
 /// How long a peer may take to answer on the log's connection: its disk may be slow.
 const LOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -90,7 +90,7 @@ pub(crate) struct Shared {
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) agreement: Agreement,
     pub(crate) dial_backs: DialBacks,
-    pub(crate) witness: Witness,
+    pub(crate) older_copy_check: OlderCopyCheck,
     pub(crate) histories: Histories,
     /// Distinguishes this process from one that runs on a clone of its data.
     pub(crate) process: u64,
@@ -117,7 +117,11 @@ impl Shared {
                 log.clone(),
             ),
             process: random_id(),
-            witness: Witness::new(config.identity.member_id, log, member_state.clone()),
+            older_copy_check: OlderCopyCheck::new(
+                config.identity.member_id,
+                log,
+                member_state.clone(),
+            ),
             me: config.identity,
             tls: config.tls.clone(),
             timing: Timing {

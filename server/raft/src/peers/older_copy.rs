@@ -23,14 +23,14 @@ use crate::member_state::MemberState;
 use crate::types::type_config::LogId;
 
 /// Remembers what the other members have on disk, and checks what they remember of this one.
-pub(crate) struct Witness {
+pub(crate) struct OlderCopyCheck {
     me: u64,
     log: LogReader,
     member_state: Arc<MemberState>,
     seen: Mutex<BTreeMap<u64, Durable>>,
 }
 
-impl Witness {
+impl OlderCopyCheck {
     pub(super) fn new(me: u64, log: LogReader, member_state: Arc<MemberState>) -> Self {
         Self {
             me,

@@ -16,7 +16,7 @@ use crate::task::spawn;
 pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
     loop {
         let members = member_ids(&raft);
-        peers.shared.witness.retain(&members);
+        peers.shared.older_copy_check.retain(&members);
         let me = peers.shared.me.member_id;
         for other in members.into_iter().filter(|id| *id != me) {
             let peers = peers.clone();
@@ -26,7 +26,7 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
                     return;
                 };
                 if let Some(durable) = pong.durable {
-                    peers.shared.witness.note(other, durable);
+                    peers.shared.older_copy_check.note(other, durable);
                 }
                 // The connection may be older than the id of the incarnation.
                 let histories = &peers.shared.histories;

@@ -155,7 +155,9 @@ impl PeerServer {
             Ok(_) => self.shared.member_state.heard_leader(),
             Err(StreamAppendError::Conflict(entry)) if is_heartbeat => {
                 let leader = vote.leader_id.voted_for;
-                self.shared.witness.lacks_acknowledged(leader, entry);
+                self.shared
+                    .older_copy_check
+                    .lacks_acknowledged(leader, entry);
             }
             Err(_) => {}
         }
@@ -168,7 +170,7 @@ impl PeerServer {
         let flushed = flushed.map_or(0, |last| position_after(last.index));
         Pong {
             connected: self.peers.connected(),
-            durable: Some(self.shared.witness.durable(flushed)),
+            durable: Some(self.shared.older_copy_check.durable(flushed)),
             disks: Some(self.context.disks.report(ping)),
             leader_loss: *self.shared.leader_loss.lock(),
             claim: Some(self.shared.histories.claim(from)),

@@ -60,7 +60,7 @@ impl PeerServer {
         let response = Welcome {
             removed,
             cluster_format: agreement.in_use().number(),
-            seen: self.shared.witness.seen(hello.from),
+            seen: self.shared.older_copy_check.seen(hello.from),
             claim: Some(histories.claim(hello.from)),
             ..welcome(met.err())
         };

@@ -201,7 +201,7 @@ async fn connection(
     }
     // A cluster that was forced from a copy owes nothing to members that the copy does not know.
     if member_ids(&server.context.raft).contains(&hello.from) {
-        server.shared.witness.check(hello.from, hello.seen);
+        server.shared.older_copy_check.check(hello.from, hello.seen);
     }
     if hello.line() == Line::DialBack {
         let connection = OpenConnection { frames, writer };
