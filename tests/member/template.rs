@@ -4,13 +4,12 @@
 use std::fs;
 
 use keystead_client::{Access, Client, KeyRange, Op, Permission, Put, Txn};
-use keystead_tests::{Kind, Server, eventually, keystead, skip};
+use keystead_tests::{Kind, Process, Server, eventually, keystead, skip};
 use rustix::fs::{XattrFlags, getxattr, removexattr, setxattr};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::nameserver::process::Process;
 use crate::nameserver::{add, client, delete, on_each};
 
 const LIST: &str = "{{ service('services/api') | map(attribute='address') | join(' ') }}\n";

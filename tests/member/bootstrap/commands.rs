@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::net::Ipv4Addr;
 use std::process::{Command, Output};
 
-use keystead_tests::{Network, Server, oracle, resolving_by};
+use keystead_tests::{Server, free_address, oracle, resolving_by};
 
 use super::dns::{Dns, Zone};
 
@@ -32,7 +32,7 @@ fn assert_output(output: &Output, code: i32, on_stdout: &str, on_stderr: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_use_the_endpoints_from_dns() {
     let server = Server::keystead().await;
-    let closed = Network::addresses(1)[0].port();
+    let closed = free_address().port();
     let port = server.address().port();
     let zone = Zone::default()
         .host(HOST, Ipv4Addr::LOCALHOST)

@@ -12,7 +12,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use hickory_resolver::proto::op::ResponseCode;
 use keystead_proto::etcdserverpb::MemberListRequest;
-use keystead_tests::{Kind, Network, Server, Unary, eventually};
+use keystead_tests::{Kind, Server, Unary, eventually, free_addresses};
 
 use dns::{Dns, Zone};
 
@@ -26,7 +26,7 @@ struct Site {
 
 impl Site {
     fn new() -> Site {
-        let peers = Network::addresses(3);
+        let peers = free_addresses(3);
         Site { peers }
     }
 

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use keystead_proto::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, DeleteRangeRequest, PutRequest,
 };
-use keystead_tests::{Kind, Network, Server, Unary, eventually};
+use keystead_tests::{Kind, Server, Unary, eventually, free_address, free_addresses};
 
 use super::{PROGRAMS, assert_refused, member_list};
 
@@ -37,7 +37,7 @@ fn member(kind: Kind, name: &str, peer: SocketAddr, registry: &Server) -> Option
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_find_each_other_through_another_cluster() {
-    let peers = Network::addresses(4);
+    let peers = free_addresses(4);
     let mut lists = Vec::new();
     for registry in PROGRAMS {
         let Some(registry) = Server::start(registry, &[], &[]).await else {
@@ -71,7 +71,7 @@ async fn members_find_each_other_through_another_cluster() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_without_a_place_are_refused_with_the_errors_of_etcd() {
     let registry = Server::keystead().await;
-    let peer = Network::addresses(1)[0];
+    let peer = free_address();
     let other = |url| ("t/members/1", url);
     for (keys, why) in [
         (&[][..], "discovery: size key not found"),
@@ -114,7 +114,7 @@ async fn members_log_in_to_a_cluster_with_users() {
     grant.send(registry.channel()).await.expect("granted");
     let enable = AuthEnableRequest {};
     enable.send(registry.channel()).await.expect("enabled");
-    let peer = Network::addresses(1)[0];
+    let peer = free_address();
     for kind in PROGRAMS {
         let member = |password| {
             let mut member = member(kind, "m0", peer, &registry)?;

@@ -11,7 +11,7 @@ use keystead_client::serde_json::json;
 use keystead_client::{Client, Pick, Resolve, Resolver};
 use keystead_proto::health::health_client::HealthClient;
 use keystead_proto::health::{HealthCheckRequest, HealthCheckResponse};
-use keystead_tests::Server;
+use keystead_tests::{Link, Relay, Server};
 use keystead_tonic::BalancedChannel;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -23,7 +23,6 @@ use tonic_prost::ProstCodec;
 use tower::service_fn;
 
 use super::registry::connect;
-use super::relay::{Mode, Relay};
 use super::{TIMEOUT, eventually};
 
 /// A server that answers with its number. A request for the service `slow` waits until `release` has a permit.
@@ -212,12 +211,12 @@ async fn a_call_that_may_have_run_is_not_repeated_and_its_endpoint_is_avoided() 
     let running = tokio::spawn(call(channel.clone(), "slow"));
     one.receives(1).await;
     api.add(two.address(), 1).await;
-    one.relay.set(Mode::Cut);
+    one.relay.set(Link::Refuse);
     running
         .await
         .expect("no panic")
         .expect_err("its connection broke");
-    one.relay.set(Mode::Open);
+    one.relay.set(Link::Open);
     assert_eq!(answering(&channel).await, [2]);
     two.receives(20).await;
 }

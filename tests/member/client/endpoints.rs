@@ -4,9 +4,9 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use keystead_client::{Client, Outcome};
+use keystead_tests::{Link, Relay};
 use tokio::net::TcpListener;
 
-use super::relay::{Mode, Relay};
 use super::{client as connect, client_of, on_each};
 
 /// An address that refuses connections.
@@ -77,11 +77,11 @@ async fn the_client_leaves_an_endpoint_that_stops_answering_and_every_outcome_is
         write_until_answered(&client, &mut writes).await;
         // The client uses one of the two relays, so break both in turn.
         for relay in &relays {
-            relay.set(Mode::Swallow);
+            relay.set(Link::Discard);
             let begin = Instant::now();
             write_until_answered(&client, &mut writes).await;
             assert!(begin.elapsed() < BLACK_HOLE_LIMIT, "{:?}", begin.elapsed());
-            relay.set(Mode::Open);
+            relay.set(Link::Open);
             write_until_answered(&client, &mut writes).await;
         }
         check_outcomes(&connect(server), &writes).await;
@@ -96,7 +96,7 @@ async fn the_client_learns_endpoints_from_the_member_list() {
         let client = client_of([relay.address()]);
         let learned = client.sync_endpoints().await.expect("the member list");
         assert_eq!(learned, [format!("http://{}", server.address())]);
-        relay.set(Mode::Cut);
+        relay.set(Link::Refuse);
         client
             .put("k", "v")
             .await
@@ -116,13 +116,13 @@ async fn endpoints_that_break_in_turn_fail_no_read_and_every_outcome_is_correct(
         let mut writes = Vec::new();
         for round in 0..20 {
             write_until_answered(&client, &mut writes).await;
-            relays[round % 2].set(Mode::Cut);
+            relays[round % 2].set(Link::Refuse);
             client
                 .get("k0")
                 .await
                 .expect("the read uses the other endpoint");
             write_until_answered(&client, &mut writes).await;
-            relays[round % 2].set(Mode::Open);
+            relays[round % 2].set(Link::Open);
         }
         check_outcomes(&connect(server), &writes).await;
     })

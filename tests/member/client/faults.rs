@@ -6,11 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use keystead_client::{Call, Client, ConnectOptions, Error, Member, Telemetry, TelemetrySink};
-use keystead_tests::{Cluster, Kind, Link, is_long, kinds};
+use keystead_tests::{Cluster, Kind, Link, Relay, is_long, kinds};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
-use super::relay::{Mode, Relay};
 use super::workload::{TTL, Workload};
 use super::{TIMEOUT, client_of, eventually};
 
@@ -95,11 +94,11 @@ async fn clients_only_lose_time_when_the_leader_is_paused() {
 async fn clients_only_lose_time_when_the_leader_is_cut_off_silently() {
     with_fault_of_leader(
         |cluster, relays, leader| {
-            relays[leader].set(Mode::Swallow);
+            relays[leader].set(Link::Discard);
             cluster.network().isolate(leader, Link::Swallow);
         },
         async |cluster, relays, leader| {
-            relays[leader].set(Mode::Open);
+            relays[leader].set(Link::Open);
             relays[leader].break_connections();
             cluster.network().heal();
         },

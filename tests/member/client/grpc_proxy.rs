@@ -1,13 +1,12 @@
 //! The client behind `etcd grpc-proxy`, which passes on only some headers, and errors without their codes.
 
-use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use keystead_client::{
     Client, ConnectOptions, Credentials, KeyRange, Kind, Notice, Outcome, Put, Watch,
 };
 use keystead_tests::Kind::Etcd;
-use keystead_tests::{Server, free_address, oracle};
+use keystead_tests::{Process, Server, free_address, oracle};
 use tempfile::TempDir;
 
 /// The largest message between the proxy and the server.
@@ -15,7 +14,7 @@ const MESSAGE_BYTES: usize = 10_000;
 
 /// A process that ends with the test.
 struct Proxy {
-    process: Child,
+    _process: Process,
     _directory: TempDir,
 }
 
@@ -24,18 +23,17 @@ impl Proxy {
     fn start(server: &Server, credentials: Option<Credentials>, flags: &[&str]) -> (Proxy, Client) {
         let address = free_address();
         let directory = tempfile::tempdir().expect("a directory");
-        let process = Command::new(oracle("etcd").expect("the server runs"))
-            .args(["grpc-proxy", "start"])
-            .arg(format!("--endpoints={}", server.address()))
-            .arg(format!("--listen-addr={address}"))
-            .arg(format!("--data-dir={}", directory.path().display()))
-            .arg(format!("--max-send-bytes={MESSAGE_BYTES}"))
-            .arg(format!("--max-recv-bytes={MESSAGE_BYTES}"))
-            .args(flags)
-            .stderr(Stdio::null())
-            .spawn();
+        let own = [
+            format!("--endpoints={}", server.address()),
+            format!("--listen-addr={address}"),
+            format!("--data-dir={}", directory.path().display()),
+            format!("--max-send-bytes={MESSAGE_BYTES}"),
+            format!("--max-recv-bytes={MESSAGE_BYTES}"),
+        ];
+        let own = own.each_ref().map(String::as_str);
+        let arguments = [&["grpc-proxy", "start"], &own[..], flags].concat();
         let proxy = Proxy {
-            process: process.expect("the proxy starts"),
+            _process: Process::start(oracle("etcd").expect("the server runs"), &arguments),
             _directory: directory,
         };
         let client = Client::lazy(ConnectOptions {
@@ -46,13 +44,6 @@ impl Proxy {
             proxy,
             client.expect("a valid URL").with_deadline(super::TIMEOUT),
         )
-    }
-}
-
-impl Drop for Proxy {
-    fn drop(&mut self) {
-        let _ended = self.process.kill();
-        let _status = self.process.wait();
     }
 }
 

@@ -12,7 +12,7 @@ use keystead_client::{
 };
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use keystead_tests::{Server, Unary, oracle};
+use keystead_tests::{Link, Relay, Server, Unary, oracle};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::sync::watch;
@@ -21,7 +21,6 @@ use tokio::time::{Instant, timeout};
 use super::registry::{
     ADDRESS, KEY, connect, is_registered, lasting, register, wait_for_state, wait_for_watch,
 };
-use super::relay::{Mode, Relay};
 use super::watch::copy_directory;
 use super::{TIMEOUT, client_of, eventually, keys_below, on_each, on_each_with};
 
@@ -222,7 +221,7 @@ async fn the_registry_is_corrected_after_a_restore_that_does_not_lower_the_revis
             recovered.recover().await;
             wait_for_watch(&connect(server), &recovered.registration).await;
 
-            relay.set(Mode::Cut);
+            relay.set(Link::Refuse);
             server.kill();
             std::fs::remove_dir_all(&data).expect("the directory exists");
             copy_directory(&backup, &data);
@@ -244,7 +243,7 @@ async fn the_registry_is_corrected_after_a_restore_that_does_not_lower_the_revis
                 };
                 operator.compact(compact).await.expect("compacted");
             }
-            relay.set(Mode::Open);
+            relay.set(Link::Open);
             eventually("one current key of each endpoint", async || {
                 let api = operator.service("services/api").await.expect("a read");
                 let ([healthy], [_]) = (&api.healthy[..], &api.failing[..]) else {

@@ -14,10 +14,9 @@ use bytes::Bytes;
 use keystead_client::{
     Client, ConnectOptions, Event, EventKind, KeyRange, Kind, Notice, Watch, Watcher,
 };
-use keystead_tests::{Random, Server, is_long, oracle, seed};
+use keystead_tests::{Link, Random, Relay, Server, is_long, oracle, seed};
 use tokio::time::{sleep, timeout};
 
-use super::relay::{Mode, Relay};
 use super::{client as connect, on_each};
 
 /// The environment variable that gives a holder the URL of the server.
@@ -120,11 +119,15 @@ impl Holder {
                 self.signal("CONT");
             }
             _ => {
-                let mode = *random.pick(&[Mode::Swallow, Mode::Deafen, Mode::Cut]);
-                self.relay.set(mode);
+                let (requests, responses) = *random.pick(&[
+                    (Link::Discard, Link::Discard),
+                    (Link::Open, Link::Discard),
+                    (Link::Refuse, Link::Refuse),
+                ]);
+                self.relay.set_each(requests, responses);
                 sleep(duration).await;
                 self.relay.break_connections();
-                self.relay.set(Mode::Open);
+                self.relay.set(Link::Open);
             }
         }
     }

@@ -1,6 +1,5 @@
 //! Tests of the Rust client against whole members. Each test runs on Keystead, and in the long run also on etcd, and
-//! expects the same from both. There is one file per part of the client. `relay` is a proxy that breaks connections
-//! between a client and a member.
+//! expects the same from both. There is one file per part of the client.
 
 mod auth;
 mod balanced_channel;
@@ -27,7 +26,6 @@ mod once;
 mod pause;
 mod recipes;
 mod registry;
-mod relay;
 mod rotation;
 mod scan;
 mod session;

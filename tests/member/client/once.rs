@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use futures::future::{join, join_all};
 use keystead_client::{Client, Compare, KeyRange, Kind, Op, OpResult, Outcome, Put, Range, Txn};
+use keystead_tests::{Link, Relay};
 use tokio::time::timeout;
 
-use super::relay::{Mode, Relay};
 use super::{TIMEOUT, client, client_of, eventually, keys_below, on_each};
 
 /// A write that can be counted: the version of its key is the number of times that it was applied.
@@ -48,13 +48,13 @@ async fn fifty_transactions_with_lost_answers_are_applied_fifty_times() {
             let once = client_of_relay.once(txn);
             // Creates the slot and the connection, so that only the answer of the next transaction is lost.
             client_of_relay.once(mark("other")).run().await.expect("it succeeds");
-            relay.set(Mode::Deafen);
+            relay.set_each(Link::Open, Link::Discard);
             let lose = async {
                 eventually("the transaction to be applied", async || {
                     (version(&direct, "k").await >= time).then_some(())
                 })
                 .await;
-                relay.set(Mode::Open);
+                relay.set(Link::Open);
                 relay.break_connections();
             };
             let (ran, ()) = join(once.run(), lose).await;
@@ -175,15 +175,15 @@ async fn after_the_slot_is_lost_the_outcome_is_unknown_and_the_transaction_never
         assert_eq!(version(&direct, "k").await, 1);
 
         let once = client_of_relay.once(mark("k"));
-        relay.set(Mode::Deafen);
+        relay.set_each(Link::Open, Link::Discard);
         let lose = async {
             eventually("the transaction to be applied", async || {
                 (version(&direct, "k").await == 2).then_some(())
             })
             .await;
-            relay.set(Mode::Cut);
+            relay.set(Link::Refuse);
             revoke().await;
-            relay.set(Mode::Open);
+            relay.set(Link::Open);
         };
         let (ran, ()) = join(once.run(), lose).await;
         for error in [ran, once.run().await] {
@@ -211,7 +211,7 @@ async fn a_transaction_with_an_unknown_outcome_can_be_run_again_and_is_applied_o
         let once = client_of_relay
             .with_deadline(Duration::from_millis(800))
             .once(mark("k"));
-        relay.set(Mode::Deafen);
+        relay.set_each(Link::Open, Link::Discard);
         let error = once.run().await.expect_err("no answer comes");
         assert_eq!((error.outcome, error.retryable), (Outcome::Unknown, true));
         // A dropped call can be repeated like a failed one.
@@ -220,7 +220,7 @@ async fn a_transaction_with_an_unknown_outcome_can_be_run_again_and_is_applied_o
                 .await
                 .is_err()
         );
-        relay.set(Mode::Open);
+        relay.set(Link::Open);
         relay.break_connections();
         let ran = timeout(TIMEOUT, async {
             loop {

@@ -10,10 +10,9 @@ use keystead_client::{
     Client, Endpoint, EventKind, KeyRange, Loss, Notice, Pick, Process, Put, Range, Register,
     Registration, RegistrationState, Resolve, Resolver, Watch,
 };
-use keystead_tests::{Server, oracle};
+use keystead_tests::{Link, Relay, Server, oracle};
 use tokio::time::timeout;
 
-use super::relay::{Mode, Relay};
 use super::watch::copy_directory;
 use super::{TIMEOUT, client_of, eventually, keys_below, on_each};
 
@@ -298,9 +297,9 @@ async fn a_deletion_during_an_interruption_is_not_undone() {
         let operator = connect(server);
         let registration = register(&client, "services/api").await;
         wait_for_watch(&operator, &registration).await;
-        relay.set(Mode::Cut);
+        relay.set(Link::Refuse);
         operator.delete(KEY).await.expect("deleted");
-        relay.set(Mode::Open);
+        relay.set(Link::Open);
         wait_for_state(&registration, RegistrationState::Removed).await;
     })
     .await;

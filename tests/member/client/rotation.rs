@@ -9,14 +9,13 @@ use keystead_client::{
     Access, Check, Client, Endpoint, KeyRange, Kind, MaintenanceTarget, Permission, Pick, Put,
     Range, Register, Registration, Resolver,
 };
-use keystead_tests::oracle;
+use keystead_tests::{Link, Relay, oracle};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::health_checks::as_user;
 use super::registry::{ADDRESS, KEY, connect, is_registered, lasting, register, wait_for_state};
-use super::relay::{Mode, Relay};
 use super::{TIMEOUT, client_of, eventually, keys_below, on_each, on_each_with};
 
 fn instance(address: &str) -> MaintenanceTarget {
@@ -147,14 +146,14 @@ async fn maintenance_that_a_registration_has_missed_is_no_removal() {
         let operator = connect(server);
         let _registration = register(&client, "services/api").await;
         for target in [instance(ADDRESS), host("10.0.0.1")] {
-            relay.set(Mode::Cut);
+            relay.set(Link::Refuse);
             operator
                 .start_maintenance(&target, "")
                 .await
                 .expect("started");
             assert!(in_rotation(&operator).await.is_empty());
             operator.end_maintenance(&target).await.expect("ended");
-            relay.set(Mode::Open);
+            relay.set(Link::Open);
             eventually("the key", async || operator.get(KEY).await.ok()?).await;
         }
     })
@@ -174,12 +173,12 @@ async fn a_removal_outlasts_an_outage_and_ends_with_maintenance() {
         let registration = client.register_with(register).await.expect("registered");
         operator.delete(KEY).await.expect("deleted");
         wait_for_state(&registration, Removed).await;
-        relay.set(Mode::Cut);
+        relay.set(Link::Refuse);
         eventually("the loss", async || {
             matches!(registration.state(), Lost(_)).then_some(())
         })
         .await;
-        relay.set(Mode::Open);
+        relay.set(Link::Open);
         wait_for_state(&registration, Removed).await;
         assert!(in_rotation(&operator).await.is_empty());
 

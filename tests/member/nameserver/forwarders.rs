@@ -7,14 +7,14 @@ use std::path::Path;
 
 use hickory_resolver::proto::op::{Message, Query};
 use hickory_resolver::proto::rr::{Name, RecordType};
-use keystead_tests::{free_address, skip_unless_long};
+use keystead_tests::{Process, free_address, skip_unless_long};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::net::UdpSocket;
 use tokio::time::timeout;
 
 use super::TIMEOUT;
-use super::process::{Nameserver, Process};
+use super::process::Nameserver;
 use super::programs::{from_conda, installed, recipe};
 
 /// A running resolver.

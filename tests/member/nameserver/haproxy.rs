@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::net::SocketAddr;
 
-use keystead_tests::{eventually, free_address, skip_unless_long};
+use keystead_tests::{Process, eventually, free_address, skip_unless_long};
 use serde_json::json;
 use tempfile::NamedTempFile;
 
-use super::process::{Nameserver, Process, get};
+use super::process::{Nameserver, get};
 use super::programs::{installed, recipe};
 use super::{add, client, delete, on_each};
 

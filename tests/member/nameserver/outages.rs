@@ -1,12 +1,12 @@
 //! The nameserver while its cluster is down, refuses it, or has forgotten the changes that it missed.
 
 use keystead_client::{Access, Client, Compact, ConnectOptions, Credentials, KeyRange, Permission};
-use keystead_tests::{eventually, keystead};
+use keystead_tests::{Process, eventually, keystead};
 use rustix::process::Signal;
 use serde_json::Value;
 
 use super::dig::Dig;
-use super::process::{Nameserver, Process, get};
+use super::process::{Nameserver, get};
 use super::{add, client, connect_options, delete, on_each};
 
 #[tokio::test]

@@ -1,85 +1,10 @@
-//! Programs that end with their test, and the nameserver as one of them.
+//! The nameserver as a process.
 
-use std::ffi::OsStr;
-use std::fs;
 use std::net::SocketAddr;
-use std::process::{Child, Command, ExitStatus, Stdio};
 
 use http::Request;
-use keystead_tests::{Server, eventually, free_address, http, keystead};
-use rustix::process::{Pid, Signal, kill_process};
+use keystead_tests::{Process, Server, eventually, free_address, http, keystead};
 use serde_json::Value;
-use tempfile::NamedTempFile;
-use tokio::net::TcpStream;
-
-/// A running program. Its output is printed if the test fails.
-pub struct Process {
-    child: Child,
-    log: NamedTempFile,
-}
-
-impl Process {
-    pub fn start(program: impl AsRef<OsStr>, arguments: &[&str]) -> Process {
-        let log = NamedTempFile::new().expect("a temporary file");
-        let output = || log.as_file().try_clone().expect("a descriptor");
-        // With setpriv, the kernel kills the program if the test process dies.
-        let child = Command::new("setpriv")
-            .args(["--pdeathsig", "KILL"])
-            .arg(program)
-            .args(arguments)
-            .stdin(Stdio::null())
-            .stdout(output())
-            .stderr(output())
-            .spawn();
-        let child = child.expect("the program starts");
-        Process { child, log }
-    }
-
-    pub fn log(&self) -> String {
-        fs::read_to_string(self.log.path()).expect("the log is text")
-    }
-
-    /// Waits until the log contains `text`.
-    pub async fn logs(&self, text: &str) {
-        eventually(text, async || self.log().contains(text).then_some(())).await;
-    }
-
-    /// Waits until the program accepts connections.
-    pub async fn listens(&mut self, address: SocketAddr) {
-        eventually("the program to listen", async || {
-            assert_eq!(self.child.try_wait().expect("its status"), None);
-            TcpStream::connect(address).await.ok()
-        })
-        .await;
-    }
-
-    pub fn signal(&self, signal: Signal) {
-        kill_process(Pid::from_child(&self.child), signal).expect("the program runs");
-    }
-
-    /// Stops a program that must end its own workers.
-    pub fn terminate(&mut self) {
-        if let Ok(None) = self.child.try_wait() {
-            self.signal(Signal::TERM);
-            let _ = self.child.wait();
-        }
-    }
-
-    pub async fn ended(&mut self) -> ExitStatus {
-        let status = async || self.child.try_wait().expect("its status");
-        eventually("the program's end", status).await
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() {
-            println!("{}", self.log());
-        }
-    }
-}
 
 /// A running `keystead dns`.
 pub struct Nameserver {

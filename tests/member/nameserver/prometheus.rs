@@ -3,10 +3,10 @@
 use std::fs;
 
 use http::Request;
-use keystead_tests::{Server, eventually, free_address, http, skip_unless_long};
+use keystead_tests::{Process, Server, eventually, free_address, http, skip_unless_long};
 use serde_json::{Value, json};
 
-use super::process::{Nameserver, Process, get};
+use super::process::{Nameserver, get};
 use super::programs::{installed, recipe};
 use super::{add, add_failing, client, on_each};
 

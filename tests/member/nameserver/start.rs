@@ -2,10 +2,10 @@
 
 use std::net::{TcpListener, UdpSocket};
 
-use keystead_tests::{Server, free_address, keystead};
+use keystead_tests::{Process, Server, free_address, keystead};
 use rustix::process::Signal;
 
-use super::process::{Nameserver, Process};
+use super::process::Nameserver;
 
 #[tokio::test]
 async fn bad_options_are_refused_with_their_cause() {

@@ -5,7 +5,8 @@ use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
-use keystead_tests::{Server, eventually, free_address, keystead};
+use keystead_tests::{Process, Server, eventually, free_address, keystead};
+use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -13,7 +14,7 @@ use super::instance::Instance;
 use super::load::Entrance;
 use crate::nameserver::forwarders::{Forwarder, configure};
 use crate::nameserver::haproxy::DEFAULTS;
-use crate::nameserver::process::{Nameserver, Process, get};
+use crate::nameserver::process::{Nameserver, get};
 use crate::nameserver::programs::{from_conda, installed, recipe};
 
 /// The running programs, and the entrances that they offer.
@@ -206,7 +207,10 @@ impl Fronts {
 impl Drop for Fronts {
     fn drop(&mut self) {
         self.processes.clear();
-        self.nginxes.iter_mut().for_each(Process::terminate);
+        // nginx stops its workers only after SIGTERM.
+        for nginx in &mut self.nginxes {
+            nginx.stop(Signal::TERM);
+        }
     }
 }
 

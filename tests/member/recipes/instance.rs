@@ -4,13 +4,12 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use keystead_tests::{Server, eventually, keystead};
+use keystead_tests::{Process, Server, eventually, keystead};
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
 use crate::nameserver::client;
-use crate::nameserver::process::Process;
 
 pub struct Instance {
     pub address: SocketAddr,

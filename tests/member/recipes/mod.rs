@@ -7,11 +7,11 @@ mod load;
 
 use std::time::{Duration, Instant};
 
-use keystead_tests::{Server, free_address, keystead, skip_unless_long};
+use keystead_tests::{Process, Server, free_address, keystead, skip_unless_long};
 use tokio::time::sleep;
 
 use crate::nameserver::client;
-use crate::nameserver::process::{Nameserver, Process};
+use crate::nameserver::process::Nameserver;
 use fronts::Fronts;
 use instance::Instance;
 use load::Load;

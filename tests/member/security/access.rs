@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_client::Kind;
-use keystead_tests::eventually;
+use keystead_tests::{Deployment, eventually};
 
 use super::caller::{Caller, NO_RESPONSE, Outcome};
 use super::methods::{DIAGNOSTIC, DISRUPTIVE, Method, Needs};
-use super::site::Site;
 
 /// The value of the key `secret`.
 const SECRET: &str = "only-root-reads-this";
@@ -67,7 +66,7 @@ enum State {
 
 #[tokio::test]
 async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
-    let mut site = Site::running(3).await;
+    let mut site = Deployment::running(3).await;
     add_callers(&site);
     site.until_served("revoked", 3).await;
     site.kill(3);
@@ -118,7 +117,7 @@ async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
 
 #[tokio::test]
 async fn no_caller_exceeds_its_permissions_at_a_learner() {
-    let mut site = Site::running(1).await;
+    let mut site = Deployment::running(1).await;
     add_callers(&site);
     site.run("user delete deleted");
     site.run("user delete deleted-http");
@@ -140,7 +139,7 @@ async fn no_caller_exceeds_its_permissions_at_a_learner() {
 #[tokio::test]
 async fn require_auth_holds_at_a_standby_of_an_open_source_and_after_its_promotion() {
     let source = keystead_tests::Server::keystead().await;
-    let (issuer, mut site) = (Site::running(1).await, Site::init(1));
+    let (issuer, mut site) = (Deployment::running(1).await, Deployment::init(1));
     issuer.run("cert user cluster worker --prefix app/");
     copy_certificates(&issuer, &site);
     site.configure(1, &format!("standby-of: http://{}", source.address()));
@@ -160,7 +159,7 @@ async fn require_auth_holds_at_a_standby_of_an_open_source_and_after_its_promoti
 
 #[tokio::test]
 async fn a_password_is_refused_for_a_user_who_cannot_have_one() {
-    let site = Site::running(1).await;
+    let site = Deployment::running(1).await;
     let refusal = site
         .client("admin", 1)
         .change_password("root", "secret")
@@ -171,7 +170,7 @@ async fn a_password_is_refused_for_a_user_who_cannot_have_one() {
     );
 }
 
-fn add_callers(site: &Site) {
+fn add_callers(site: &Deployment) {
     site.run(&format!("put secret {SECRET}"));
     for (name, options) in [
         ("anonymous", "--gateway"),
@@ -205,19 +204,19 @@ fn add_callers(site: &Site) {
 }
 
 /// Another cluster of one member, which the profiles of `site` can reach.
-fn with_certificates_of(site: &Site) -> Site {
-    let other = Site::init(1);
+fn with_certificates_of(site: &Deployment) -> Deployment {
+    let other = Deployment::init(1);
     copy_certificates(site, &other);
     other
 }
 
-fn copy_certificates(from: &Site, to: &Site) {
+fn copy_certificates(from: &Deployment, to: &Deployment) {
     for file in ["m1/ca.crt", "m1/server.crt", "m1/server.key"] {
         fs::copy(from.path(file), to.path(file)).expect(file);
     }
 }
 
-async fn check(site: &Site, host: &str, state: State) {
+async fn check(site: &Deployment, host: &str, state: State) {
     let methods = Method::all(&site.peer_url(1));
     let callers =
         CALLERS.map(|(profile, most)| check_caller(site, host, state, profile, most, &methods));
@@ -226,7 +225,7 @@ async fn check(site: &Site, host: &str, state: State) {
 }
 
 async fn check_caller(
-    site: &Site,
+    site: &Deployment,
     host: &str,
     state: State,
     profile: &str,

@@ -4,15 +4,24 @@ use std::fs;
 use std::time::Duration;
 
 use keystead_client::Kind;
-use keystead_tests::eventually;
+use keystead_tests::{Deployment, eventually};
 
 use super::caller::Caller;
-use super::site::Site;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
+/// Copies a profile to where no command changes it. Returns the copy's name in `cluster/`.
+fn leak(site: &Deployment, name: &str) -> String {
+    let copy = format!("../leaked-{name}");
+    fs::create_dir(site.path(&copy)).expect("a new directory");
+    for entry in fs::read_dir(site.path(name)).expect(name).flatten() {
+        fs::copy(entry.path(), site.path(&copy).join(entry.file_name())).expect("a copy");
+    }
+    copy
+}
+
 /// Waits until a member rejects a profile's certificate, for a reason with these words.
-async fn until_rejected(site: &Site, profile: &str, number: usize, reason: &str) {
+async fn until_rejected(site: &Deployment, profile: &str, number: usize, reason: &str) {
     let rejected = async || {
         // The client repeats a rejected handshake until its deadline, and then reports the cause.
         let client = site
@@ -26,9 +35,9 @@ async fn until_rejected(site: &Site, profile: &str, number: usize, reason: &str)
 
 #[tokio::test]
 async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart() {
-    let mut site = Site::running(3).await;
+    let mut site = Deployment::running(3).await;
     site.run("cert user cluster worker --prefix app/");
-    let leaked = site.leak("worker");
+    let leaked = leak(&site, "worker");
     let mut open = Vec::new();
     for number in 1..=3 {
         open.push(Caller::connect(&site.path(&leaked), &site.host(number), LIMIT).await);
@@ -80,9 +89,9 @@ async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart()
 
 #[tokio::test]
 async fn a_name_that_is_used_again_shares_nothing_with_its_earlier_user() {
-    let site = Site::running(1).await;
+    let site = Deployment::running(1).await;
     site.run("cert user cluster worker --prefix billing/");
-    let leaked = site.leak("worker");
+    let leaked = leak(&site, "worker");
     site.run("user delete worker");
     site.run("user add worker --no-password");
     until_rejected(&site, &leaked, 1, "revoked").await;
@@ -114,7 +123,7 @@ async fn a_name_that_is_used_again_shares_nothing_with_its_earlier_user() {
 
 #[tokio::test]
 async fn a_user_who_deletes_itself_is_deleted_although_that_closes_its_connection() {
-    let site = Site::running(1).await;
+    let site = Deployment::running(1).await;
     site.run("cert user cluster ops --role root");
     site.client("ops", 1).delete_user("ops").await.ok();
     let is_deleted = async || (!site.run("user list").contains("ops")).then_some(());
@@ -123,8 +132,8 @@ async fn a_user_who_deletes_itself_is_deleted_although_that_closes_its_connectio
 
 #[tokio::test]
 async fn a_removal_revokes_the_member_and_a_refused_one_does_not() {
-    let mut site = Site::running(1).await;
-    let members = async |site: &Site| {
+    let mut site = Deployment::running(1).await;
+    let members = async |site: &Deployment| {
         site.client("admin", 1)
             .members()
             .await
@@ -141,7 +150,7 @@ async fn a_removal_revokes_the_member_and_a_refused_one_does_not() {
     site.until_served("admin", 2).await;
     let remove = format!("--endpoints {} member remove {first:x}", site.host(1));
     eventually("the removal", async || site.try_run(&remove).ok()).await;
-    eventually("m1 to exit", async || site.has_exited(1).then_some(())).await;
+    site.member(1).ended().await;
     site.kill(1);
 
     // Its certificate does not bring it back, not even as a new member.
@@ -155,7 +164,7 @@ async fn a_removal_revokes_the_member_and_a_refused_one_does_not() {
         1,
         &format!("initial-cluster: m1={one},m2={two}\ninitial-cluster-state: existing"),
     );
-    let rejections = |site: &Site| {
+    let rejections = |site: &Deployment| {
         site.log(2)
             .matches("the certificate of the member m1 is revoked")
             .count()
@@ -177,8 +186,8 @@ async fn a_removal_revokes_the_member_and_a_refused_one_does_not() {
 
 #[tokio::test]
 async fn a_lost_admin_profile_is_replaced_and_revoked() {
-    let site = Site::running(1).await;
-    let lost = site.leak("admin");
+    let site = Deployment::running(1).await;
+    let lost = leak(&site, "admin");
     for (words, reason) in [
         ("cert revoke cluster admin", "would lock you out"),
         ("cert revoke cluster root --superseded", "revoke admin"),
@@ -203,13 +212,13 @@ async fn a_lost_admin_profile_is_replaced_and_revoked() {
 
 #[tokio::test]
 async fn each_step_of_a_ca_rotation_works_with_the_files_of_the_step_before() {
-    let mut site = Site::running(2).await;
+    let mut site = Deployment::running(2).await;
     site.run("cert user cluster gone --prefix app/");
     site.run("cert revoke cluster gone");
     let mut before = String::new();
     for step in ["prepare", "switch", "finish"] {
         fs::remove_dir_all(site.path("../leaked-admin")).ok();
-        before = site.leak("admin");
+        before = leak(&site, "admin");
         site.run(&format!("cert rotate-ca cluster {step}"));
         // The restart makes the members connect with the new files.
         site.kill(2);

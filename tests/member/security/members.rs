@@ -2,16 +2,16 @@
 
 use std::fs;
 
-use super::site::Site;
+use keystead_tests::Deployment;
 
-fn configuration(site: &Site, number: usize) -> String {
+fn configuration(site: &Deployment, number: usize) -> String {
     let file = site.path(&format!("m{number}/keystead.yaml"));
     fs::read_to_string(file).expect("a configuration")
 }
 
 #[tokio::test]
 async fn members_that_a_forced_recovery_has_dropped_are_replaced_and_revoked() {
-    let mut site = Site::running(3).await;
+    let mut site = Deployment::running(3).await;
     let compared = "Data:     compared at revision";
     site.until_printed("status", compared).await;
     // An operator recovers two members by mistake.
@@ -53,7 +53,7 @@ async fn members_that_a_forced_recovery_has_dropped_are_replaced_and_revoked() {
 
 #[tokio::test]
 async fn a_member_that_was_restored_without_its_configuration_gets_its_address_back() {
-    let mut site = Site::running(1).await;
+    let mut site = Deployment::running(1).await;
     site.run("snapshot save saved.db");
     site.kill(1);
     fs::remove_dir_all(site.path("m1/data")).expect("removed");

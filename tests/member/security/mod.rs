@@ -6,5 +6,4 @@ mod certificates;
 mod members;
 mod methods;
 mod secrets;
-mod site;
 mod standbys;

@@ -7,10 +7,9 @@ use std::process::Command;
 use std::time::Duration;
 
 use keystead_client::{ConnectOptions, Credentials, Identity};
-use keystead_tests::{Kind, Server, eventually, http, keystead, output_of};
+use keystead_tests::{Deployment, Kind, Server, eventually, http, keystead, output_of};
 
 use super::caller::Caller;
-use super::site::Site;
 
 /// Every planted secret contains this.
 const PLANTED: &str = "PLANTED";
@@ -201,7 +200,7 @@ async fn no_route_or_log_of_a_standby_shows_the_password_of_its_source() {
 
 #[tokio::test]
 async fn the_debug_log_has_no_password_token_or_private_key() {
-    let mut site = Site::init(1);
+    let mut site = Deployment::init(1);
     site.configure(1, "log-level: debug");
     site.start(1);
     site.until_served("admin", 1).await;

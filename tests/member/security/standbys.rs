@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::site::Site;
+use keystead_tests::Deployment;
 
 /// Runs a command with a profile of the directory.
 fn at(profile: &str, words: &str) -> String {
@@ -10,7 +10,7 @@ fn at(profile: &str, words: &str) -> String {
 }
 
 /// Creates a site whose only member has this number, and starts it.
-fn add_site(site: &mut Site, name: &str, number: usize, options: &str) {
+fn add_site(site: &mut Deployment, name: &str, number: usize, options: &str) {
     let host = site.host(number);
     site.run(&format!(
         "cert standby cluster {name} m{number}={host}{options}"
@@ -18,13 +18,13 @@ fn add_site(site: &mut Site, name: &str, number: usize, options: &str) {
     site.start(number);
 }
 
-fn restart(site: &mut Site, number: usize) {
+fn restart(site: &mut Deployment, number: usize) {
     site.kill(number);
     site.start(number);
 }
 
 /// Writes as the application, and waits until these sites have the value.
-async fn write(site: &Site, value: &str, sites: &[&str]) {
+async fn write(site: &Deployment, value: &str, sites: &[&str]) {
     let put = at("worker", &format!("put app/key {value}"));
     site.until_printed(&put, "OK").await;
     for name in sites {
@@ -35,8 +35,7 @@ async fn write(site: &Site, value: &str, sites: &[&str]) {
 
 #[tokio::test]
 async fn profiles_and_further_standbys_follow_a_promotion_and_the_failback() {
-    let mut site = Site::running(1).await;
-    site.reserve(3);
+    let mut site = Deployment::running(1).await;
     site.run("cert user cluster worker --prefix app/");
     add_site(&mut site, "dr", 2, "");
     add_site(&mut site, "far", 3, "");
@@ -72,8 +71,7 @@ async fn profiles_and_further_standbys_follow_a_promotion_and_the_failback() {
 
 #[tokio::test]
 async fn a_lost_site_is_rebuilt_as_a_standby_and_its_old_members_are_revoked() {
-    let mut site = Site::running(1).await;
-    site.reserve(4);
+    let mut site = Deployment::running(1).await;
     site.run("cert user cluster worker --prefix app/");
     add_site(&mut site, "dr", 2, "");
     write(&site, "first", &["dr"]).await;

@@ -1,7 +1,6 @@
 //! A cluster of real processes on this machine, of Keystead or etcd. Each member has a data directory, free ports and a
 //! relay through which the other members reach it. The cluster stops when it is dropped.
 
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::kv_client::KvClient;
@@ -12,7 +11,8 @@ use tonic::transport::Channel;
 use tonic::{Response, Status};
 
 use crate::network::Network;
-use crate::server::{Kind, Server, free_address};
+use crate::ports::free_addresses;
+use crate::server::{Kind, Server};
 
 /// How long a cluster may take to agree once no fault is left.
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -80,8 +80,7 @@ impl Cluster {
     ) -> Option<Cluster> {
         kind.build().await;
         let members = founders + spares;
-        let relays = Network::addresses(members);
-        let peers: Vec<SocketAddr> = (0..members).map(|_| free_address()).collect();
+        let (relays, peers) = (free_addresses(members), free_addresses(members));
         let advertised = match route {
             Route::Relayed => &relays,
             Route::Direct => &peers,
@@ -104,7 +103,7 @@ impl Cluster {
         let pids = servers.iter().map(Server::watched_pid).collect();
         Some(Cluster {
             kind,
-            network: Network::start(relays, &peers, pids).await,
+            network: Network::start(&relays, &peers, pids).await,
             members: servers,
         })
     }

@@ -3,15 +3,24 @@
 
 mod cgroup;
 mod cluster;
+mod deployment;
 mod dialer;
 mod network;
+mod ports;
+mod process;
 mod program;
+mod relay;
 mod server;
 mod waiting;
 
 pub use cgroup::MemoryCgroup;
 pub use cluster::Cluster;
-pub use network::{Link, Network};
+pub use deployment::Deployment;
+pub use network::Network;
+pub use ports::{MAX_CONSECUTIVE_PORTS, free_address, free_addresses, free_ports};
+pub use process::Process;
 pub use program::output_of;
-pub use server::{Kind, Server, free_address, keystead, resolving_by};
+pub use relay::Relay;
+pub use relay::route::{Link, Trap};
+pub use server::{Kind, Server, keystead, resolving_by};
 pub use waiting::eventually;

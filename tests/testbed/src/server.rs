@@ -1,27 +1,28 @@
 //! A server process on free ports of 127.0.0.1, with its data in a temporary directory. It is killed when it is
 //! dropped.
 
+use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fs::File;
-use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::net::SocketAddr;
+use std::path::{self, Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
 use keystead_harness::{build_oracle, oracle};
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
-use rustix::io::retry_on_intr;
-use rustix::process::{Pid, WaitId, WaitIdOptions, waitid};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::cgroup::MemoryCgroup;
+use crate::ports::free_address;
+use crate::process::{Process, read_log};
 
-/// How long a server may take to start or to stop.
+/// How long a server may take to start.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The program that a [`Server`] runs.
@@ -65,7 +66,7 @@ pub struct Server {
     in_cgroup: Vec<String>,
     directory: TempDir,
     client: SocketAddr,
-    process: Option<Child>,
+    process: Option<Process>,
     /// The process id, 0 while the server is not running.
     pid: Arc<AtomicU32>,
 }
@@ -85,64 +86,25 @@ impl Server {
 
     /// Prepares a new server without starting it.
     pub fn prepare(kind: Kind, arguments: &[&str], environment: &[(&str, &str)]) -> Option<Server> {
-        let program = kind.program()?;
-        let directory = temporary_directory();
-        let data = directory.path().join("data");
-        Some(Server::of(
-            kind,
-            program,
-            directory,
-            &data,
-            arguments,
-            environment,
-        ))
+        let peer = free_address();
+        let peer_url = format!("http://{peer}");
+        let cluster = format!("default={peer_url}");
+        let mut all = vec!["--initial-cluster".to_owned(), cluster];
+        all.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        let mut server = Server::member(kind, "default", peer, &peer_url, &all)?;
+        server.environment = environment
+            .iter()
+            .map(|&(name, value)| (name.to_owned(), value.to_owned()))
+            .collect();
+        Some(server)
     }
 
     /// Prepares a Keystead server with the data directory `data`.
     pub fn keystead_at(data: &Path, arguments: &[&str]) -> Server {
-        Server::of(
-            Kind::Keystead,
-            keystead(),
-            temporary_directory(),
-            data,
-            arguments,
-            &[],
-        )
-    }
-
-    fn of(
-        kind: Kind,
-        program: PathBuf,
-        directory: TempDir,
-        data: &Path,
-        arguments: &[&str],
-        environment: &[(&str, &str)],
-    ) -> Server {
-        let (client, peer) = (free_address(), free_address());
-        let peer_url = format!("http://{peer}");
-        let mut all = flags("default", data, client, peer, &peer_url);
-        all.extend([
-            "--initial-cluster".to_owned(),
-            format!("default={peer_url}"),
-        ]);
-        all.extend(arguments.iter().map(|&argument| argument.to_owned()));
-        let environment = environment
-            .iter()
-            .map(|&(name, value)| (name.to_owned(), value.to_owned()))
-            .collect();
-        Server {
-            kind,
-            program,
-            arguments: all,
-            environment,
-            open_files: None,
-            resolv_conf: None,
-            in_cgroup: Vec::new(),
-            directory,
-            client,
-            process: None,
-            pid: Arc::default(),
-        }
+        let server = Server::prepare(Kind::Keystead, arguments, &[]);
+        let mut server = server.expect("only etcd may be missing");
+        server.set_flag("--data-dir", &data.display().to_string());
+        server
     }
 
     /// Prepares a member of a cluster. It listens for peers at `peer` and advertises `peer_url`; `arguments` must
@@ -155,7 +117,7 @@ impl Server {
         arguments: &[String],
     ) -> Option<Server> {
         let program = kind.program()?;
-        let directory = temporary_directory();
+        let directory = TempDir::with_prefix("keystead-test-").expect("a temporary directory");
         let client = free_address();
         let data = directory.path().join("data");
         let mut all = flags(name, &data, client, peer, peer_url);
@@ -211,11 +173,11 @@ impl Server {
 
     /// The process id of the running server.
     pub fn pid(&self) -> u32 {
-        self.process.as_ref().expect("the server runs").id()
+        self.process.as_ref().expect("the server runs").pid()
     }
 
     /// The process id, shared with other tasks: 0 while the server is not running.
-    pub fn watched_pid(&self) -> Arc<AtomicU32> {
+    pub(crate) fn watched_pid(&self) -> Arc<AtomicU32> {
         self.pid.clone()
     }
 
@@ -304,9 +266,24 @@ impl Server {
 
     /// Starts the stopped server without waiting until it answers.
     pub fn launch(&mut self) {
-        self.stop_by("KILL");
-        let process = self.spawn();
-        self.pid.store(process.id(), Relaxed);
+        self.launch_with(&[], &BTreeMap::new());
+    }
+
+    /// Like [`Server::launch`], with further flags and environment variables for this start only.
+    pub fn launch_with(&mut self, flags: &[String], environment: &BTreeMap<String, String>) {
+        self.kill();
+        let mut command = Process::launcher();
+        command.args(&self.in_cgroup);
+        if let Some(limit) = self.open_files {
+            command.args(["prlimit", &format!("--nofile={limit}:{limit}")]);
+        }
+        if let Some(resolv_conf) = &self.resolv_conf {
+            command.args(resolving_by(resolv_conf));
+        }
+        command.args(self.command_line()).args(flags);
+        command.envs(self.environment.clone()).envs(environment);
+        let process = Process::spawn(command, &self.log_path());
+        self.pid.store(process.pid(), Relaxed);
         self.process = Some(process);
     }
 
@@ -317,33 +294,33 @@ impl Server {
 
     /// The exit status if the started server has exited unexpectedly.
     pub fn ended(&mut self) -> Option<ExitStatus> {
-        let process = self.process.as_mut()?;
-        process.try_wait().expect("its state is readable")
+        self.process.as_mut()?.status()
     }
 
     /// Kills the server (SIGKILL), like a crash, and waits until it has exited.
     pub fn kill(&mut self) {
-        self.stop_by("KILL");
+        self.stop(Signal::KILL);
     }
 
     /// Stops the server (SIGTERM) and returns its exit status.
     pub fn terminate(&mut self) -> ExitStatus {
-        self.stop_by("TERM").expect("the server was running")
+        self.stop(Signal::TERM).expect("the server was running")
     }
 
     /// Pauses the server (SIGSTOP). Its connections stay open but get no answers.
     pub fn pause(&mut self) {
-        self.signal("STOP");
-        // `kill` returns before the process has stopped, so wait for it.
-        let process = self.process.as_ref().expect("the server was started");
-        let pid = WaitId::Pid(Pid::from_child(process));
-        let stopped = retry_on_intr(|| waitid(pid.clone(), WaitIdOptions::STOPPED));
-        stopped.expect("it is a child, and runs");
+        self.process
+            .as_ref()
+            .expect("the server was started")
+            .pause();
     }
 
     /// Continues a paused server.
     pub fn resume(&mut self) {
-        self.signal("CONT");
+        let process = self.process.as_mut().expect("the server was started");
+        if process.status().is_none() {
+            process.signal(Signal::CONT);
+        }
     }
 
     /// Deletes all data of the stopped server.
@@ -361,10 +338,11 @@ impl Server {
 
     /// The log so far.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.log_path()).unwrap_or_default()
+        read_log(&self.log_path())
     }
 
-    fn log_path(&self) -> PathBuf {
+    /// The file with the output of all starts.
+    pub fn log_path(&self) -> PathBuf {
         self.directory.path().join("log")
     }
 
@@ -378,85 +356,32 @@ impl Server {
         words
     }
 
-    fn spawn(&self) -> Child {
-        let log = File::options()
-            .create(true)
-            .append(true)
-            .open(self.log_path())
-            .expect("the log can be written");
-        // With setpriv, the kernel kills the server if the test process dies.
-        let mut command = Command::new("setpriv");
-        command.args(["--pdeathsig", "KILL"]).args(&self.in_cgroup);
-        if let Some(limit) = self.open_files {
-            command.args(["prlimit", &format!("--nofile={limit}:{limit}")]);
-        }
-        if let Some(resolv_conf) = &self.resolv_conf {
-            command.args(resolving_by(resolv_conf));
-        }
-        command
-            .args(self.command_line())
-            .envs(self.environment.iter().cloned());
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().expect("a descriptor"))
-            .stderr(log);
-        command
-            .spawn()
-            .unwrap_or_else(|error| panic!("cannot start {}: {error}", self.program.display()))
-    }
-
-    async fn answers(&self) -> Result<(), tonic::Status> {
+    /// Tries one linearizable read.
+    pub fn answers(&self) -> impl Future<Output = Result<(), tonic::Status>> + use<> {
         let mut client = KvClient::new(self.channel());
-        let read = client.range(RangeRequest {
-            key: "ready".into(),
-            ..Default::default()
-        });
-        let answer = tokio::time::timeout(Duration::from_secs(2), read).await;
-        match answer.unwrap_or_else(|_| Err(tonic::Status::deadline_exceeded("no answer in 2 s"))) {
-            // The server requires authentication. This refusal shows that it has applied its log, so it is ready.
-            Err(status) if status.code() == tonic::Code::InvalidArgument => Ok(()),
-            answer => answer.map(|_| ()),
-        }
-    }
-
-    fn stop_by(&mut self, signal: &str) -> Option<ExitStatus> {
-        if self.process.is_some() {
-            self.signal(signal);
-        }
-        self.pid.store(0, Relaxed);
-        let mut process = self.process.take()?;
-        let begin = Instant::now();
-        loop {
-            if let Some(status) = process.try_wait().expect("its state is readable") {
-                return Some(status);
+        async move {
+            let read = client.range(RangeRequest {
+                key: "ready".into(),
+                ..Default::default()
+            });
+            match tokio::time::timeout(Duration::from_secs(2), read).await {
+                // The server requires authentication. This refusal shows that it has applied its log, so it is ready.
+                Ok(Err(status)) if status.code() == tonic::Code::InvalidArgument => Ok(()),
+                Ok(response) => response.map(drop),
+                Err(_) => Err(tonic::Status::deadline_exceeded("no answer in 2 s")),
             }
-            assert!(
-                begin.elapsed() < TIMEOUT,
-                "SIG{signal} did not end the server; its log:\n{}",
-                self.log()
-            );
-            thread::sleep(Duration::from_millis(2));
         }
     }
 
-    /// Sends a signal unless the server has exited.
-    fn signal(&mut self, signal: &str) {
-        let process = self.process.as_mut().expect("the server was started");
-        if process.try_wait().expect("its state is readable").is_none() {
-            let sent = Command::new("kill")
-                .args(["-s", signal, &process.id().to_string()])
-                .status();
-            sent.expect("kill is part of every system");
-        }
+    fn stop(&mut self, signal: Signal) -> Option<ExitStatus> {
+        self.pid.store(0, Relaxed);
+        Some(self.process.take()?.stop(signal))
     }
 }
 
 impl Drop for Server {
     fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.process = None;
         if thread::panicking() {
             eprintln!(
                 "--- the end of {:?}'s log ---\n{}",
@@ -497,42 +422,17 @@ fn flags(
         .collect()
 }
 
-fn temporary_directory() -> TempDir {
-    tempfile::Builder::new()
-        .prefix("keystead-test-")
-        .tempdir()
-        .expect("a temporary directory")
-}
-
-/// A free port below the range for outgoing connections, so that no other program gets it while the server is stopped.
-pub fn free_address() -> SocketAddr {
-    const FIRST: u16 = 12_000;
-    const PORTS: u16 = 18_000;
-    static TRIED: AtomicU16 = AtomicU16::new(0);
-    // Test programs that run at the same time start their search at different ports.
-    let begin = (std::process::id() % u32::from(PORTS)) as u16;
-    loop {
-        let offset = begin
-            .wrapping_mul(37)
-            .wrapping_add(TRIED.fetch_add(1, Relaxed));
-        let address = SocketAddr::from(([127, 0, 0, 1], FIRST + offset % PORTS));
-        if TcpListener::bind(address).is_ok() {
-            return address;
-        }
-    }
-}
-
-/// The tested binary.
+/// The tested binary: `KEYSTEAD_BIN`, or the one of the running program's profile, or else the release build.
 pub fn keystead() -> PathBuf {
-    if let Some(chosen) = env::var_os("KEYSTEAD_BIN") {
-        return chosen.into();
+    if let Some(chosen) = env::var_os("KEYSTEAD_BIN").map(PathBuf::from) {
+        // A path must also work in another directory. A bare name is looked up in PATH.
+        let absolute = path::absolute(&chosen).ok().filter(|it| it.is_file());
+        return absolute.unwrap_or(chosen);
     }
-    // Tests run from target/PROFILE/deps. Use the binary of the same profile, or else the release build.
-    let here = env::current_exe().expect("the running test has a path");
-    let profile = here
-        .parent()
-        .and_then(Path::parent)
-        .expect("tests run from target/PROFILE/deps");
+    // Tests run from target/PROFILE/deps, and `keystead-testbed` from target/PROFILE.
+    let here = env::current_exe().expect("the running program has a path");
+    let profile = here.ancestors().skip(1).find(|it| !it.ends_with("deps"));
+    let profile = profile.expect("the running program is in a directory");
     let candidates = [
         profile.join("keystead"),
         profile.with_file_name("release").join("keystead"),

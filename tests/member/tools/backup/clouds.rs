@@ -7,11 +7,10 @@ use std::process::Command;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use http::Request;
-use keystead_tests::{Server, eventually, free_address, http, is_long, skip};
+use keystead_tests::{Process, Server, eventually, free_address, http, is_long, skip};
 
 use super::bucket::Bucket;
 use super::{Place, assert_says, errors};
-use crate::nameserver::process::Process;
 
 const AZURITE: &str = "azurite@3.37.0";
 const VERSION: &str = "2023-11-03";

@@ -21,13 +21,15 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::{fs, slice};
 
-use keystead_tests::{Kind, Server, Session, Unary, eventually, free_address, keystead, output_of};
+use keystead_tests::{
+    Kind, Process, Server, Session, Unary, eventually, free_address, keystead, output_of,
+};
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::conformance::requests::{everything, put};
-use crate::nameserver::process::{Process, get};
+use crate::nameserver::process::get;
 
 /// The place of a backup, and the only variables that its commands get.
 struct Place {

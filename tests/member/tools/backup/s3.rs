@@ -6,13 +6,12 @@ use std::process::Command;
 use std::{env, fs, slice};
 
 use http::Request;
-use keystead_tests::{Server, Unary, eventually, free_address, http, is_long, skip};
+use keystead_tests::{Process, Server, Unary, eventually, free_address, http, is_long, skip};
 use rustix::process::Signal;
 use tempfile::TempDir;
 
 use super::{Place, assert_says, errors, keys, write};
 use crate::conformance::requests::put;
-use crate::nameserver::process::Process;
 
 const IDENTITIES: &str = r#"{"identities": [{
     "name": "test", "credentials": [{"accessKey": "key", "secretKey": "secret"}], "actions": ["Admin"]

@@ -3,10 +3,12 @@
 use keystead_proto::internal::{Promotion, Role, Stage};
 use keystead_proto::replication::replication_client::ReplicationClient;
 use keystead_proto::replication::{HandOverRequest, StatusRequest, StatusResponse, Ticket};
-use keystead_tests::{Kind, eventually};
+use keystead_tests::{Kind, Link, Relay, Trap, eventually};
 
 use super::site::{Site, put};
-use super::trap::{Request, Trap};
+
+/// Whether these bytes begin with the request.
+type Request = fn(&[u8]) -> bool;
 
 // The requests of a promotion as gRPC messages. An alarm's member id is a claim, or else "keystead", which begins so.
 const FENCE: &[u8] = b"\xe4\xc2\x95\xa3";
@@ -54,18 +56,19 @@ async fn tell_now(source: &Site, id: u64, stage: Stage) {
 }
 
 /// A source, and a standby that reaches it through a trap.
-async fn trapped(kind: Kind) -> Option<(Site, Trap, Site)> {
+async fn trapped(kind: Kind) -> Option<(Site, Relay, Site)> {
     let source = Site::primary(kind, 1, &[]).await?;
-    let trap = Trap::before(source.cluster.members()[0].address()).await;
+    let trap = Relay::before(source.cluster.members()[0].address()).await;
     let mut standby = Site::prepare(Kind::Keystead, 1, &[]).await?;
-    standby.follow(&trap.address.to_string());
+    standby.follow(&trap.address().to_string());
     standby.reached(put(&source.client(), "k", "v").await).await;
     Some((source, trap, standby))
 }
 
 /// Repeats a command until the trap has caught `request`.
-async fn catch(trap: &Trap, request: Request, standby: &Site, command: &str) {
-    trap.arm(request);
+async fn catch(trap: &Relay, request: Request, standby: &Site, command: &str) {
+    trap.arm(Trap::Intercept, request);
+    trap.set(Link::Open);
     eventually("the request", async || {
         let output = standby.command(0, &[command]).await;
         assert!(!output.status.success(), "{output:?}");
@@ -103,7 +106,7 @@ async fn a_source_rejects_an_abort_that_arrives_after_a_forced_promotion() {
     catch(&trap, ABORT, &standby, "abort").await;
     standby.succeed(0, &["promote", "--force"]).await;
     let _connection = trap.deliver().await;
-    trap.open();
+    trap.set(Link::Open);
     let is_told = |status: &serde_json::Value| status["successor"]["stage"] == "forced";
     let status = source.status_when(0, "the successor", is_told).await;
     assert_eq!(status["role"], "demoted");
@@ -115,11 +118,11 @@ async fn etcd_is_corrected_after_a_delayed_request_to_stop_or_to_continue() {
         return;
     };
     catch(&trap, RAISE_CLAIM, &standby, "promote").await;
-    trap.open();
+    trap.set(Link::Open);
     standby.succeed(0, &["abort"]).await;
     let _stop = trap.deliver().await;
     until_stopped(&etcd, true).await;
-    trap.open();
+    trap.set(Link::Open);
     until_stopped(&etcd, false).await;
 
     catch(&trap, RAISE_FENCE, &standby, "promote").await;
@@ -127,6 +130,6 @@ async fn etcd_is_corrected_after_a_delayed_request_to_stop_or_to_continue() {
     standby.succeed(0, &["promote", "--force"]).await;
     let _release = trap.deliver().await;
     until_stopped(&etcd, false).await;
-    trap.open();
+    trap.set(Link::Open);
     until_stopped(&etcd, true).await;
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use keystead_proto::etcdserverpb::PutRequest;
 use keystead_tests::{
-    Authority, Kind, MemoryCgroup, Server, Unary, eventually, free_address, http, skip,
+    Authority, Kind, MemoryCgroup, Process, Server, Unary, eventually, free_address, http, skip,
     skip_unless_long,
 };
 use serde_json::{Value, json};
@@ -18,7 +18,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use super::site::{Site, TIMEOUT, put};
-use crate::nameserver::process::Process;
 
 const TOKEN: &str = "token-of-the-test";
 const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";

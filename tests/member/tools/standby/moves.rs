@@ -4,11 +4,10 @@
 use std::time::Instant;
 
 use keystead_client::{Client, Error, Header, KeyRange, Permission};
-use keystead_tests::{Authority, Kind, eventually, is_long, oracle, skip_unless_long};
+use keystead_tests::{Authority, Kind, Relay, eventually, is_long, oracle, skip_unless_long};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::proxy::Proxy;
 use super::site::{Access, Site, put};
 use super::workload::Workload;
 
@@ -99,10 +98,10 @@ async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
     standby.follow(&source.endpoints());
     standby.reached(revision).await;
 
-    let proxy = Proxy::before(source.cluster.member(0).address()).await;
+    let proxy = Relay::before(source.cluster.member(0).address()).await;
     let endpoints = match route {
         Route::BothClusters => format!("{},{}", source.endpoints(), standby.endpoints()),
-        Route::Proxy => format!("https://{}", proxy.address),
+        Route::Proxy => format!("https://{}", proxy.address()),
     };
     let Some(workload) = Workload::start(&endpoints, &security.access("app", "pw")).await else {
         return;
@@ -113,7 +112,7 @@ async fn move_clients(kind: Kind, members: usize, login: Login, route: Route) {
     standby.succeed(members - 1, &["promote"]).await;
     println!("the promotion took {:?}", begin.elapsed());
     match route {
-        Route::Proxy => proxy.move_to(standby.cluster.member(0).address()),
+        Route::Proxy => proxy.retarget(standby.cluster.member(0).address()),
         Route::BothClusters if kind == Kind::Etcd => source.kill(),
         Route::BothClusters => {}
     }
