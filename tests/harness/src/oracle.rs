@@ -1,5 +1,6 @@
 //! Finds the programs that tests/oracle/build builds.
 
+use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
@@ -19,10 +20,14 @@ pub fn oracle(name: &str) -> Option<PathBuf> {
     program
 }
 
-/// Runs tests/oracle/build once in a process, and returns the directory of the programs. `None` if it cannot build.
+/// Returns the directory of the programs: `KEYSTEAD_ORACLE`, or else the result of tests/oracle/build, which runs once in
+/// a process. `None` if it cannot build.
 pub fn build_oracle() -> Option<&'static Path> {
     static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
     let build = || {
+        if let Some(built) = env::var_os("KEYSTEAD_ORACLE").filter(|it| !it.is_empty()) {
+            return Some(built.into());
+        }
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/build");
         let output = Command::new(script)
             .stderr(Stdio::inherit())

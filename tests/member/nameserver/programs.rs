@@ -2,7 +2,6 @@
 
 use std::env;
 use std::path::PathBuf;
-use std::sync::Mutex;
 
 use keystead_tests::skip;
 use tokio::task::spawn_blocking;
@@ -20,7 +19,6 @@ pub fn installed(name: &str) -> Option<PathBuf> {
 
 /// Installs a program from conda-forge or finds the machine's own, or reports a skip.
 pub async fn from_conda(name: &str, version: &str) -> Option<PathBuf> {
-    static INSTALLING: Mutex<()> = Mutex::new(());
     let mut bash = std::process::Command::new("bash");
     bash.args([
         "-c",
@@ -29,10 +27,7 @@ pub async fn from_conda(name: &str, version: &str) -> Option<PathBuf> {
         version,
     ]);
     bash.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
-    let found = spawn_blocking(move || {
-        let _alone = INSTALLING.lock();
-        bash.output().expect("bash starts")
-    });
+    let found = spawn_blocking(move || bash.output().expect("bash starts"));
     let found = found.await.expect("the script ends");
     if !found.status.success() {
         skip(&format!("neither {name} nor micromamba is installed"));
