@@ -3,11 +3,12 @@
 import contextlib
 import os
 import signal
-import socket
 import subprocess
 import sys
 from collections import defaultdict
 from pathlib import Path
+
+from testbed import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
 SKIPPED = 77
@@ -35,9 +36,7 @@ def build_oracle() -> Path:
 
 
 def free_address() -> str:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return f"127.0.0.1:{probe.getsockname()[1]}"
+    return f"127.0.0.1:{free_port()}"
 
 
 def peer_urls(name: str, size: int) -> dict[str, str]:
@@ -46,7 +45,10 @@ def peer_urls(name: str, size: int) -> dict[str, str]:
 
 
 class Member:
-    """One member: etcd or Keystead, started with the same flags. `identity` is a certificate's file and its key's."""
+    """One member: etcd or Keystead, started with the same flags. `identity` is a certificate's file and its key's.
+
+    It is a direct child, because requests to the testbed would add to the measured times of restarts and failovers.
+    """
 
     def __init__(
         self,

@@ -8,8 +8,8 @@ from math import inf
 
 from cluster import Cluster
 from ledger import NO_LAG, BrokenRule, Ledger, Write
-from link import Link
 from programs import Machine, keystead, metric, run
+from testbed import free_port
 
 NAME = "agent"
 # How much older than its lag a backup may be: a feed confirms twice a second that it has everything.
@@ -19,8 +19,8 @@ SLACK_SECS = 2
 class BackupAgent:
     def __init__(self, machine: Machine, clusters: list[Cluster], ledger: Ledger) -> None:
         self.place = machine.directory / "backup"
-        self.links = [Link(cluster.port) for cluster in clusters]
-        self._port = machine.port()
+        self.links = [machine.relay(cluster.endpoint) for cluster in clusters]
+        self._port = free_port()
         self._machine = machine
         self._ledger = ledger
         self._process: subprocess.Popen[str] | None = None
@@ -36,7 +36,7 @@ class BackupAgent:
 
     def start(self) -> None:
         if not self.runs:
-            endpoints = ",".join(link.endpoint for link in self.links)
+            endpoints = ",".join(link.address for link in self.links)
             flags = [f"--http=127.0.0.1:{self._port}", "--snapshot-interval=15s"]
             command = keystead(f"--endpoints={endpoints}", "backup", "run", self.place, *flags)
             self._process = self._machine.serve(NAME, command)
@@ -46,9 +46,13 @@ class BackupAgent:
             self._process.kill()
             self._process.wait()
 
-    def close(self) -> None:
-        for link in [*self.links, self._trial.link]:
-            link.close()
+    def cut(self) -> None:
+        for link in self.links:
+            link.set("refuse")
+
+    def heal(self) -> None:
+        for link in self.links:
+            link.heal()
 
     def empty(self) -> None:
         for entry in self.place.glob("*"):

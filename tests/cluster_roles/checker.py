@@ -102,7 +102,6 @@ def execute(run: Run, is_verbose: bool) -> Counter[str] | None:
         broken = error
     finally:
         machine.close()
-        world.close()
     failure = str(broken or "")
     if run.planted:
         rule = (schedules.PLANTED | recovery_schedules.PLANTED)[run.planted][0]

@@ -7,7 +7,6 @@ import time
 
 from gateway import Json, prefixed, state_of, transaction
 from ledger import PREFIX, PROGRESS, BrokenRule, State, Write
-from link import Link
 from programs import ORACLE, TIMEOUT_SECS, Machine, http, keystead, run
 
 # No lease expires during a run.
@@ -22,20 +21,17 @@ class Cluster:
         self.is_etcd = False
         # The cluster to which `link` leads. With one, Keystead starts with --standby-of.
         self.source: Cluster | None = None
-        self.port = machine.port()
-        self.link = Link(self.port)
+        self.runs = False
         self.directory = machine.directory / name
         self.quota_bytes = 1 << 30
-        self._peer_url = f"http://127.0.0.1:{machine.port()}"
         self._machine = machine
-        self._process: subprocess.Popen[str] | None = None
+        self._member = machine.member(name)
+        self.endpoint = self._member.endpoint
+        self.port = int(self.endpoint.rpartition(":")[2])
+        self.link = machine.relay(self.endpoint)
 
     def __str__(self) -> str:
         return self.name
-
-    @property
-    def runs(self) -> bool:
-        return self._process is not None
 
     @property
     def member_flags(self) -> list[str]:
@@ -43,23 +39,22 @@ class Cluster:
         return [
             f"--name={self.name}",
             f"--data-dir={self.directory}",
-            f"--initial-cluster={self.name}={self._peer_url}",
-            f"--initial-advertise-peer-urls={self._peer_url}",
+            f"--initial-cluster={self.name}={self._member.peer_url}",
+            f"--initial-advertise-peer-urls={self._member.peer_url}",
         ]
 
     def start(self) -> None:
-        if self._process:
+        if self.runs:
             return
-        command = [str(ORACLE / "etcd")] if self.is_etcd else keystead("serve", f"--wal-segment-bytes={SEGMENT_BYTES}")
-        command += [
-            *self.member_flags,
-            f"--listen-peer-urls={self._peer_url}",
-            f"--listen-client-urls=http://127.0.0.1:{self.port}",
-            f"--advertise-client-urls=http://127.0.0.1:{self.port}",
+        self._member.binary = ORACLE / "etcd" if self.is_etcd else None
+        self._member.flags = [
+            f"--data-dir={self.directory}",
             f"--quota-backend-bytes={self.quota_bytes}",
-            *([f"--standby-of={self.link.endpoint}"] if self.source else []),
+            *([] if self.is_etcd else [f"--wal-segment-bytes={SEGMENT_BYTES}"]),
+            *([f"--standby-of={self.link.address}"] if self.source else []),
         ]
-        self._process = self._machine.serve(self.name, command)
+        self._machine.launch(self._member)
+        self.runs = True
         deadline = time.monotonic() + TIMEOUT_SECS
         while "leader" not in (self.call("maintenance/status") or {}):
             self.check_process()
@@ -68,14 +63,12 @@ class Cluster:
             time.sleep(0.05)
 
     def check_process(self) -> None:
-        if self._process and self._process.poll() is not None:
-            raise BrokenRule(PROGRESS, f"{self} has exited with {self._process.returncode}")
+        if self.runs and (code := self._member.poll()) is not None:
+            raise BrokenRule(PROGRESS, f"{self} has exited with {code}")
 
     def kill(self) -> None:
-        if self._process:
-            self._process.kill()
-            self._process.wait()
-            self._process = None
+        self._member.kill()
+        self.runs = False
 
     def erase(self) -> None:
         self.kill()

@@ -13,6 +13,7 @@ from pathlib import Path
 from gateway import Json
 from ledger import PREFIX, PROGRESS, BrokenRule
 from programs import Machine, keystead, run
+from testbed import free_port
 
 USER = "app"
 # They only save disk space and CPU time.
@@ -60,7 +61,9 @@ class Host:
 
     def __init__(self, name: str, machine: Machine, deployment: Deployment) -> None:
         self.name = name
-        self.ports = [machine.port() for _ in ("clients", "peers", "metrics")]
+        # For clients, peers and metrics.
+        first_port = free_port(3)
+        self.ports = range(first_port, first_port + 3)
         self.address = f"127.0.0.1:{self.ports[0]}"
         self.endpoint = f"https://{self.address}"
         self.peer_url = f"https://127.0.0.1:{self.ports[1]}"

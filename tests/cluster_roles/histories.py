@@ -60,10 +60,6 @@ class Histories(Observer):
         self.serving: set[Host] = set()
         self._written_in = {self.ledger.empty: first}
 
-    def close(self) -> None:
-        for host in self.volumes:
-            host.kill()
-
     def new_volume(self, head: Write) -> Volume:
         """Data that a command has made the beginning of a cluster, or that are about to join one."""
         return Volume(History(head), head, since=len(self.ledger.writes))

@@ -33,10 +33,6 @@ class Observer(ABC):
     def look(self) -> None:
         """Reads and writes everywhere once, and checks the results."""
 
-    @abstractmethod
-    def close(self) -> None:
-        """Releases what the machine does not own."""
-
     def note(self, text: str) -> None:
         self.trace.append(f"{time.monotonic() - self._began:7.2f}  {text}")
 

@@ -1,51 +1,53 @@
-"""The programs that the checker runs, with their ports, their directory and their wall clock."""
+"""The programs that the checker runs, with their directory and their wall clock."""
 
 import contextlib
 import os
-import socket
+import shutil
 import subprocess
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
+import testbed
+
 ORACLE = Path(__file__).resolve().parents[1] / "oracle/bin"
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
-# Below the ports that the system assigns, so that a killed member finds its port free.
-PORT_BLOCKS = range(30_000, 32_000, 16)
 # How long anything may take that must happen. Only a broken rule waits this long.
 TIMEOUT_SECS = 60
 
 
 class Machine:
-    """Starts programs, and kills them when it is closed."""
+    """Starts programs and relays, and stops them when it is closed. Their logs stay in its directory."""
 
     def __init__(self, directory: Path, planted: str | None) -> None:
         self.directory = directory
         self._planted = planted
         self._processes: list[subprocess.Popen[str]] = []
-        self._reservation = reserve_ports()
-        self._last_port: int = self._reservation.getsockname()[1]
+        self._members: list[testbed.Member] = []
+        self._relays: list[testbed.Relay] = []
+        self._pids: list[int] = []
 
-    def port(self) -> int:
-        self._last_port += 1
-        return self._last_port
+    def relay(self, target: str) -> testbed.Relay:
+        self._relays.append(testbed.Relay(target))
+        return self._relays[-1]
+
+    def member(self, name: str) -> testbed.Member:
+        """Prepares a cluster of one member for `launch`."""
+        (member,) = testbed.Cluster([name]).members
+        member.environment = self._environment(name)
+        member.log.touch()
+        self._members.append(member)
+        return member
+
+    def launch(self, member: testbed.Member) -> None:
+        member.start(wait=False)
+        self._pids.append(member.pid)
 
     def serve(self, name: str, command: list[str]) -> subprocess.Popen[str]:
         """Starts a program that has a log and a clock of this name."""
-        environment = os.environ | {"TMPDIR": str(self.directory)}
-        if self._planted:
-            environment["KEYSTEAD_FAILPOINT"] = self._planted
-        if FAKETIME:
-            clock = self.directory / f"{name}.clock"
-            if not clock.exists():
-                self.set_clock(name, "+0")
-            environment |= {
-                "LD_PRELOAD": str(FAKETIME),
-                "FAKETIME_TIMESTAMP_FILE": str(clock),
-                "FAKETIME_CACHE_DURATION": "1",
-                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
-            }
+        environment = os.environ | self._environment(name)
         with (self.directory / f"{name}.log").open("a") as log:
             self._processes.append(subprocess.Popen(command, stdout=log, stderr=log, env=environment, text=True))
+        self._pids.append(self._processes[-1].pid)
         return self._processes[-1]
 
     def begin(self, command: list[str]) -> subprocess.Popen[str]:
@@ -59,29 +61,39 @@ class Machine:
         draft.replace(self.directory / f"{name}.clock")
 
     def has_hit_bug(self) -> bool:
-        logs = self.directory.glob("*.log") if self._planted else []
+        logs = [*self.directory.glob("*.log"), *(member.log for member in self._members)] if self._planted else []
         return any(f"failpoint hit: {self._planted}" in log.read_text(errors="replace") for log in logs)
 
     def close(self) -> None:
         for process in self._processes:
             process.kill()
             process.wait()
-            # libfaketime removes its shared memory only at a clean exit.
-            for leftover in Path("/dev/shm").glob(f"*faketime_*_{process.pid}"):
+        while self._members:
+            with self._members.pop() as member:
+                member.kill()
+                shutil.copy(member.log, self.directory / f"{member.name}.log")
+        for relay in self._relays:
+            relay.close()
+        # libfaketime removes its shared memory only at a clean exit.
+        for pid in self._pids:
+            for leftover in Path("/dev/shm").glob(f"*faketime_*_{pid}"):
                 leftover.unlink(missing_ok=True)
-        self._reservation.close()
 
-
-def reserve_ports() -> socket.socket:
-    """Listens on the first port of a block, so that no other checker takes the block."""
-    for first in PORT_BLOCKS:
-        with contextlib.suppress(OSError), contextlib.ExitStack() as undo:
-            reservation = undo.enter_context(socket.create_server(("127.0.0.1", first)))
-            for port in range(first + 1, first + PORT_BLOCKS.step):
-                socket.create_server(("127.0.0.1", port)).close()
-            undo.pop_all()
-            return reservation
-    raise OSError("no block of ports is free")
+    def _environment(self, name: str) -> dict[str, str]:
+        environment = {"TMPDIR": str(self.directory)}
+        if self._planted:
+            environment["KEYSTEAD_FAILPOINT"] = self._planted
+        if FAKETIME:
+            clock = self.directory / f"{name}.clock"
+            if not clock.exists():
+                self.set_clock(name, "+0")
+            environment |= {
+                "LD_PRELOAD": str(FAKETIME),
+                "FAKETIME_TIMESTAMP_FILE": str(clock),
+                "FAKETIME_CACHE_DURATION": "1",
+                "FAKETIME_DONT_FAKE_MONOTONIC": "1",
+            }
+        return environment
 
 
 def keystead(*arguments: object) -> list[str]:

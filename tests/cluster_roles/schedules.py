@@ -4,8 +4,8 @@ import random
 from collections.abc import Iterator
 
 from ledger import NO_LAG, ONE_PRIMARY, WHOLE_STATE
-from link import TRAPS
 from steps import Steps
+from traps import TRAPS
 from world import FOLLOWING
 
 # Each rule in the situations that have broken it.
@@ -97,7 +97,7 @@ def options(steps: Steps, rng: random.Random) -> Iterator[tuple[float, str]]:
     yield 5, "check"
     yield 1.5, "backup " + rng.choice(["kill", "empty", "cut"])
     yield 0 if world.agent.runs else 6, "backup start"
-    yield 0 if world.agent.links[0].is_whole else 6, "backup heal"
+    yield 0 if world.agent.links[0].is_healthy else 6, "backup heal"
     yield 1.5, f"clock {rng.choice(['agent', 'agent', *'abc'])} {rng.choice(['+30d', '-1d', '+0'])}"
     primaries = [one for one in world.running() if world.known[one].health == "healthy"]
     for one in world.clusters:
@@ -110,7 +110,7 @@ def options(steps: Steps, rng: random.Random) -> Iterator[tuple[float, str]]:
         yield 0.4 if is_source else 0.1, f"bootstrap {one} {'etcd' if one.is_etcd else 'keystead'}"
         yield 0.4, f"restore {one} backup {bump}"
         yield 0.8 if steps.snapshots else 0, f"restore {one} snapshot {bump}"
-        yield 0 if one.link.is_whole else 6, f"heal {one}"
+        yield 0 if one.link.is_healthy else 6, f"heal {one}"
         if not one.runs:
             yield 8, f"start {one}"
             continue

@@ -13,6 +13,7 @@ from cluster import Cluster
 from gateway import encode, prefixed
 from ledger import ONE_PRIMARY, PROGRESS, WHOLE_STATE, BrokenRule
 from programs import ORACLE, TIMEOUT_SECS, keystead, run
+from traps import set_trap
 from world import FOLLOWING, Known, World
 
 # How long a step waits for a command that a fault may block. A promotion goes on without its command.
@@ -59,7 +60,7 @@ class Steps:
         if not cluster.source:
             cluster.kill()
         cluster.source = source
-        cluster.link.move(source.port)
+        cluster.link.retarget(source.endpoint)
         cluster.start()
 
     def save(self, cluster: Cluster) -> None:
@@ -93,14 +94,14 @@ class Steps:
     def promote(self, cluster: Cluster, *trap: str) -> None:
         """Asks for a promotion, and waits until it has ended or reached the trap."""
         self._known[cluster].may_take_over = True
-        cluster.link.trap(" ".join(trap))
+        set_trap(cluster.link, *trap)
         command = self.world.machine.begin(cluster.command("standby", "promote"))
-        self.world.wait(lambda: command.poll() is not None or cluster.link.has_trapped, self._limit_secs(cluster))
-        if cluster.link.has_trapped:
+        self.world.wait(lambda: command.poll() is not None or cluster.link.has_sprung, self._limit_secs(cluster))
+        if cluster.link.has_sprung:
             self.world.counts["interrupted promotions"] += 1
             if not cluster.status()["promotion"] and cluster.health() in FOLLOWING:
                 raise BrokenRule(ONE_PRIMARY, f"the status of {cluster} does not show its promotion")
-        cluster.link.trap(None)
+        set_trap(cluster.link)
         command.kill()
         output, errors = command.communicate()
         self.world.record(subprocess.CompletedProcess(command.args, command.returncode, output, errors))
@@ -135,7 +136,7 @@ class Steps:
         alarms = (cluster.call("maintenance/alarm", action="GET") or {}).get("alarms", [])
         claims = {f"{int(alarm['memberID']):016x}"[8:] for alarm in alarms}
         # etcd cannot refuse. So the operator must know that a promotion has stopped it, and has not come to its end.
-        is_stuck = [one for one in self.world.running() if one.source is cluster and not one.link.is_whole]
+        is_stuck = [one for one in self.world.running() if one.source is cluster and not one.link.is_healthy]
         promotions = [one.status()["promotion"] for one in is_stuck]
         if any(promotion and promotion["id"][8:] in claims for promotion in promotions):
             self.world.record(run(cluster.command("alarm", "disarm")))
@@ -182,13 +183,14 @@ class Steps:
         cluster.start()
 
     def cut(self, cluster: Cluster) -> None:
-        cluster.link.cut()
+        cluster.link.set("refuse")
 
     def stall(self, cluster: Cluster) -> None:
         cluster.link.stall()
 
     def bypass(self, cluster: Cluster) -> None:
-        cluster.link.bypass()
+        """Ends a stall, except for a trapped connection. So later requests overtake the trapped one."""
+        cluster.link.stall(False)
 
     def heal(self, cluster: Cluster) -> None:
         cluster.link.heal()
@@ -207,7 +209,7 @@ class Steps:
         """Leaves a standby in the middle of a load, cut off from its source."""
         source = cluster.source
         assert source
-        cluster.link.cut()
+        cluster.link.set("refuse")
         for number in range(BALLAST_VALUES):
             source.call("kv/put", key=encode(f"{BALLAST}{number}"), value=encode("x" * BALLAST_BYTES))
             if number % 4 == 0:
@@ -221,7 +223,7 @@ class Steps:
         cluster.link.heal()
         cluster.start()
         self.world.wait(lambda: "NOSPACE" in str(cluster.status()["problem"]), TIMEOUT_SECS)
-        cluster.link.cut()
+        cluster.link.set("refuse")
         cluster.quota_bytes = quota_bytes
         self.restart(cluster)
         self.world.record(run(cluster.command("alarm", "disarm")))
@@ -230,8 +232,7 @@ class Steps:
 
     def backup(self, action: str) -> None:
         """Does `start`, `kill`, `empty`, `cut` or `heal` to the backup agent."""
-        for target in self.world.agent.links if action in ("cut", "heal") else [self.world.agent]:
-            getattr(target, action)()
+        getattr(self.world.agent, action)()
 
     # Waiting and checking
 

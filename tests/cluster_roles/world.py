@@ -39,11 +39,6 @@ class World(Observer):
         self.known = {cluster: Known() for cluster in self.clusters}
         self.agent = BackupAgent(machine, self.clusters, self.ledger)
 
-    def close(self) -> None:
-        self.agent.close()
-        for cluster in self.clusters:
-            cluster.link.close()
-
     def running(self) -> list[Cluster]:
         return [cluster for cluster in self.clusters if cluster.runs]
 
@@ -86,7 +81,7 @@ class World(Observer):
     def reachable_source(self, cluster: Cluster) -> Cluster | None:
         """Its source, if the link is whole and both have one cluster id."""
         source = cluster.source
-        is_reachable = source and source.runs and cluster.runs and cluster.link.is_whole
+        is_reachable = source and source.runs and cluster.runs and cluster.link.is_healthy
         return source if source and is_reachable and cluster_id(source) == cluster_id(cluster) else None
 
     def _read(self, cluster: Cluster, health: str) -> Write | None:

@@ -7,13 +7,13 @@ its first line names. `sh` blocks are not run: they build and install what these
 import contextlib
 import os
 import re
-import socket
 import sys
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 from terminal import Terminal
+from testbed import free_port
 
 REPOSITORY = Path(__file__).parents[2]
 # The port of the tutorial's web server.
@@ -30,7 +30,7 @@ class Reader:
         self._directory.mkdir()
         installed = Path(sys.executable).parent
         (home / "keystead").symlink_to(Path(os.environ.get("KEYSTEAD_BIN", installed / "keystead")).resolve())
-        client, peer = (f"http://127.0.0.1:{self._reserve_port()}" for _ in range(2))
+        client, peer = (f"http://127.0.0.1:{free_port()}" for _ in range(2))
         self._environment = {
             "PATH": f"{home}:{installed}:{os.environ['PATH']}",
             "LC_ALL": "C.UTF-8",
@@ -46,7 +46,7 @@ class Reader:
 
     def follow(self, page: str) -> None:
         """Saves the page's programs and types its commands."""
-        page = page.replace(WEB_PORT, str(self._reserve_port()))
+        page = page.replace(WEB_PORT, str(free_port()))
         blocks = re.findall(r"^```(\w*)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
         assert {language for language, _ in blocks} - {"sh", "python"} == {"console"}
         for language, text in blocks:
@@ -72,13 +72,6 @@ class Reader:
         """Checks that every command has ended, without further output."""
         for terminal in self._terminals.values():
             terminal.wait_for_prompt()
-
-    def _reserve_port(self) -> int:
-        """A server can bind the port because this socket does not listen. The kernel gives it to no other program."""
-        reserved = self._cleanup.enter_context(socket.socket())
-        reserved.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-        reserved.bind(("127.0.0.1", 0))
-        return int(reserved.getsockname()[1])
 
 
 @pytest.fixture

@@ -33,7 +33,7 @@ import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from relay import Mode, Relay
+from testbed import Cluster, Member, Relay
 
 import keystead
 
@@ -95,12 +95,12 @@ class Follower:
 class Scenario:
     """One member behind a relay, and the values that the followers should have."""
 
-    def __init__(self, server: keystead.Server, relay: Relay, seed: int) -> None:
+    def __init__(self, server: Member, relay: Relay, seed: int) -> None:
         self.server, self.relay, self.rng = server, relay, random.Random(seed)
         self.followers: list[Follower] = []
         self.version, self.metadata = 0, ""
         self.registered = generated_json(self.rng)
-        with server.client() as client:
+        with keystead.Client(server.endpoint) as client:
             client.put("metadata", self.registered)
             for name in ("root", "follower"):
                 client.auth.add_user(name, "secret")
@@ -108,7 +108,7 @@ class Scenario:
                 client.auth.grant_role(name, name)
             client.auth.grant_permission("follower", "readwrite", prefix="")
             client.auth.enable()
-        self.root = server.client(user="root", password="secret", deadline=TIMEOUT_SECS)
+        self.root = keystead.Client(server.endpoint, user="root", password="secret", deadline=TIMEOUT_SECS)
         self.change()
 
     def change(self) -> None:
@@ -196,8 +196,8 @@ class Scenario:
                 self.change()
             self.expect_current("a change")
             self.server.kill()
-            shutil.rmtree(self.server.directory)
-            command = ["snapshot", "restore", str(snapshot), "--data-dir", str(self.server.directory)]
+            shutil.rmtree(self.server.data)
+            command = ["snapshot", "restore", str(snapshot), "--data-dir", str(self.server.data)]
             subprocess.run([os.environ["KEYSTEAD_BIN"], *command], check=True, capture_output=True)
         self.server.start()
         self.version, self.metadata = saved
@@ -223,15 +223,16 @@ class Scenario:
 
     @contextlib.contextmanager
     def _cut_off(self) -> Iterator[None]:
-        self.relay.set(Mode.CUT)
+        self.relay.set("refuse")
         self.expect("cut off", lambda follower: ["cache.error"] * (follower.states["cache.error"] == "none"))
         yield
-        self.relay.set(Mode.OPEN)
+        self.relay.set("open")
 
 
 def run(commands: dict[str, str], seed: int) -> None:
-    with keystead.Server(arguments=["--bcrypt-cost=4"]) as server, Relay(server.endpoint) as relay:
-        it = Scenario(server, relay, seed)
+    # `snapshot restore` gives its member this name.
+    with Cluster(["default"], flags=["--bcrypt-cost=4"]) as cluster, Relay(cluster.endpoints[0]) as relay:
+        it = Scenario(cluster.members[0], relay, seed)
         try:
             for name, command in commands.items():
                 it.followers.append(Follower(name, shlex.split(command), relay.endpoint))

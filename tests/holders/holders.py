@@ -13,7 +13,7 @@ from pathlib import Path
 
 from cluster import LOCK
 from journal import NEVER, Attempt, Journal
-from relay import Mode, Relay
+from testbed import Link, Relay
 
 TTL_SECS = 4
 PROGRAMS = Path(__file__).parent / "programs"
@@ -29,7 +29,7 @@ class Holder:
         self.ttl_secs = TTL_SECS
         self._command = command
         self._journal = journal
-        self._relays = [Relay(endpoint).__enter__() for endpoint in endpoints]
+        self._relays = [Relay(endpoint) for endpoint in endpoints]
         self._cut_off = NEVER
         self._process: subprocess.Popen[bytes] | None = None
         self._attempt: Attempt | None = None
@@ -57,9 +57,9 @@ class Holder:
         if self._process:
             self._process.kill()
 
-    def cut(self, mode: Mode) -> None:
+    def cut(self, link: Link) -> None:
         for relay in self._relays:
-            relay.set(mode)
+            relay.set(link)
         self._cut_off = min(self._cut_off, time.monotonic())
         if self._attempt and self._attempt.done == NEVER:
             self._attempt.cut_off = self._cut_off
@@ -67,7 +67,7 @@ class Holder:
     def heal(self) -> None:
         self._cut_off = NEVER
         for relay in self._relays:
-            relay.set(Mode.OPEN)
+            relay.set("open")
 
     def _tell(self, command: str) -> None:
         if self._process and self._process.stdin:

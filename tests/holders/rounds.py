@@ -11,7 +11,7 @@ import rules
 from cluster import Cluster
 from holders import TTL_SECS, Holder
 from journal import NEVER, Attempt, Journal, within
-from relay import Mode
+from testbed import Link
 
 import keystead
 
@@ -19,6 +19,7 @@ import keystead
 TIMEOUT_SECS = 60
 # The limit of a rival that does not wait for ever.
 LIMIT_MS = 1500
+OUTAGES: list[Link] = ["refuse", "discard", "hold"]
 
 
 class Plan(NamedTuple):
@@ -49,7 +50,7 @@ class Round:
             within(TIMEOUT_SECS, lambda: first.vacated < NEVER)
         self._held = self._take_free_lock(self._holder)
         if "isolate_rival" in self._plan.faults:
-            self._rival.cut(self._mode())
+            self._rival.cut(self._outage())
         self._waiting = self._rival.take(LIMIT_MS if self._plan.rival_gives_up else 0)
         if self._plan.rival_gives_up:
             self._last(TIMEOUT_SECS)
@@ -93,19 +94,19 @@ class Round:
         """Lets the round go on for this long, unless the rival gets its answer."""
         self._until = max(self._until, time.monotonic() + secs)
 
-    def _mode(self) -> Mode:
-        return self._rng.choice([Mode.CUT, Mode.SWALLOW, Mode.HOLD])
+    def _outage(self) -> Link:
+        return self._rng.choice(OUTAGES)
 
     def finish(self) -> None:
         self._holder.finish()
         self._last(2)
 
     def cut_holder(self) -> None:
-        self._holder.cut(self._mode())
+        self._holder.cut(self._outage())
         self._last(3 * TTL_SECS)
 
     def cut_rival(self) -> None:
-        self._rival.cut(self._mode())
+        self._rival.cut(self._outage())
         self._last(TTL_SECS / 2)
 
     def isolate_rival(self) -> None:

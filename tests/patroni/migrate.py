@@ -6,10 +6,8 @@ accepting writes. `run` puts all programs on the PATH.
 
 import contextlib
 import json
-import random
 import re
 import shutil
-import socket
 import subprocess
 import tempfile
 import textwrap
@@ -17,6 +15,8 @@ import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+from testbed import free_port
 
 PAGE = (Path(__file__).parents[2] / "docs/migration.md").read_text()
 # Patroni demotes its leader when a request has failed for RETRY_SECS. That leaves a busy machine time for the rollback.
@@ -45,21 +45,18 @@ class Deployment:
     def __init__(self, directory: Path, cleanup: contextlib.ExitStack) -> None:
         self.directory = directory
         self._cleanup = cleanup
-        self._first_port = free_ports(24)
+        # The first ports of each program. Keystead has a third for metrics, and Patroni's API follows PostgreSQL's port.
+        self._etcd_ports = {n: free_port(2) for n in MEMBERS}
+        self._keystead_ports = {n: free_port(3) for n in MEMBERS}
+        self._postgres_ports = {node: free_port(2) for node in (1, 2)}
         self._etcd: list[subprocess.Popen[bytes]] = []
         self._tokens = f"jwt,sign-method=HS256,priv-key={directory}/tokens.key"
 
-    def address(self, offset: int) -> str:
-        return f"127.0.0.1:{self._first_port + offset}"
-
     def etcd(self, member: int, is_peer: bool = False) -> str:
-        return self.address(2 * member + is_peer - 2)
+        return f"127.0.0.1:{self._etcd_ports[member] + is_peer}"
 
     def keystead(self, member: int) -> str:
-        return self.address(3 * member + 3)
-
-    def postgres_port(self, node: int) -> int:
-        return self._first_port + 14 + 2 * node
+        return f"127.0.0.1:{self._keystead_ports[member]}"
 
     def localized(self, text: str) -> str:
         for n in MEMBERS:
@@ -120,7 +117,7 @@ class Deployment:
         self.run("cat etcd-ca.crt cluster/admin/ca.crt > both.crt")
 
     def start_patroni(self, node: int) -> None:
-        home, port = self.directory / f"node{node}", self.postgres_port(node)
+        home, port = self.directory / f"node{node}", self._postgres_ports[node]
         home.mkdir()
         settings = {
             "scope": "db",
@@ -152,7 +149,7 @@ class Deployment:
         self.start(f"node{node}", ["patroni", f"{home}/patroni.yaml"])
 
     def sql(self, node: int, statement: str) -> str:
-        return self.run(f"psql -h 127.0.0.1 -p {self.postgres_port(node)} -U postgres -Atc '{statement}'").strip()
+        return self.run(f"psql -h 127.0.0.1 -p {self._postgres_ports[node]} -U postgres -Atc '{statement}'").strip()
 
 
 def stop(process: subprocess.Popen[bytes]) -> None:
@@ -163,16 +160,6 @@ def stop(process: subprocess.Popen[bytes]) -> None:
     except subprocess.TimeoutExpired:
         process.kill()
         process.wait()
-
-
-def free_ports(count: int) -> int:
-    """Returns the first of consecutive ports below the range of outgoing connections."""
-    while True:
-        first = random.randrange(20000, 32000)
-        with contextlib.suppress(OSError), contextlib.ExitStack() as sockets:
-            for port in range(first, first + count):
-                sockets.enter_context(socket.create_server(("127.0.0.1", port)))
-            return first
 
 
 def eventually(condition: Callable[[], object]) -> None:

@@ -27,6 +27,8 @@ class _Connection:
     def __init__(self) -> None:
         target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).resolve().parents[2] / "target")
         command = [os.environ.get("KEYSTEAD_TESTBED") or str(target / "debug/keystead-testbed"), "serve"]
+        if not Path(command[0]).exists():
+            raise RuntimeError(f"{command[0]} is missing; run: cargo build -p keystead-testbed")
         # In a session of its own it outlives a Ctrl-C, and cleans up.
         pipe = subprocess.PIPE
         self._process = subprocess.Popen(command, bufsize=0, stdin=pipe, stdout=pipe, start_new_session=True)

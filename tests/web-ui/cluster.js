@@ -5,12 +5,13 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { ETCD, KEYSTEAD, Program, eventually, findProgram, freePort, skip } from "./programs.js";
+import { prepareCluster } from "../testbed/testbed.js";
+import { ETCD, KEYSTEAD, Program, eventually, findProgram, skip } from "./programs.js";
 
 /** @import { TestContext } from "node:test" */
+/** @import { Member } from "../testbed/testbed.js" */
 /** @typedef {"Keystead" | "etcd"} Kind */
 /** @typedef {{ size?: number, flags?: string[], tls?: "server" | "mutual" }} Options */
-/** @typedef {{ name: string, url: string, peerUrl: string, program?: Program }} Member */
 
 /** @type {Kind[]} */
 export const KINDS = ["Keystead", "etcd"];
@@ -46,11 +47,9 @@ export class Cluster {
     const cluster = new Cluster(t, kind);
     cluster.flags.push(...(kind === "etcd" ? ["--enable-grpc-gateway=false"] : []), ...flags);
     if (tls) await cluster.#encrypt(tls);
-    for (let number = 1; number <= size; number++) {
-      const url = `${tls ? "https" : "http"}://127.0.0.1:${await freePort()}`;
-      cluster.members.push({ name: `m${number}`, url, peerUrl: `http://127.0.0.1:${await freePort()}` });
-    }
-    cluster.members.forEach((member) => cluster.launch(member));
+    cluster.members = await prepareCluster({ size, etcd: kind === "etcd", https: Boolean(tls) });
+    t.after(() => Promise.all(cluster.members.map((member) => member.close())));
+    await cluster.launch();
     // A standby refuses the read of a health check.
     const isStandby = flags.some((flag) => flag.startsWith("--standby-of"));
     await eventually(() => cluster.run("endpoint", isStandby ? "status" : "health"));
@@ -81,25 +80,9 @@ export class Cluster {
     this.credentials = [`--cacert=${root}.crt`, `--cert=${own}.crt`, `--key=${root}.key`];
   }
 
-  /** Starts a member, or starts it again. @param {Member} member */
-  launch(member) {
-    const flags = [
-      `--name=${member.name}`,
-      `--data-dir=${join(this.folder, member.name)}`,
-      `--listen-client-urls=${member.url}`,
-      `--advertise-client-urls=${member.url}`,
-      `--listen-peer-urls=${member.peerUrl}`,
-      `--initial-advertise-peer-urls=${member.peerUrl}`,
-      `--initial-cluster=${this.members.map(({ name, peerUrl }) => `${name}=${peerUrl}`).join(",")}`,
-      ...this.flags,
-    ];
-    member.program =
-      this.kind === "etcd" ? new Program(this.t, ETCD, flags) : new Program(this.t, KEYSTEAD, ["serve", ...flags]);
-  }
-
-  /** @param {Member} member */
-  async kill(member) {
-    await member.program?.stop("SIGKILL");
+  /** Starts the members that do not run. */
+  async launch() {
+    await Promise.all(this.members.map((member) => member.start(this.flags)));
   }
 
   /** Starts a command of `keystead` for this cluster. @param {string[]} args */

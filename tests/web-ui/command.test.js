@@ -3,8 +3,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
+import { freePort } from "../testbed/testbed.js";
 import { Cluster, KINDS } from "./cluster.js";
-import { KEYSTEAD, Program, eventually, freePort } from "./programs.js";
+import { KEYSTEAD, Program, eventually } from "./programs.js";
 import { HANDSHAKE, send, sendOnce } from "./requests.js";
 
 const READ = { json: { key: btoa("color") } };
@@ -125,10 +126,10 @@ for (const kind of KINDS) {
     // One of the two has the connection when it is killed.
     for (const member of [first, second]) {
       const { ID } = members.find(({ name }) => name === member.name) ?? assert.fail();
-      await cluster.kill(member);
+      await member.kill();
       await eventually(async () => assert.equal((await send(link, "../v3/kv/range", READ)).status, 200));
       await eventually(async () => assert.equal((await status(ID)).json().code, 14));
-      cluster.launch(member);
+      await cluster.launch();
       await eventually(async () => assert.equal((await status(ID)).json().header.member_id, ID));
     }
   });

@@ -4,7 +4,6 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { appendFileSync, existsSync } from "node:fs";
-import { createServer } from "node:net";
 import { delimiter, join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -87,23 +86,4 @@ export function findProgram(...names) {
 export function skip(t, reason) {
   t.skip(reason);
   if (process.env.KEYSTEAD_SKIPS) appendFileSync(process.env.KEYSTEAD_SKIPS, `${t.name}: ${reason}\n`);
-}
-
-/** These ports lie above those of the Rust tests and below those of outgoing connections, so a stopped member keeps its own. */
-const FIRST_PORT = 30_000;
-const PORTS = 2_700;
-let tried = process.pid * 37;
-
-export async function freePort() {
-  for (;;) {
-    const port = FIRST_PORT + (tried++ % PORTS);
-    const server = createServer().listen(port, "127.0.0.1");
-    try {
-      await once(server, "listening");
-    } catch {
-      continue;
-    }
-    await once(server.close(), "close");
-    return port;
-  }
 }

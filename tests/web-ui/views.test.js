@@ -6,8 +6,9 @@ import { join } from "node:path";
 
 import { COMMAND, COMMAND_ON_ETCD, MEMBER, allowChanges, confirm, goTo, logIn, press } from "./browser.js";
 import { region, scenario, settle, shows } from "./browser.js";
+import { freePort } from "../testbed/testbed.js";
 import { Cluster } from "./cluster.js";
-import { Program, eventually, findProgram, freePort, skip } from "./programs.js";
+import { Program, eventually, findProgram, skip } from "./programs.js";
 import { send } from "./requests.js";
 
 /** @import { Page } from "playwright-core" */
@@ -143,16 +144,16 @@ scenario("members die, and the page heals without a reload", { size: 3, failsReq
   await shows(health(page), "all 3 members are up");
   await shows(memberRow(page, last.name), /\d+\.\d+\.\d+.*\d entr/);
 
-  await cluster.kill(last);
+  await last.kill();
   await shows(health(page), `${last.name} is down`);
 
   await cluster.put("color", "red");
   await page.evaluate(() => (location.hash = "#/keys?key=color"));
   await shows(region(page, "Key"), "red");
-  await Promise.all(cluster.members.map((member) => cluster.kill(member)));
+  await Promise.all(cluster.members.map((member) => member.kill()));
   await shows(page.getByRole("alert"), "Connection lost");
 
-  cluster.members.forEach((member) => cluster.launch(member));
+  await cluster.launch();
   await cluster.put("color", "green");
   await shows(region(page, "Key"), "green");
   await goTo(page, "Cluster");
@@ -171,7 +172,7 @@ scenario(
       "__jobs/nightly",
       JSON.stringify({ host: "h", program: "p", pid: 1, since: 1, every_secs: 60, alive: 7 }),
     );
-    await cluster.kill(cluster.members[1]);
+    await cluster.members[1].kill();
     const page = await visit.open("cluster");
     await shows(health(page), /There is no leader.*m2 is down, and a quorum needs 2/);
     for (const [view, text] of Object.entries({
@@ -193,7 +194,7 @@ scenario(
   async (visit) => {
     const { cluster } = visit;
     await cluster.enableAuthentication();
-    await cluster.kill(cluster.members[1]);
+    await cluster.members[1].kill();
     await eventually(() => assert.rejects(cluster.run("get", "k", "--command-timeout=2s"), /no leader/));
     const command = cluster.command("ui");
     const page = await visit.openAt(await command.firstLine());
@@ -214,7 +215,7 @@ scenario(
     await shows(health(page), "This standby follows its source");
     await shows(memberRow(page, "m1"), /Keystead \d/);
     assert.ok(await page.getByRole("switch", { name: "Allow changes" }).isDisabled());
-    await source.kill(source.members[0]);
+    await source.members[0].kill();
     await shows(health(page), "This standby does not follow its source");
     await assert.rejects(standby.run("status"));
     await goTo(page, "Keys");
@@ -382,7 +383,7 @@ scenario("Top names the busy client and the history that fills the store", {}, a
   const holder = region(page, "Clients").getByRole("row").filter({ hasText: "sh, 1 connection" });
   await holder.getByRole("button", { name: "Disconnect" }).click();
   await confirm(page, "Close connections");
-  await eventually(() => assert.match(`${cluster.members[0].program?.stderr}`, /program \\"sh\\"","connections":1/));
+  await eventually(() => assert.match(cluster.members[0].log(), /program \\"sh\\"","connections":1/));
   await goTo(page, "Keys");
   await shows(region(page, "Prefix"), largest);
 });

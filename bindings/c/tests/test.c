@@ -1,6 +1,5 @@
 #include "test.h"
 
-#include <arpa/inet.h>
 #include <signal.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -69,18 +68,12 @@ double seconds(void) {
     return (double)now.tv_sec + (double)now.tv_nsec / 1e9;
 }
 
-// Below the ports that the system assigns, so that no other program takes one that a test has found free.
 int free_port(void) {
-    enum { FIRST = 31500, PORTS = 1200 };
-    static unsigned tried;
-    struct sockaddr_in address = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK)}};
-    int listener = socket(AF_INET, SOCK_STREAM, 0);
-    do {
-        check(tried < PORTS);
-        address.sin_port = htons((uint16_t)(FIRST + ((unsigned)getpid() * 37 + tried++) % PORTS));
-    } while (bind(listener, (struct sockaddr *)&address, sizeof address) != 0);
-    close(listener);
-    return ntohs(address.sin_port);
+    enum { RESERVED_PORTS = 15 };
+    static int used;
+    const char *first = getenv("KEYSTEAD_FREE_PORT");
+    check(first != NULL && used < RESERVED_PORTS);
+    return atoi(first) + used++;
 }
 
 void pause_child(pid_t child) {

@@ -54,6 +54,7 @@ bool same(ks_bytes bytes, const char *text);
 /* The number that a call returned. */
 int64_t number(const void *result);
 double seconds(void);
+/* The next of the ports that `keystead-testbed run` has reserved for this program. */
 int free_port(void);
 /* Pauses a child process and waits until all its threads have stopped, which `kill` does not. */
 void pause_child(pid_t child);

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 from faces import Asyncio, Sync
-from servers import ETCD, Member
+from servers import ETCD, KEYSTEAD, running_member
 
 import keystead
 
@@ -44,32 +44,38 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: item.name == "test_every_method_has_its_scenario_and_it_was_run")
 
 
+def binary_of(kind):
+    if kind == "etcd" and not ETCD.exists():
+        pytest.skip("this needs the etcd that tests/oracle/build builds")
+    return ETCD if kind == "etcd" else KEYSTEAD
+
+
 @pytest.fixture(scope="session", params=SERVERS)
 def member(request):
     """A member that the tests of a session share."""
-    if request.param == "etcd" and not ETCD.exists():
-        pytest.skip("this needs the etcd that tests/oracle/build builds")
-    member = Member(request.param)
-    yield member
-    member.close()
+    with running_member(binary_of(request.param)) as member:
+        yield member
 
 
 @pytest.fixture(params=SERVERS)
 def own_member(request):
     """A member of the test's own, which it may kill or pause."""
-    if request.param == "etcd" and not ETCD.exists():
-        pytest.skip("this needs the etcd that tests/oracle/build builds")
-    member = Member(request.param)
-    yield member
-    member.close()
+    with running_member(binary_of(request.param)) as member:
+        yield member
 
 
 @pytest.fixture(scope="session")
 def keystead_member():
     """A shared Keystead member, for tests of the client alone."""
-    member = Member("keystead")
-    yield member
-    member.close()
+    with running_member() as member:
+        yield member
+
+
+@pytest.fixture
+def pausable():
+    """A Keystead member of the test's own."""
+    with running_member() as member:
+        yield member
 
 
 @pytest.fixture(params=[Sync, Asyncio], ids=["sync", "asyncio"])
@@ -87,7 +93,7 @@ def prefix():
 
 @pytest.fixture
 def client(face, member, prefix):
-    client = face.connect(member.url, namespace=prefix)
+    client = face.connect(member.endpoint, namespace=prefix)
     yield client
     face.do(client.close())
 
@@ -95,21 +101,19 @@ def client(face, member, prefix):
 @pytest.fixture
 def other(member, prefix):
     """A second client with the same namespace."""
-    with keystead.Client(member.url, namespace=prefix) as client:
+    with keystead.Client(member.endpoint, namespace=prefix) as client:
         yield client
 
 
 @pytest.fixture
 def etcd():
     """The binary of real etcd."""
-    if not ETCD.exists():
-        pytest.skip("this needs the etcd that tests/oracle/build builds")
-    return ETCD
+    return binary_of("etcd")
 
 
 @pytest.fixture(params=SERVERS)
 def server(request):
-    """A new member, of each of the servers in turn."""
+    """A new embedded server, of each kind in turn."""
     binary = request.getfixturevalue("etcd") if request.param == "etcd" else None
     with keystead.Server(binary=binary) as server:
         yield server

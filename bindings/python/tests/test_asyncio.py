@@ -32,7 +32,7 @@ def descriptors():
 
 def test_many_concurrent_calls_share_one_descriptor(runner, keystead_member, prefix):
     async def fly():
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             await asyncio.gather(*(client.put(f"k/{number}", str(number)) for number in range(100)))
             before = descriptors()
             found = await asyncio.gather(*(client.get(f"k/{number}") for number in range(1000)))
@@ -47,7 +47,7 @@ def test_many_concurrent_calls_share_one_descriptor(runner, keystead_member, pre
 
 def test_cancelling_a_call_does_not_affect_the_others(runner, keystead_member, prefix):
     async def fly():
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             await client.put("k", "v")
             calls = [asyncio.ensure_future(client.get("k")) for _ in range(300)]
             await asyncio.sleep(0)
@@ -65,7 +65,7 @@ def test_cancelling_a_call_does_not_affect_the_others(runner, keystead_member, p
 
 def test_opening_a_lock_or_session_can_run_as_a_task(runner, keystead_member, prefix):
     async def fly():
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             async with asyncio.TaskGroup() as group:
                 lock = group.create_task(client.lock("k").lock())
                 cache = group.create_task(client.cache(prefix=""))
@@ -87,7 +87,7 @@ def test_opening_a_lock_or_session_can_run_as_a_task(runner, keystead_member, pr
 
 def test_an_error_is_raised_in_the_awaiting_task(runner, keystead_member, prefix):
     async def fly():
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             with pytest.raises(keystead.LeaseNotFound):
                 await client.put("k", "v", lease=1)
             async with asyncio.TaskGroup() as group:
@@ -98,7 +98,7 @@ def test_an_error_is_raised_in_the_awaiting_task(runner, keystead_member, prefix
 
 
 def test_event_loops_in_several_threads_share_a_client(keystead_member, prefix):
-    client = keystead.AsyncClient(keystead_member.url, namespace=prefix)
+    client = keystead.AsyncClient(keystead_member.endpoint, namespace=prefix)
     counted = []
 
     def loop(number):
@@ -121,7 +121,7 @@ def test_event_loops_in_several_threads_share_a_client(keystead_member, prefix):
 
 async def test_a_watch_wakes_its_task(member, prefix):
     async with (
-        keystead.AsyncClient(member.url, namespace=prefix) as client,
+        keystead.AsyncClient(member.endpoint, namespace=prefix) as client,
         client.watch(prefix="k/") as watch,
     ):
 
@@ -142,7 +142,7 @@ async def test_a_watch_wakes_its_task(member, prefix):
 def test_the_thread_that_serves_a_loop_without_readers_ends_with_the_loop(keystead_member, prefix):
     async def fly():
         before = set(threading.enumerate())
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             await client.put("k", "v")
         return [thread for thread in set(threading.enumerate()) - before if thread.name == "keystead-relay"]
 

@@ -10,7 +10,6 @@ import time
 
 import pytest
 import uvloop
-from servers import Member
 from test_processes import run
 
 import keystead
@@ -20,13 +19,6 @@ import keystead
 def runner(request):
     with asyncio.Runner(loop_factory=request.param.new_event_loop) as runner:
         yield runner
-
-
-@pytest.fixture
-def pausable():
-    member = Member("keystead")
-    yield member
-    member.close()
 
 
 def test_a_busy_loop_delays_no_other_thread(runner, keystead_member, prefix):
@@ -54,7 +46,7 @@ def test_a_busy_loop_delays_no_other_thread(runner, keystead_member, prefix):
         finished["session"] = time.monotonic()
 
     async def fly():
-        async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
             other = threading.Thread(target=others, args=[client.sync])
             other.start()
             put = asyncio.ensure_future(client.put("mine", "v"))
@@ -72,7 +64,7 @@ def test_a_busy_loop_delays_no_other_thread(runner, keystead_member, prefix):
 
 def test_a_call_to_a_paused_member_can_be_cancelled_or_time_out(runner, pausable, prefix):
     async def fly():
-        async with keystead.AsyncClient(pausable.url, namespace=prefix) as client:
+        async with keystead.AsyncClient(pausable.endpoint, namespace=prefix) as client:
             await client.put("k", "v")
             pausable.pause()
             get = asyncio.ensure_future(client.get("k"))
@@ -90,7 +82,7 @@ def test_a_call_to_a_paused_member_can_be_cancelled_or_time_out(runner, pausable
 
 
 def test_closing_a_loop_with_a_running_call_does_not_affect_others(pausable, prefix):
-    client = keystead.AsyncClient(pausable.url, namespace=prefix)
+    client = keystead.AsyncClient(pausable.endpoint, namespace=prefix)
     for new_event_loop in (asyncio.new_event_loop, uvloop.new_event_loop):
         loop = new_event_loop()
         loop.set_exception_handler(lambda *_: None)
@@ -121,9 +113,9 @@ def test_a_process_exits_while_a_call_is_running(pausable, prefix):
         assert not put.done()
         print("ends")
         """,
-        pausable.url,
+        pausable.endpoint,
         prefix,
-        str(pausable.server.pid),
+        str(pausable.pid),
     )
     assert told == ["ends"]
     pausable.resume()
@@ -164,9 +156,9 @@ def test_a_forked_child_does_not_affect_a_running_call_of_its_parent(pausable, p
         asyncio.run(work())
         print("both")
         """,
-        pausable.url,
+        pausable.endpoint,
         prefix,
-        str(pausable.server.pid),
+        str(pausable.pid),
     )
     assert told == ["both"]
 
@@ -189,7 +181,7 @@ def test_ctrl_c_ends_a_call_to_a_paused_member(pausable, prefix):
         except keystead.KeysteadError as error:
             print(repr(error), "at", time.monotonic(), flush=True)
         """)
-    command = [sys.executable, "-c", program, pausable.url, prefix]
+    command = [sys.executable, "-c", program, pausable.endpoint, prefix]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
         assert process.stdout.readline() == "ready\n"

@@ -10,20 +10,14 @@ import threading
 import time
 
 import pytest
-from servers import Member, free_port, until
+from servers import until
 from test_processes import run
+from testbed import free_port
 
 import keystead
 
 # Enough requests that the calling thread sends the next one itself.
 FIRST_REQUESTS = 20
-
-
-@pytest.fixture
-def pausable():
-    member = Member("keystead")
-    yield member
-    member.close()
 
 
 def warm_up(client):
@@ -50,7 +44,7 @@ def sockets():
 
 
 def test_a_request_does_not_wake_the_io_thread(keystead_member, prefix):
-    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
         client.put("k", "v")
         warm_up(client)
         before = wake_ups_of_the_io_thread()
@@ -61,7 +55,7 @@ def test_a_request_does_not_wake_the_io_thread(keystead_member, prefix):
 
 
 def test_threads_can_share_a_client(keystead_member, prefix):
-    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
 
         def work(number):
             for round in range(200):
@@ -90,7 +84,7 @@ def test_requests_work_over_tls_and_socket_files(scheme, tmp_path):
 
 
 def test_a_restart_between_two_requests_fails_neither(own_member):
-    with keystead.Client(own_member.url, deadline="60s") as client:
+    with keystead.Client(own_member.endpoint, deadline="60s") as client:
         warm_up(client)
         for number in range(3):
             client.put("k", str(number))
@@ -101,14 +95,14 @@ def test_a_restart_between_two_requests_fails_neither(own_member):
 
 
 def test_closing_a_client_closes_its_connections(keystead_member):
-    with keystead.Client(keystead_member.url) as other:
+    with keystead.Client(keystead_member.endpoint) as other:
         warm_up(other)
         before = sockets()
-        with keystead.Client(keystead_member.url) as client:
+        with keystead.Client(keystead_member.endpoint) as client:
             warm_up(client)
             assert sockets() > before
         until(lambda: sockets() <= before, "end of its connections")
-        client = keystead.Client(keystead_member.url)
+        client = keystead.Client(keystead_member.endpoint)
         warm_up(client)
         del client
         until(lambda: sockets() <= before, "end of the connections of a client that was not closed")
@@ -131,7 +125,7 @@ def test_ctrl_c_ends_a_request_to_a_paused_member(pausable):
         sys.stdin.readline()
         print(client.get("nothing"), flush=True)
         """)
-    command = [sys.executable, "-c", program, pausable.url]
+    command = [sys.executable, "-c", program, pausable.endpoint]
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
         assert process.stdout.readline() == "ready\n"
@@ -180,7 +174,7 @@ def test_a_signal_handler_can_make_requests_and_fork_while_a_request_waits(pausa
         client.put("k", "v")
         print(len(client.range(prefix="")))
         """,
-        pausable.url,
-        str(pausable.server.pid),
+        pausable.endpoint,
+        str(pausable.pid),
     )
     assert told == ["3"]

@@ -69,7 +69,7 @@ def test_a_failure_reaches_stderr_if_logging_is_not_set_up(keystead_member, pref
         client.put("k", "0"), client.put("k", "1"), done.wait()
         print("ZeroDivisionError" in sys.stderr.getvalue())
         """
-    assert run(program, keystead_member.url, prefix) == ["True"]
+    assert run(program, keystead_member.endpoint, prefix) == ["True"]
 
 
 def test_a_program_that_still_watches_or_leads_exits_quietly(keystead_member, prefix):
@@ -83,7 +83,7 @@ def test_a_program_that_still_watches_or_leads_exits_quietly(keystead_member, pr
         closed.close()
         client.get("k")
         """
-    assert run(program, keystead_member.url, prefix) == []
+    assert run(program, keystead_member.endpoint, prefix) == []
 
 
 def test_a_function_that_cannot_run_in_the_background_is_refused(other):
@@ -209,4 +209,4 @@ def test_callbacks_and_candidates_run_on_green_threads(keystead_member, prefix, 
             with client.election("e").lead("second", work):
                 client.get("k")
         """
-    assert run(program, keystead_member.url, prefix) == ["led"]
+    assert run(program, keystead_member.endpoint, prefix) == ["led"]

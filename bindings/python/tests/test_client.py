@@ -3,21 +3,21 @@
 import time
 
 import pytest
-from servers import free_port
+from testbed import free_port
 
 import keystead
 
 
 def test_a_client_connects_to_whoever_answers(face, member):
     nobody = f"http://127.0.0.1:{free_port()}"
-    client = face.connect([nobody, member.url], deadline="30s")
-    assert client.endpoints == [nobody, member.url]
+    client = face.connect([nobody, member.endpoint], deadline="30s")
+    assert client.endpoints == [nobody, member.endpoint]
     for _ in range(4):
         assert face.do(client.get("nothing")) is None
-    assert member.url in repr(client)
-    assert face.do(client.sync_endpoints()) == [member.url]
-    there = face.do(client.at(member.url))
-    assert there.endpoints == [member.url] and face.do(there.get("nothing")) is None
+    assert member.endpoint in repr(client)
+    assert face.do(client.sync_endpoints()) == [member.endpoint]
+    there = face.do(client.at(member.endpoint))
+    assert there.endpoints == [member.endpoint] and face.do(there.get("nothing")) is None
     face.do(there.close())
     face.do(client.close())
 
@@ -32,7 +32,7 @@ def test_an_unreachable_endpoint_is_reported_in_time(face):
 
 
 def test_a_closed_client_says_so(face, member):
-    client = face.connect(member.url)
+    client = face.connect(member.endpoint)
     view = client.namespace("view/")
     face.do(client.put("closed", "1"))
     face.do(client.close())
@@ -46,7 +46,7 @@ def test_a_closed_client_says_so(face, member):
 
 
 def test_a_deadline_ends_a_call_to_a_member_that_hangs(face, own_member):
-    client = face.connect(own_member.url)
+    client = face.connect(own_member.endpoint)
     face.do(client.put("k", "v"))
     own_member.pause()
     hasty = client.with_options(deadline="300ms", requires_leader=False)
@@ -60,7 +60,7 @@ def test_a_deadline_ends_a_call_to_a_member_that_hangs(face, own_member):
 
 
 def test_a_client_can_be_configured_with_the_variables_of_etcdctl(face, member, monkeypatch):
-    monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.url.removeprefix("http://"))
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", member.endpoint.removeprefix("http://"))
     with face.entered(face.connect(None, from_env=True)) as client:
         assert face.do(client.get("nothing")) is None
 
@@ -77,7 +77,7 @@ def test_both_faces_share_one_connection(keystead_member):
     async def read(client):
         return await client.get("shared")
 
-    with keystead.Client(keystead_member.url) as client:
+    with keystead.Client(keystead_member.endpoint) as client:
         client.put("shared", "yes")
         assert asyncio.run(read(client.aio)).value == b"yes"
         assert client.aio.sync.get("shared").value == b"yes"
@@ -85,7 +85,7 @@ def test_both_faces_share_one_connection(keystead_member):
 
 
 def test_a_password_is_in_no_repr(member):
-    with keystead.Client(member.url, user="ann", password="planted", lazy=True) as client:
+    with keystead.Client(member.endpoint, user="ann", password="planted", lazy=True) as client:
         assert "planted" not in repr((client, vars(client)))
 
 

@@ -21,7 +21,7 @@ def _project():
 
 @pytest.fixture(autouse=True)
 def _settings(keystead_member, prefix):
-    with override_settings(KEYSTEAD={"ENDPOINTS": keystead_member.url, "namespace": prefix}), client():
+    with override_settings(KEYSTEAD={"ENDPOINTS": keystead_member.endpoint, "namespace": prefix}), client():
         yield
 
 
@@ -30,22 +30,22 @@ def is_locked(name):
 
 
 def test_the_client_comes_from_the_settings(keystead_member, monkeypatch):
-    assert client() is client() and client().endpoints == [keystead_member.url]
+    assert client() is client() and client().endpoints == [keystead_member.endpoint]
     with override_settings(KEYSTEAD={"HOST": "a"}), pytest.raises(ImproperlyConfigured, match="host"):
         client()
-    monkeypatch.setenv("ETCDCTL_ENDPOINTS", keystead_member.url)
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", keystead_member.endpoint)
     with override_settings(KEYSTEAD={}):
         del settings.KEYSTEAD
-        assert client().endpoints == [keystead_member.url]
+        assert client().endpoints == [keystead_member.endpoint]
 
 
 def test_a_profile_comes_from_the_settings_or_else_from_the_environment(keystead_member, monkeypatch, tmp_path):
-    (tmp_path / "endpoints").write_text(keystead_member.url)
+    (tmp_path / "endpoints").write_text(keystead_member.endpoint)
     with override_settings(KEYSTEAD={"PROFILE": tmp_path}):
-        assert client().endpoints == [keystead_member.url]
+        assert client().endpoints == [keystead_member.endpoint]
     monkeypatch.setenv("KEYSTEAD_PROFILE", str(tmp_path))
     with override_settings(KEYSTEAD={"NAMESPACE": "shop/"}):
-        assert client().endpoints == [keystead_member.url]
+        assert client().endpoints == [keystead_member.endpoint]
     with override_settings(KEYSTEAD={"PROFILE": tmp_path / "x"}), pytest.raises(ImproperlyConfigured, match="profile"):
         client()
 

@@ -57,10 +57,10 @@ def test_an_example_runs_as_it_is_printed(name, keystead_member, prefix, monkeyp
     kind = keystead.AsyncClient if name.startswith("Async") else keystead.Client
     awaits = False
     with asyncio.Runner() as runner:
-        client = kind(keystead_member.url, namespace=prefix)
+        client = kind(keystead_member.endpoint, namespace=prefix)
         names = {"keystead": keystead, "client": client, "Key": keystead.Key}
         for example in EXAMPLES[name]:
-            source = example.source.replace("http://127.0.0.1:2379", keystead_member.url)
+            source = example.source.replace("http://127.0.0.1:2379", keystead_member.endpoint)
             code = compile(source, name, "single", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
             printed = io.StringIO()
             with contextlib.redirect_stdout(printed):

@@ -30,7 +30,7 @@ def green(request, keystead_member, prefix):
     start = [PATCHES[request.param], CONNECT] if request.param in PATCHES else [CONNECT, PATCHES["gevent"]]
     quiet = "import warnings; warnings.filterwarnings('ignore', 'Monkey-patching ssl')"
     return lambda program: run(
-        "\n".join([quiet, *start, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix
+        "\n".join([quiet, *start, WAITING, textwrap.dedent(program)]), keystead_member.endpoint, prefix
     )
 
 
@@ -137,7 +137,7 @@ def test_a_forked_child_takes_no_result_from_its_parent(keystead_member, prefix)
         print(result(reading), os.waitpid(child, 0)[1])
         """
     program = "\n".join([PATCHES["gevent"], CONNECT, WAITING, textwrap.dedent(program)])
-    assert run(program, keystead_member.url, prefix) == ["written", "0"]
+    assert run(program, keystead_member.endpoint, prefix) == ["written", "0"]
 
 
 @pytest.mark.parametrize("library", ["gevent", "eventlet"])
@@ -163,7 +163,9 @@ def test_a_blocked_hub_leaves_the_registry_and_a_forked_child_runs_no_check(libr
             print(os.waitid(os.P_PID, child, os.WEXITED).si_status)
         print(client.services())
     """
-    told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)
+    told = run(
+        "\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.endpoint, prefix
+    )
     assert told == ["0", "[]"]
 
 
@@ -186,5 +188,7 @@ def test_a_forked_child_does_not_silence_the_log_of_its_parent(library, keystead
             until(lambda: any("its check fails" in record for record in records))
         print("logged")
     """
-    told = run("\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.url, prefix)
+    told = run(
+        "\n".join([PATCHES[library], CONNECT, WAITING, textwrap.dedent(program)]), keystead_member.endpoint, prefix
+    )
     assert told == ["logged"]

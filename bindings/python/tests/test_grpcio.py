@@ -4,7 +4,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from servers import free_port
+from testbed import free_port
 
 import keystead
 

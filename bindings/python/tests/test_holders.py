@@ -31,7 +31,7 @@ def member(keystead_member):
 def take_away(member, prefix):
     """Starts an operator's release of the lock "x", with more grace than a test lasts."""
     binary = os.environ.get("KEYSTEAD_BIN") or keystead_server.find_keystead()
-    command = [binary, "--endpoints", member.url, "lock", "--release", f"{prefix}x", "--grace", "20m"]
+    command = [binary, "--endpoints", member.endpoint, "lock", "--release", f"{prefix}x", "--grace", "20m"]
     with contextlib.ExitStack() as started:
 
         def start():

@@ -56,7 +56,7 @@ def test_a_session_that_somebody_revokes_is_told(face, client, other):
 
 def test_a_callback_hears_of_a_loss(keystead_member):
     heard = threading.Event()
-    with keystead.Client(keystead_member.url) as client:
+    with keystead.Client(keystead_member.endpoint) as client:
         session = client.session(10)
         with pytest.raises(TypeError):
             session.on_lost("loss")
@@ -140,7 +140,7 @@ def test_an_exception_of_the_body_takes_precedence_over_a_failed_release(face, c
 
 
 async def test_a_body_is_cancelled_when_its_lock_is_lost(member, prefix, other):
-    async with keystead.AsyncClient(member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(member.endpoint, namespace=prefix) as client:
         with pytest.raises(keystead.LockLost):
             async with client.lock("x", ttl=6) as guard:
                 other.revoke(guard.lease)
@@ -171,7 +171,7 @@ async def test_a_body_is_cancelled_when_its_lock_is_lost(member, prefix, other):
 
 
 async def test_a_cancelled_wait_leaves_nothing_behind(member, prefix, other):
-    async with keystead.AsyncClient(member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(member.endpoint, namespace=prefix) as client:
         with other.lock("x"):
             waiting = asyncio.ensure_future(client.lock("x").lock())
             while len(await client.range(prefix="x/")) < 2:
@@ -184,7 +184,7 @@ async def test_a_cancelled_wait_leaves_nothing_behind(member, prefix, other):
 
 
 def test_many_threads_can_use_one_lock_object(member, prefix):
-    with keystead.Client(member.url, namespace=prefix) as client:
+    with keystead.Client(member.endpoint, namespace=prefix) as client:
         lock, inside, most = client.lock("x"), [], []
 
         def work():
@@ -203,7 +203,7 @@ def test_many_threads_can_use_one_lock_object(member, prefix):
 
 
 async def test_many_tasks_can_use_one_lock_object(member, prefix):
-    async with keystead.AsyncClient(member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(member.endpoint, namespace=prefix) as client:
         lock, inside, most = client.lock("x"), [], []
 
         async def work():
@@ -239,7 +239,7 @@ except keystead.LockLost:
     print("refused", flush=True)
 """
     holder = subprocess.Popen(
-        [sys.executable, "-c", program, member.url, prefix],
+        [sys.executable, "-c", program, member.endpoint, prefix],
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         text=True,

@@ -19,7 +19,7 @@ def travelled(thing):
 
 
 def test_a_client_is_unpickled_as_a_new_one_with_the_same_options(face, client, other, member):
-    view = face.do(client.namespace("a/").at(member.url)).with_options(deadline="42s").namespace("b/")
+    view = face.do(client.namespace("a/").at(member.endpoint)).with_options(deadline="42s").namespace("b/")
     twin, shallow = travelled(view), copy.copy(view)
     face.do(client.close())
     face.do(twin.put("k", "v"))

@@ -9,7 +9,7 @@ import textwrap
 import time
 
 import pytest
-from servers import free_port
+from testbed import free_port
 
 import keystead
 
@@ -82,7 +82,7 @@ def test_a_child_has_a_client_of_its_own(keystead_member, prefix):
         assert watch.next().events[0].value == b"of the child"
         print("held" if guard.held and session.state.loss is None else "lost")
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["held"]
@@ -104,7 +104,7 @@ def test_a_forked_child_that_leaves_a_lock_block_gets_lock_lost(keystead_member,
             print("lost", flush=True)
             os._exit(0)
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["lost", "held"]
@@ -127,7 +127,7 @@ def test_forked_workers_of_a_pool_update_a_counter_correctly(keystead_member, pr
             assert sorted(pool.map(work, range(40))) == list(range(40))
         print(client.get("n").value.decode())
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["40"]
@@ -162,7 +162,7 @@ def test_forking_while_threads_make_calls_affects_neither_process(keystead_membe
             thread.join()
         print(len(client.range(prefix="child/")))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["40"]
@@ -191,7 +191,7 @@ def test_a_forked_child_does_not_keep_its_parents_connections_open(keystead_memb
             os._exit(sockets())
         print(before > 0, before - os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) > 0, client.get("k"))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["True", "True", "None"]
@@ -227,7 +227,7 @@ def test_a_second_fork_closes_no_descriptor_that_the_child_opened(keystead_membe
 
         print(in_a_child(child))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["7"]
@@ -258,7 +258,7 @@ def test_a_forked_child_opens_the_caches_and_resolvers_of_its_parent_again(keyst
         assert os.waitpid(child, 0)[1] == 0
         print(config.get("config/color", linearizable=True).value.decode())
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["green", "10.0.0.1:80", "red", "closed", "red"]
@@ -281,7 +281,7 @@ def test_a_spawned_worker_works(keystead_member, prefix, tmp_path):
             """)
     )
     done = subprocess.run(
-        [sys.executable, tmp_path / "spawned.py", keystead_member.url, prefix],
+        [sys.executable, tmp_path / "spawned.py", keystead_member.endpoint, prefix],
         capture_output=True,
         text=True,
         timeout=100,
@@ -305,7 +305,7 @@ def test_asyncio_works_in_a_forked_child(keystead_member, prefix):
             os._exit(0 if asyncio.run(put("child")) == 50 else 1)
         print(os.waitpid(child, 0)[1], asyncio.run(put("again")))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["0", "50"]
@@ -341,14 +341,14 @@ def test_an_exit_with_calls_under_way_is_clean(keystead_member, prefix):
 
         asyncio.run(leave())
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
         nobody,
     )
     assert time.monotonic() - began < 60
     import keystead
 
-    with keystead.Client(keystead_member.url, namespace=prefix) as client, client.lock("x", timeout=30):
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client, client.lock("x", timeout=30):
         pass
 
 
@@ -362,12 +362,12 @@ def test_locks_and_sessions_are_released_at_exit(keystead_member, prefix):
         session = client.session("10m")
         session.put("worker", "here")
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     import keystead
 
-    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
         client.lock("x").lock(timeout=60).unlock()
         assert client.get("svc/10.0.0.1:80") is None and client.get("worker") is None
 
@@ -403,10 +403,10 @@ def test_exit_handlers_and_daemon_threads_keep_their_locks(keystead_member, pref
         sys.excepthook = lambda *_: None
         {end}
         """
-    command = [sys.executable, "-c", textwrap.dedent(program), keystead_member.url, prefix]
+    command = [sys.executable, "-c", textwrap.dedent(program), keystead_member.endpoint, prefix]
     done = subprocess.run(command, capture_output=True, text=True, timeout=100)
     assert (done.stdout, done.stderr, done.returncode) == ("None\n", "", 0 if end == "pass" else -signal.SIGINT)
-    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
         assert client.locks() == []
 
 
@@ -446,7 +446,7 @@ def test_ctrl_c_interrupts_a_blocking_call(keystead_member, prefix, call):
         """)
     nobody = f"http://127.0.0.1:{free_port()}"
     process = subprocess.Popen(
-        [sys.executable, "-c", program, keystead_member.url, prefix, nobody],
+        [sys.executable, "-c", program, keystead_member.endpoint, prefix, nobody],
         stdout=subprocess.PIPE,
         text=True,
     )
@@ -476,7 +476,7 @@ def test_other_threads_run_while_a_call_blocks(keystead_member, prefix):
         waiting.join()
         print(counted)
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["100000"]
@@ -494,7 +494,7 @@ def test_the_io_thread_handles_no_signals(keystead_member):
             if status["Name"].strip().startswith("keystead-io"):
                 print(hex(int(status["SigBlk"], 16) | 0x40100 | 0x180000000))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
     )
     # Every signal is blocked. The program sets the bits of SIGKILL, SIGSTOP and two signals of the C library itself,
     # because they cannot be blocked.
@@ -529,7 +529,7 @@ def test_the_number_of_io_threads_can_be_set(keystead_member):
                     os._exit(1)
             print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
     )
     assert told == ["3", "late", "7"]
     for wrong, error in [(0, ValueError), (1 << 70, ValueError), ("2", TypeError), (True, TypeError)]:
@@ -589,7 +589,7 @@ def test_client_events_are_logged(keystead_member, prefix):
             os._exit(1)
     print(os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]))
     """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["7"]
@@ -619,7 +619,7 @@ def test_a_slow_or_failing_log_handler_delays_no_call(keystead_member, prefix):
     until_told("connected endpoint=")
     print("on")
     """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
     )
     assert told == ["on"]
@@ -682,7 +682,7 @@ def leftovers(rounds, member, prefix):
             pass
         print(*(now - then for now, then in zip(standing(), before)), kilobytes() - memory)
         """
-    return [int(number) for number in run(program, member.url, prefix, str(rounds), limit=3600)]
+    return [int(number) for number in run(program, member.endpoint, prefix, str(rounds), limit=3600)]
 
 
 @pytest.mark.timeout(3600 if os.environ.get("KEYSTEAD_TEST_LONG") else None)
@@ -714,4 +714,4 @@ def test_a_child_that_was_forked_without_the_hooks_of_python_has_caches_and_a_lo
                 os._exit(0)
         assert os.waitpid(child, 0)[1] == 0
         """
-    assert run(program, keystead_member.url, prefix) == ["child", "0"]
+    assert run(program, keystead_member.endpoint, prefix) == ["child", "0"]

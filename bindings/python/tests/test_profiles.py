@@ -1,34 +1,22 @@
 """A program with a user of its own, on a cluster of `keystead init`."""
 
-import os
 import pickle
-import shutil
 import subprocess
 
 import pytest
-from servers import free_port, until
+import testbed
+from servers import KEYSTEAD
 
 import keystead
 
-KEYSTEAD = os.environ.get("KEYSTEAD_BIN") or shutil.which("keystead")
-
 
 @pytest.fixture(scope="module")
-def cluster(tmp_path_factory):
-    """The folder of a running cluster. Its user `worker` may write below `app/`, and read the jobs of `shop/`."""
-    folder = tmp_path_factory.mktemp("profiles") / "cluster"
-    # The member takes the next two ports, too.
-    port = next(port for port in iter(free_port, None) if (free_port(), free_port()) == (port + 1, port + 2))
-    subprocess.run([KEYSTEAD, "init", folder, f"localhost:{port}"], check=True)
-    with subprocess.Popen([KEYSTEAD, "serve", "--config-file", folder / "m1/keystead.yaml"]) as member:
-        try:
-            get = [KEYSTEAD, "--profile", folder / "admin", "get", "k"]
-            until(lambda: subprocess.run(get, check=False).returncode == 0, "member")
-            access = ["--prefix", "app/", "--read-prefix", "shop/__jobs/"]
-            subprocess.run([KEYSTEAD, "cert", "user", folder, "worker", *access], check=True)
-            yield folder
-        finally:
-            member.kill()
+def cluster():
+    """The directory of a running cluster. Its user `worker` may write below `app/`, and read the jobs of `shop/`."""
+    with testbed.Deployment(members=1) as deployment:
+        access = ["--prefix", "app/", "--read-prefix", "shop/__jobs/"]
+        subprocess.run([KEYSTEAD, "cert", "user", deployment.directory, "worker", *access], check=True)
+        yield deployment.directory
 
 
 @pytest.mark.parametrize(

@@ -8,8 +8,9 @@ import time
 from datetime import UTC, datetime
 
 import pytest
-from servers import free_port, until
+from servers import until
 from test_processes import run
+from testbed import free_port
 
 import keystead
 from keystead import Check, Endpoint
@@ -102,7 +103,7 @@ def fail(error):
     ],
 )
 def test_the_result_of_a_function_decides(face, keystead_member, prefix, function, reason):
-    client = face.connect(keystead_member.url, namespace=prefix)
+    client = face.connect(keystead_member.endpoint, namespace=prefix)
     with face.entered(client.register("svc", ADDRESS, ttl=TTL, check=Check(function, **PATIENT))) as registration:
         assert registration.failure is None if reason is None else registration.failure.reason.startswith(reason)
     face.do(client.close())
@@ -133,7 +134,7 @@ def test_a_check_over_tls_trusts_what_its_options_say(keystead_member, prefix, t
     url = f"https://127.0.0.1:{free_port()}"
     with (
         keystead.Server(tmp_path, arguments=[f"--listen-client-urls={url}", "--auto-tls"]),
-        keystead.Client(keystead_member.url, namespace=prefix) as client,
+        keystead.Client(keystead_member.endpoint, namespace=prefix) as client,
     ):
 
         def passes(**options):
@@ -160,7 +161,7 @@ def test_the_thresholds_count_runs_in_a_row(keystead_member, prefix):
         return next(results, "+") == "+"
 
     check = Check(look, failure_threshold=3, success_threshold=2, **PATIENT)
-    with keystead.Client(keystead_member.url, namespace=prefix) as client:
+    with keystead.Client(keystead_member.endpoint, namespace=prefix) as client:
         registration = client.register("svc", ADDRESS, ttl=TTL, check=check)
         registered.set()
         until(lambda: len(seen) > 11, "eleven runs")
@@ -182,12 +183,12 @@ def test_the_thresholds_count_runs_in_a_row(keystead_member, prefix):
     ],
 )
 def test_a_wrong_check_is_refused(keystead_member, check, error, message):
-    with keystead.Client(keystead_member.url) as client, pytest.raises(error, match=message):
+    with keystead.Client(keystead_member.endpoint) as client, pytest.raises(error, match=message):
         client.register("svc", ADDRESS, check=check)
 
 
 def test_the_thread_of_a_check_ends_when_its_registration_fails(keystead_member):
-    client = keystead.Client(keystead_member.url)
+    client = keystead.Client(keystead_member.endpoint)
     client.close()
     with pytest.raises(keystead.Closed):
         client.register("svc", ADDRESS, check=lambda: True)
@@ -200,7 +201,7 @@ async def passes():
 
 @pytest.mark.parametrize("function", [passes, lambda: True, lambda: passes()], ids=["async", "plain", "awaitable"])
 async def test_a_blocked_event_loop_leaves_the_registry(keystead_member, prefix, function):
-    async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
         check = Check(function, interval="10ms", timeout="100ms")
         async with client.register("svc", ADDRESS, ttl=TTL, check=check) as registration:
             await reached(registration, "registered")
@@ -218,7 +219,7 @@ async def test_an_async_check_is_cancelled_at_its_timeout_and_survives_other_can
         if awaited:
             await awaited.pop()
 
-    async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
         check = Check(look, interval="10ms", timeout="100ms")
         async with client.register("svc", ADDRESS, ttl=TTL, check=check) as registration:
             await reached(registration, "registered")
@@ -248,7 +249,7 @@ def test_a_check_that_hangs_stays_with_the_parent_and_does_not_hold_up_its_exit(
         [service] = os.waitpid(child, 0) and client.services()
         print(hanging.state.name, len(service.failing), len(service.healthy))
         """,
-        keystead_member.url,
+        keystead_member.endpoint,
         prefix,
         how,
     )
@@ -267,7 +268,7 @@ def test_a_drain_withdraws_first_and_then_waits(face, client, other):
 
 
 async def test_an_address_is_gone_while_its_drain_waits(keystead_member, prefix):
-    async with keystead.AsyncClient(keystead_member.url, namespace=prefix) as client:
+    async with keystead.AsyncClient(keystead_member.endpoint, namespace=prefix) as client:
         registration = await client.register("svc", ADDRESS, ttl=TTL, check=passes)
         draining = asyncio.create_task(registration.drain("1h"))
         while await client.services():
@@ -333,4 +334,4 @@ def test_a_name_that_ends_with_a_slash_is_registered_with_one_warning(keystead_m
             with client.register(service, "a:1", ttl="60s") as registration:
                 assert client.get(registration.key)
     """
-    assert run(program, keystead_member.url, prefix) == ["warned"]
+    assert run(program, keystead_member.endpoint, prefix) == ["warned"]

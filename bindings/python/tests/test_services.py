@@ -53,7 +53,7 @@ def test_a_registration_comes_back_when_its_session_was_lost(face, client, other
 
 
 def test_closing_a_client_removes_its_registrations(face, member, prefix, other):
-    client = face.connect(member.url, namespace=prefix)
+    client = face.connect(member.endpoint, namespace=prefix)
     registration = face.do(client.register("svc", "10.0.0.1:80", ttl="10m"))
     state = registration.state
     face.do(client.close())
@@ -126,10 +126,10 @@ def test_operators_learn_how_a_member_is(face, client, tmp_path):
 
 
 def test_members_are_listed_and_changed(face, own_member):
-    with face.entered(face.connect(own_member.url)) as client:
+    with face.entered(face.connect(own_member.endpoint)) as client:
         cluster = client.cluster
         (only,) = face.do(cluster.members())
-        assert only.client_urls == [own_member.url] and only.name == "default" and not only.is_learner
+        assert only.client_urls == [own_member.endpoint] and only.name == own_member.name and not only.is_learner
         assert face.do(cluster.members(linearizable=False)) == [only]
         added = face.do(cluster.add_member(["http://127.0.0.1:1"], is_learner=True))
         assert added.is_learner and added.id in {member.id for member in face.do(cluster.members())}
@@ -142,7 +142,7 @@ def test_members_are_listed_and_changed(face, own_member):
 
 
 def test_users_do_what_their_roles_permit(face, own_member):
-    with face.entered(face.connect(own_member.url)) as client:
+    with face.entered(face.connect(own_member.endpoint)) as client:
         auth = client.auth
         for user in ("root", "alice"):
             face.do(auth.add_user(user, "secret"))
@@ -166,9 +166,9 @@ def test_users_do_what_their_roles_permit(face, own_member):
         face.do(auth.enable())
         with pytest.raises(PermissionError):
             face.do(client.get("open/k"))
-    with face.entered(face.connect(own_member.url, user="root", password="secret")) as root:
+    with face.entered(face.connect(own_member.endpoint, user="root", password="secret")) as root:
         assert face.do(root.auth.status()).enabled
-        with face.entered(face.connect(own_member.url, user="alice", password="secret")) as alice:
+        with face.entered(face.connect(own_member.endpoint, user="alice", password="secret")) as alice:
             face.do(root.put("open/k", "v"))
             assert face.do(alice.get("open/k")).value == b"v"
             with pytest.raises(keystead.PermissionDenied):
@@ -183,7 +183,7 @@ def test_users_do_what_their_roles_permit(face, own_member):
                 face.do(alice.get("open/k"))
         face.do(root.auth.change_password("alice", "other"))
         with pytest.raises(keystead.Unauthenticated):
-            face.do(face.connect(own_member.url, user="alice", password="secret", **lazily(face)).get("k"))
+            face.do(face.connect(own_member.endpoint, user="alice", password="secret", **lazily(face)).get("k"))
         face.do(root.auth.disable())
 
 

@@ -74,7 +74,7 @@ def test_progress_is_told_to_those_who_ask(face, client):
 
 def test_a_restart_below_an_idle_watch_loses_nothing(face, own_member):
     with (
-        face.entered(face.connect(own_member.url, deadline="60s")) as client,
+        face.entered(face.connect(own_member.endpoint, deadline="60s")) as client,
         face.entered(client.watch(prefix="k/")) as watch,
     ):
         face.do(client.put("k/1", "before"))
@@ -114,7 +114,7 @@ def test_history_that_is_gone_is_told_as_the_state(face, client):
 def test_what_differs_is_told_to_those_who_ask(face, own_member):
     """While the watch is disconnected, the history is compacted. Afterwards it reports only the differences."""
     with (
-        face.entered(face.connect(own_member.url, deadline="60s")) as client,
+        face.entered(face.connect(own_member.endpoint, deadline="60s")) as client,
         face.entered(client.watch(prefix="k/", state_first=True, on_gap="diff")) as watch,
     ):
         for key in "abc":

@@ -30,7 +30,7 @@ mod tests {
         poll(&mut awaited, Some(&Timespec { tv_sec, tv_nsec: 0 })) == Ok(1)
     }
 
-    /// Linux runs the wires of all systems.
+    /// On Linux, the `WakeFd` of every system is tested.
     macro_rules! test_wake_fd {
         ($test:ident, $wake_fd:ty) => {
             #[test]

@@ -116,7 +116,10 @@
           <classpathDependencyExcludes><exclude>org.springframework.boot:spring-boot-health</exclude></classpathDependencyExcludes>
           <!-- It would override the tests' settings, and may name a cluster that they must not touch. -->
           <excludedEnvironmentVariables>KEYSTEAD_PROFILE</excludedEnvironmentVariables>
-          <environmentVariables><KEYSTEAD_BIN>${built}/keystead</KEYSTEAD_BIN></environmentVariables>
+          <environmentVariables>
+            <KEYSTEAD_BIN>${built}/keystead</KEYSTEAD_BIN>
+            <KEYSTEAD_TESTBED>${built}/keystead-testbed</KEYSTEAD_TESTBED>
+          </environmentVariables>
         </configuration>
       </plugin>
       <plugin>

@@ -5,7 +5,7 @@ from __future__ import annotations
 import contextlib
 import time
 
-from relay import Mode, Relay
+from testbed import Relay
 
 import keystead
 
@@ -36,11 +36,11 @@ def test_a_client_leaves_an_unresponsive_endpoint_and_reports_every_outcome_corr
         write_until_answered()
         # Block each in turn, because the client uses one of the two.
         for way in ways:
-            way.set(Mode.SWALLOW)
+            way.set("discard")
             begin = time.monotonic()
             write_until_answered()
             assert time.monotonic() - begin < BLACK_HOLE_LIMIT
-            way.set(Mode.OPEN)
+            way.set("open")
             write_until_answered()
 
         for key, outcome in ledger.items():

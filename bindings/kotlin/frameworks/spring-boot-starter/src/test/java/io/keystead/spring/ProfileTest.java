@@ -8,13 +8,10 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.keystead.ErrorKind;
 import io.keystead.KeysteadException;
 import io.keystead.blocking.Client;
-import java.io.IOException;
 import java.lang.ProcessBuilder.Redirect;
-import java.net.BindException;
-import java.net.ServerSocket;
 import java.nio.file.Path;
-import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -29,19 +26,18 @@ import org.springframework.core.NestedExceptionUtils;
 /** An application with a user of its own, on a cluster of {@code keystead init}. */
 @Timeout(120)
 class ProfileTest {
-    @TempDir
-    Path folder;
-
     @Test
     void a_profile_is_all_that_an_application_needs() throws Exception {
-        run("init", "cluster", "localhost:" + freePorts());
-        var member = keystead("serve", "--config-file", "cluster/m1/keystead.yaml").redirectError(Redirect.DISCARD).start();
+        // The cluster runs until the input of `cat` is closed.
+        var script = "printenv KEYSTEAD_DEPLOYMENT && exec cat";
+        var testbed = new ProcessBuilder(System.getenv("KEYSTEAD_TESTBED"), "run", "--reference", "--members=1", "--", "sh", "-c", script)
+                .redirectError(Redirect.INHERIT).start();
         try {
-            var put = keystead("--profile", "cluster/admin", "put", "shop/config/price", "3").redirectError(Redirect.DISCARD);
-            while (put.start().waitFor() != 0) assertTrue(member.isAlive());
-            run("cert", "user", "cluster", "shop", "--prefix", "shop/");
+            var cluster = Objects.requireNonNull(testbed.inputReader().readLine(), "the cluster did not start");
+            run("--profile", cluster + "/admin", "put", "shop/config/price", "3");
+            run("cert", "user", cluster, "shop", "--prefix", "shop/");
 
-            var builder = Applications.of("keystead.profile=" + folder.resolve("cluster/shop"), "keystead.deadline=60")
+            var builder = Applications.of("keystead.profile=" + cluster + "/shop", "keystead.deadline=60")
                     .properties("keystead.config.prefixes=shop/config", "keystead.registration.service=shop/api")
                     .properties("keystead.registration.host=api-1", "keystead.registration.port=80", "keystead.registration.drain=0");
             try (var application = builder.run()) {
@@ -54,21 +50,22 @@ class ProfileTest {
                 until(() -> application.getBean(HealthIndicator.class).health().getStatus().equals(Status.UP));
             }
 
-            try (var application = Applications.of("keystead.profile=" + folder.resolve("cluster/shop")).run()) {
+            try (var application = Applications.of("keystead.profile=" + cluster + "/shop").run()) {
                 var indicator = application.getBean(HealthIndicator.class);
-                run("--profile", "cluster/admin", "user", "delete", "shop");
+                run("--profile", cluster + "/admin", "user", "delete", "shop");
                 assertEquals(Status.DOWN, indicator.health().getStatus());
                 // Without its revocation the certificate connects, as one of another CA would.
-                run("--profile", "cluster/admin", "role", "delete", "keystead-revocations");
+                run("--profile", cluster + "/admin", "role", "delete", "keystead-revocations");
                 until(() -> String.valueOf(indicator.health().getDetails().get("error")).contains("user name not found"));
             }
         } finally {
-            member.destroyForcibly().waitFor();
+            testbed.getOutputStream().close();
+            testbed.waitFor();
         }
     }
 
     @Test
-    void an_application_with_a_wrong_profile_does_not_start() {
+    void an_application_with_a_wrong_profile_does_not_start(@TempDir Path folder) {
         var failure = assertThrows(RuntimeException.class, () -> Applications.of("keystead.profile=" + folder).run());
         var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
         assertTrue(cause.contains("cannot use the profile " + folder), cause);
@@ -82,26 +79,10 @@ class ProfileTest {
         assertEquals(Optional.of(Path.of("shop")), settings.profileOption("admin"));
     }
 
-    private ProcessBuilder keystead(String... arguments) {
-        List<String> command = Stream.concat(Stream.of(System.getenv("KEYSTEAD_BIN")), Stream.of(arguments)).toList();
-        return new ProcessBuilder(command).directory(folder.toFile()).redirectOutput(Redirect.DISCARD);
-    }
-
-    private void run(String... arguments) throws Exception {
-        var process = keystead(arguments).start();
+    private static void run(String... arguments) throws Exception {
+        var command = Stream.concat(Stream.of(System.getenv("KEYSTEAD_BIN"), "--command-timeout=60s"), Stream.of(arguments)).toList();
+        var process = new ProcessBuilder(command).redirectOutput(Redirect.DISCARD).start();
         var errors = new String(process.getErrorStream().readAllBytes());
         assertEquals(0, process.waitFor(), errors);
-    }
-
-    /** The first of three free ports in a row. They are below those that the system assigns, so that no other program takes them. */
-    private static int freePorts() throws IOException {
-        for (int port = 21_100 + (int) (ProcessHandle.current().pid() % 200) * 3; ; port += 3) {
-            try {
-                for (int next = 0; next < 3; next++) new ServerSocket(port + next).close();
-                return port;
-            } catch (BindException taken) {
-                // The next three may be free.
-            }
-        }
     }
 }
