@@ -44,23 +44,25 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: item.name == "test_every_method_has_its_scenario_and_it_was_run")
 
 
-def binary_of(kind):
-    if kind == "etcd" and not ETCD.exists():
-        pytest.skip("this needs the etcd that tests/oracle/build builds")
-    return ETCD if kind == "etcd" else KEYSTEAD
-
-
 @pytest.fixture(scope="session", params=SERVERS)
-def member(request):
+def binary(request):
+    """The binary of each server in turn."""
+    if request.param == "etcd" and not ETCD.exists():
+        pytest.skip("this needs the etcd that tests/oracle/build builds")
+    return ETCD if request.param == "etcd" else KEYSTEAD
+
+
+@pytest.fixture(scope="session")
+def member(binary):
     """A member that the tests of a session share."""
-    with running_member(binary_of(request.param)) as member:
+    with running_member(binary) as member:
         yield member
 
 
-@pytest.fixture(params=SERVERS)
-def own_member(request):
+@pytest.fixture
+def own_member(binary):
     """A member of the test's own, which it may kill or pause."""
-    with running_member(binary_of(request.param)) as member:
+    with running_member(binary) as member:
         yield member
 
 
@@ -106,14 +108,7 @@ def other(member, prefix):
 
 
 @pytest.fixture
-def etcd():
-    """The binary of real etcd."""
-    return binary_of("etcd")
-
-
-@pytest.fixture(params=SERVERS)
-def server(request):
-    """A new embedded server, of each kind in turn."""
-    binary = request.getfixturevalue("etcd") if request.param == "etcd" else None
+def server(binary):
+    """A new embedded server."""
     with keystead.Server(binary=binary) as server:
         yield server

@@ -10,9 +10,7 @@ import pytest
 import keystead
 
 
-@pytest.mark.parametrize("kind", ["keystead", "etcd"])
-def test_no_call_fails_when_a_role_changes(kind: str, request: pytest.FixtureRequest, tmp_path: Path) -> None:
-    binary = request.getfixturevalue("etcd") if kind == "etcd" else None
+def test_no_call_fails_when_a_role_changes(binary: str | Path, tmp_path: Path) -> None:
     key = tmp_path / "key"
     key.write_text("a secret that only this test has")
     token = f"jwt,sign-method=HS256,ttl=10m,priv-key={key}"
