@@ -171,12 +171,11 @@ class Cluster:
         members: int | Sequence[str] = 1,
         *,
         etcd: bool = False,
-        https: bool = False,
         binary: str | Path | None = None,
         flags: Sequence[str] = (),
     ) -> None:
         names = [f"m{number + 1}" for number in range(members)] if isinstance(members, int) else list(members)
-        self.members = [Member(one) for one in _connect().call("cluster", names=names, etcd=etcd, https=https)]
+        self.members = [Member(one) for one in _connect().call("cluster", names=names, etcd=etcd)]
         self.endpoints = [member.endpoint for member in self.members]
         for member in self.members:
             member.binary, member.flags = binary, list(flags)
