@@ -250,7 +250,7 @@ impl File {
     fn write(&mut self, offset: usize, data: &[u8]) {
         let end = offset + data.len();
         if self.content.len() < end {
-            self.content.resize(end, 0);
+            set_len(&mut self.content, end);
         }
         self.content[offset..end].copy_from_slice(data);
         self.touch(offset, end);
@@ -258,7 +258,7 @@ impl File {
 
     pub(crate) fn resize(&mut self, length: usize) {
         let before = self.content.len();
-        self.content.resize(length, 0);
+        set_len(&mut self.content, length);
         self.touch(before.min(length), before.max(length));
     }
 
@@ -271,7 +271,7 @@ impl File {
 
     fn sync(&mut self) {
         let dirty = std::mem::take(&mut self.dirty);
-        self.durable.resize(self.content.len(), 0);
+        set_len(&mut self.durable, self.content.len());
         dirty.into_iter().for_each(|sector| self.persist(sector));
     }
 
@@ -287,7 +287,7 @@ impl File {
     fn cut(&mut self, kept: f64, random: &mut impl Rng) {
         let dirty = std::mem::take(&mut self.dirty);
         if random.random_bool(kept) {
-            self.durable.resize(self.content.len(), 0);
+            set_len(&mut self.durable, self.content.len());
         }
         for sector in dirty {
             if random.random_bool(kept) {
@@ -329,6 +329,12 @@ impl Change {
             entries.insert(name.clone(), *ino);
         }
     }
+}
+
+/// Like [`Vec::resize`] with zeros, which writes one byte at a time in an unoptimised build.
+fn set_len(bytes: &mut Vec<u8>, length: usize) {
+    bytes.truncate(length);
+    bytes.extend_from_slice(&vec![0; length - bytes.len()]);
 }
 
 #[cfg(test)]
