@@ -31,17 +31,9 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// The number of members that the README recommends.
-    pub const MEMBERS: usize = 3;
-
-    /// Starts the reference deployment. Besides `admin` it has the profile `app`, which is restricted to the keys below
-    /// `app/`.
-    pub async fn reference() -> Deployment {
-        Deployment::reference_with(Deployment::MEMBERS).await
-    }
-
-    /// Like [`Deployment::reference`], with another number of members.
-    pub async fn reference_with(count: usize) -> Deployment {
+    /// Starts the reference deployment, for which the README recommends three members. Besides `admin` it has the
+    /// profile `app`, which is restricted to the keys below `app/`.
+    pub async fn reference(count: usize) -> Deployment {
         let deployment = Deployment::running(count).await;
         deployment.run("cert user cluster app --prefix app/");
         for number in 1..=count {

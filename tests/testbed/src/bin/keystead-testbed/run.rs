@@ -34,8 +34,7 @@ pub async fn run(options: Options) -> ExitCode {
     command.env_remove("KEYSTEAD_PROFILE");
 
     if options.reference {
-        let members = options.members.unwrap_or(Deployment::MEMBERS);
-        let deployment = Deployment::reference_with(members).await;
+        let deployment = Deployment::reference(options.members.unwrap_or(3)).await;
         command.env("KEYSTEAD_PROFILE", deployment.path("app"));
         return exit_code(command.env("KEYSTEAD_DEPLOYMENT", deployment.directory()));
     }

@@ -217,7 +217,7 @@ impl Testbed {
     }
 
     async fn deployment(&self, members: usize) -> Value {
-        let deployment = Deployment::reference_with(members).await;
+        let deployment = Deployment::reference(members).await;
         let endpoints =
             Vec::from_iter((1..=members).map(|it| format!("https://{}", deployment.host(it))));
         let directory = deployment.directory();
