@@ -73,9 +73,7 @@ impl From<GapReason> for FeedError {
 impl From<Error> for FeedError {
     fn from(error: Error) -> Self {
         match error.kind {
-            Kind::Unauthenticated if error.retryable => Self::Unreachable(error),
-            // A user that was deleted is not found.
-            Kind::Unauthenticated | Kind::PermissionDenied | Kind::NotFound => Self::Refused(error),
+            _ if is_refusal(&error) => Self::Refused(error),
             Kind::Unimplemented => Self::Unsupported(error),
             _ => Self::Unreachable(error),
         }
@@ -85,3 +83,12 @@ impl From<Error> for FeedError {
 /// How often an attempt is repeated with a new token before the error is returned. Every change of users or roles may
 /// invalidate the token again.
 pub(crate) const RENEWALS: u32 = 4;
+
+/// Whether the source rejects the client's credentials, so that a retry cannot succeed.
+pub(crate) fn is_refusal(error: &Error) -> bool {
+    match error.kind {
+        Kind::Unauthenticated => !error.retryable,
+        // A user that was deleted is not found.
+        kind => matches!(kind, Kind::PermissionDenied | Kind::NotFound),
+    }
+}

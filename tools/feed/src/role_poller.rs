@@ -6,11 +6,12 @@
 use std::time::Duration;
 
 use keystead_client::relay::client_among;
-use keystead_client::{Client, Error, Kind};
+use keystead_client::{Client, Error};
 use keystead_proto::internal::{Role, Timeline};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
+use crate::error::is_refusal;
 use crate::role_status::{Outdated, RoleStatus};
 use crate::source::Source;
 use crate::task::Task;
@@ -88,8 +89,8 @@ impl RolePoller {
         let Some(status) = responses.choose(known).cloned() else {
             return Err(responses.failure(known));
         };
-        let mut endpoints = self.client.endpoints().to_vec();
-        endpoints.retain(|it| !responses.is_refused_by(it));
+        let usable = responses.0.iter().filter(|(_, it)| !is_refused(it));
+        let mut endpoints = Vec::from_iter(usable.map(|(endpoint, _)| endpoint.clone()));
         for (endpoint, other, outdated) in responses.assessed(known) {
             if outdated.is_some() || !other.is_like(&status) {
                 endpoints.retain(|it| it != endpoint);
@@ -138,9 +139,7 @@ impl RolePoller {
     pub fn responding(&self) -> Vec<String> {
         let responses = self.responses.borrow();
         let all = responses.0.iter();
-        let responding = all.filter(|(endpoint, it)| {
-            matches!(it, Some(Ok(_))) || responses.is_refused_by(endpoint)
-        });
+        let responding = all.filter(|(_, it)| matches!(it, Some(Ok(_))) || is_refused(it));
         responding.map(|(endpoint, _)| endpoint.clone()).collect()
     }
 
@@ -180,11 +179,6 @@ impl Responses {
         self.0.iter().all(|(_, response)| response.is_some())
     }
 
-    fn is_refused_by(&self, endpoint: &str) -> bool {
-        let mut own = self.0.iter().filter(|(it, _)| it == endpoint);
-        own.any(|(_, response)| matches!(response, Some(Err(error)) if is_refusal(error)))
-    }
-
     /// The endpoints that have reported their role.
     fn assessed(&self, known: Option<&Timeline>) -> Vec<(&String, &RoleStatus, Option<Outdated>)> {
         let all = self.0.iter();
@@ -216,8 +210,8 @@ impl Responses {
     }
 }
 
-fn is_refusal(error: &Error) -> bool {
-    matches!(error.kind, Kind::Unauthenticated | Kind::PermissionDenied)
+fn is_refused(response: &Option<Result<RoleStatus, Error>>) -> bool {
+    matches!(response, Some(Err(error)) if is_refusal(error))
 }
 
 fn reasons(outdated: &[(String, Outdated)]) -> String {

@@ -2,9 +2,10 @@
 
 use std::process::Command;
 
-use keystead_tests::{Kind, Server, output_of};
+use keystead_feed::RolePoller;
+use keystead_tests::{Kind, Server, eventually, output_of};
 
-use super::site::{Site, put};
+use super::site::{Site, client, put};
 
 #[tokio::test]
 async fn a_standby_follows_neither_itself_nor_another_cluster() {
@@ -49,11 +50,20 @@ async fn a_standby_finds_its_source_behind_an_endpoint_that_refuses_it() {
     root.enable_auth().await.expect("enabled");
     let standby = Site::prepare(Kind::Keystead, 1, &[]).await;
     let mut standby = standby.expect("only etcd may be missing");
+    let both = format!("{},{}", refusing.endpoints(), source.endpoints());
     // Each start connects to a random endpoint first.
     for _ in 0..4 {
-        standby.follow(&format!("{},{}", refusing.endpoints(), source.endpoints()));
+        standby.follow(&both);
         standby.reached(put(&source.client(), "k", "v").await).await;
     }
+
+    // The backup agent chooses its source in this way.
+    let poller = RolePoller::start(&client(&both, &source.access)).expect("valid endpoints");
+    eventually("a primary without the refusing endpoint", async || {
+        let primary = poller.primary(None).await.ok()?;
+        (primary.source.client().endpoints() == source.client().endpoints()).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]
