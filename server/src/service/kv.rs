@@ -275,8 +275,8 @@ fn as_txn(request: DeleteRangeRequest) -> TxnRequest {
     }
 }
 
-/// Counts the answer to a write in `response_budget`. A caller without permission learns nothing: the log refuses its
-/// write.
+/// Adds the size of a write's response to `response_budget`. The size is not revealed to a caller without permission,
+/// whose write is refused when it is applied.
 fn measure_response(
     member: &LocalMember,
     request: &TxnRequest,

@@ -47,8 +47,8 @@ class BasicCacheSubscription : public detail::View<ks_subscription> {
 public:
     using View::View;
 
-    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A cancelled call
-    /// loses none.
+    /// Waits for the next notices and returns those that have arrived. After `cancel` it returns
+    /// `std::nullopt`. Cancelling this call loses no notice.
     Returns<Face, std::optional<std::vector<CacheNotice>>> next_batch() const {
         return Face::run(ks_subscription_next(handle_, MAX_NOTICES), detail::optional_record<detail::cache_notices>);
     }

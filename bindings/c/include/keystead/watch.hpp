@@ -155,8 +155,8 @@ class BasicWatch : public detail::View<ks_watcher> {
 public:
     using View::View;
 
-    /// Waits for the next notices and returns those that have arrived. Nothing after `cancel`. A cancelled call
-    /// loses none.
+    /// Waits for the next notices and returns those that have arrived. After `cancel` it returns
+    /// `std::nullopt`. Cancelling this call loses no notice.
     Returns<Face, std::optional<std::vector<Notice>>> next_batch() const {
         return Face::run(ks_watch_next(handle_, MAX_CHANGES), detail::notices);
     }

@@ -63,8 +63,8 @@ impl Relay {
         });
     }
 
-    /// Sets a trap for one request. `begins` gets each suffix of the bytes that were read at once, and returns whether it
-    /// begins with the request.
+    /// Sets a trap for the next request that `begins` recognises. It is called at each offset of the data that one read
+    /// from the client returns, so a request that is split between two reads is missed.
     pub fn arm(&self, trap: Trap, begins: impl Fn(&[u8]) -> bool + Send + Sync + 'static) {
         self.route.change(|state| {
             state.trap = Some((trap, Box::new(begins)));
