@@ -1,9 +1,12 @@
-"""Measures a server under the load of etcd's own `benchmark`."""
+"""Measures a server under the load of etcd's own `benchmark`, for `headline` and `against`."""
 
+import argparse
 import base64
 import contextlib
 import http.client
 import json
+import os
+import re
 import statistics
 import subprocess
 import sys
@@ -14,8 +17,8 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
-from member import Member, peer_urls
-from table import Figure
+from member import SKIPPED, Member, build_oracle, peer_urls
+from table import Columns, Figure, in_rounds
 
 KEYS = 1_000_000
 VALUE_BYTES = 256
@@ -32,6 +35,68 @@ FAILOVERS = 3
 PUT_TIMEOUT_SECS = 0.1
 
 
+def parse_options(parser: argparse.ArgumentParser) -> argparse.Namespace:
+    """Parses the command line, with the options that `Measurement` and `costs` read."""
+    parser.add_argument("--only", default="", help="only rows with this in their title; a regular expression")
+    parser.add_argument("--rounds", type=int, default=3, help="the number of rounds; medians are printed")
+    parser.add_argument("--scale", type=float, default=1, help="the share of the keys and requests, to try the script")
+    parser.add_argument("--scratch", help="the parent of the data directories; must be on a real disk")
+    options = parser.parse_args()
+    if options.scale < 0.01 or options.rounds < 1:
+        parser.error("--scale must be at least 0.01, and --rounds at least 1")
+    try:
+        options.only = re.compile(options.only)
+    except re.error as error:
+        parser.error(f"--only is not a regular expression: {error}")
+    return options
+
+
+def prepare_oracle() -> Path:
+    """Returns the directory with etcd's programs, and removes the environment variables that would configure them."""
+    oracle = build_oracle()
+    if not (oracle / "benchmark").exists():
+        print("skipped: etcd's benchmark cannot be built without Go")
+        sys.exit(SKIPPED)
+    for variable in [name for name in os.environ if name.startswith(("ETCD_", "ETCDCTL_", "KEYSTEAD_PROFILE"))]:
+        del os.environ[variable]
+    return oracle
+
+
+def puts(keys: int, value_bytes: int = VALUE_BYTES) -> list[str]:
+    """The workload that writes this many keys in turn."""
+    return ["put", "--sequential-keys", f"--key-space-size={keys}", "--key-size=8", f"--val-size={value_bytes}"]
+
+
+@dataclass
+class Workload:
+    """A row of the table of CPU times. The time is divided by the requests, and by the results of each."""
+
+    title: str
+    members: int
+    requests: int
+    arguments: list[str]
+    requests_flag: str = "--total"
+    results_per_request: int = 1
+
+
+TRANSACTIONS = ["txn-put", "--key-space-size=10000", f"--val-size={VALUE_BYTES}", "--txn-ops=10"]
+WATCHES = ["watch", "--streams=10", f"--watch-per-stream={WATCHERS // 10}", "--put-rate=10000"]
+WORKLOADS = [
+    Workload("put", 1, 60_000, puts(10_000)),
+    Workload("linearizable read", 1, 80_000, ["range", KEY]),
+    Workload("transaction of ten puts", 1, 15_000, TRANSACTIONS),
+    Workload("keepalive of a lease", 1, 50_000, ["lease-keepalive"]),
+    Workload(f"event for one of {WATCHERS:,} watchers", 1, 500, WATCHES, "--put-total", WATCHERS),
+    Workload("put of 16 KB", 1, 15_000, puts(10_000, LARGE_BYTES)),
+    Workload("put, sum of three members", 3, 30_000, puts(10_000)),
+    Workload("linearizable read, sum of three members", 3, 60_000, ["range", KEY]),
+]
+
+
+def selected_workloads(options: argparse.Namespace) -> list[Workload]:
+    return [workload for workload in WORKLOADS if options.only.search(workload.title)]
+
+
 @dataclass
 class Measurement:
     """The measurements of one server program."""
@@ -39,78 +104,76 @@ class Measurement:
     name: str
     command: list[str]
     oracle: Path
-    scale: float
-    scratch: str | None
+    options: argparse.Namespace
 
-    def costs(self) -> Iterator[Figure]:
-        read, large = ["range", KEY], puts(10_000, LARGE_BYTES)
-        transaction = ["txn-put", "--key-space-size=10000", f"--val-size={VALUE_BYTES}", "--txn-ops=10"]
-        with self.cluster(1) as members:
-            yield self.cpu("put", members, 60_000, puts(10_000))
-            yield self.cpu("linearizable read", members, 80_000, read)
-            yield self.cpu("transaction of ten puts", members, 15_000, transaction)
-            yield self.cpu("keepalive of a lease", members, 50_000, ["lease-keepalive"])
-            yield self.event_cpu(members)
-            yield self.cpu("put of 16 KB", members, 15_000, large)
-        with self.cluster(3) as members:
-            yield self.cpu("put, sum of three members", members, 30_000, puts(10_000))
-            yield self.cpu("linearizable read, sum of three members", members, 60_000, read)
+    def cost(self, workload: Workload) -> Figure:
+        """The CPU time of all members for one result. The cluster is new, so that no row depends on another."""
+        requests = self.scaled(workload.requests)
+        with self.cluster(workload.members) as members:
+            before = sum(member.cpu_secs() for member in members)
+            self.benchmark(members, *workload.arguments, f"{workload.requests_flag}={requests}")
+            time.sleep(SETTLE_SECS)
+            used = sum(member.cpu_secs() for member in members) - before
+        return Figure(workload.title, used * 1e6 / (requests * workload.results_per_request), "µs")
 
-    def waits(self) -> Iterator[Figure]:
-        with self.cluster(1) as members:
-            yield self.lone_puts("puts per second, one client and one member", members)
-        with self.cluster(3) as members:
-            yield self.lone_puts("puts per second, one client and three members", members)
-            pauses = [self.write_pause_ms(members) for _ in range(FAILOVERS)]
-            yield Figure("pause of writes after kill -9 of the leader", statistics.median(pauses), "ms")
+    def waits(self, keystead: str) -> Iterator[Figure]:
+        """The selected rows of throughput, latency and memory. `keystead` is the binary that saves a snapshot."""
+        for size, cluster in [(1, "one member"), (3, "three members")]:
+            if self.selects(title := f"puts per second, one client and {cluster}"):
+                with self.cluster(size) as members:
+                    yield self.lone_puts(title, members)
+        if self.selects(title := "pause of writes after kill -9 of the leader"):
+            with self.cluster(3) as members:
+                yield Figure(title, statistics.median(self.write_pause_ms(members) for _ in range(FAILOVERS)), "ms")
+        yield from self.with_many_keys(keystead)
+
+    def with_many_keys(self, keystead: str) -> Iterator[Figure]:
+        memory, restart = "anonymous memory with a million keys", "restart after kill -9, until the first response"
+        maintenance = {
+            "slowest put during a compaction": "etcdctl compaction --physical {revision}",
+            "slowest put during a defragmentation": "etcdctl defrag",
+            "slowest put during `etcdctl snapshot save`": "etcdctl snapshot save {file}",
+            "slowest put during `keystead snapshot save`": "{keystead} snapshot save {file}",
+        }
+        if not any(map(self.selects, [memory, restart, *maintenance])):
+            return
         with self.cluster(1) as (member,):
             keys = self.scaled(KEYS)
             # A tenth of the keys is written twice, so that compaction has something to remove.
             self.benchmark([member], *puts(keys), f"--total={keys + keys // 10}", clients=1000)
-            yield Figure("anonymous memory with a million keys", member.memory_bytes("RssAnon") / 1e6, "MB")
-            yield Figure("restart after kill -9, until the first response", restart_secs(member), "s")
-            revision = json.loads(self.etcdctl(member, "get", KEY, "--write-out=json"))["header"]["revision"]
-            for work, command in [
-                ("a compaction", ["compaction", "--physical", str(revision)]),
-                ("a defragmentation", ["defrag"]),
-                ("a snapshot", ["snapshot", "save", str(member.directory.with_name("snapshot.db"))]),
-            ]:
-                yield Figure(f"slowest put during {work}", self.slowest_put_ms(member, keys, *command), "ms")
+            if self.selects(memory):
+                yield Figure(memory, member.memory_bytes("RssAnon") / 1e6, "MB")
+            if self.selects(restart):
+                yield Figure(restart, restart_secs(member), "s")
+            revision = json.loads(self.call(member, "etcdctl", "get", KEY, "--write-out=json"))["header"]["revision"]
+            for number, title in enumerate(filter(self.selects, maintenance)):
+                # Replacing an earlier snapshot would add work for the disk.
+                file = member.directory.with_name(f"snapshot-{number}.db")
+                values = {"keystead": Path(keystead).absolute(), "revision": revision, "file": file}
+                command = [word.format_map(values) for word in maintenance[title].split()]
+                yield Figure(title, self.slowest_put_ms(member, keys, *command), "ms")
+
+    def selects(self, title: str) -> bool:
+        return bool(self.options.only.search(title))
 
     @contextlib.contextmanager
     def cluster(self, size: int) -> Iterator[list[Member]]:
         """A new cluster that serves, and has `KEY`."""
         with contextlib.ExitStack() as cleanup:
-            scratch = cleanup.enter_context(tempfile.TemporaryDirectory(prefix="keystead-bench-", dir=self.scratch))
+            directory = tempfile.TemporaryDirectory(prefix="keystead-bench-", dir=self.options.scratch)
+            scratch = Path(cleanup.enter_context(directory))
             peers = peer_urls(self.name, size)
-            members = [Member(name, self.command, Path(scratch), peers) for name in peers]
+            members = [Member(name, self.command, scratch, peers) for name in peers]
             for member in members:
                 cleanup.callback(member.kill)
                 member.launch()
             for member in members:
                 first_answer(member)
-            self.etcdctl(members[0], "put", KEY, "v" * VALUE_BYTES)
+            self.call(members[0], "etcdctl", "put", KEY, "v" * VALUE_BYTES)
             yield members
 
     def scaled(self, count: int) -> int:
-        return round(count * self.scale)
-
-    def cpu(self, title: str, members: list[Member], requests: int, workload: list[str]) -> Figure:
-        """The CPU time of all members for one request of the workload."""
-        requests = self.scaled(requests)
-        return Figure(title, self.cpu_secs(members, *workload, f"--total={requests}") * 1e6 / requests, "µs")
-
-    def event_cpu(self, members: list[Member]) -> Figure:
-        writes = self.scaled(500)
-        watchers = ["--streams=10", f"--watch-per-stream={WATCHERS // 10}"]
-        used = self.cpu_secs(members, "watch", *watchers, f"--put-total={writes}", "--put-rate=10000")
-        return Figure(f"event for one of {WATCHERS:,} watchers", used * 1e6 / (writes * WATCHERS), "µs")
-
-    def cpu_secs(self, members: list[Member], *workload: str) -> float:
-        before = sum(member.cpu_secs() for member in members)
-        self.benchmark(members, *workload)
-        time.sleep(SETTLE_SECS)
-        return sum(member.cpu_secs() for member in members) - before
+        return round(count * float(self.options.scale))
 
     def lone_puts(self, title: str, members: list[Member]) -> Figure:
         report = self.benchmark([self.leader(members)], *puts(10_000), f"--total={self.scaled(5000)}", clients=1)
@@ -133,15 +196,15 @@ class Measurement:
         return next(member for member in members if self.leads(member))
 
     def leads(self, member: Member) -> bool:
-        status = json.loads(self.etcdctl(member, "endpoint", "status", "--write-out=json"))[0]["Status"]
+        status = json.loads(self.call(member, "etcdctl", "endpoint", "status", "--write-out=json"))[0]["Status"]
         return bool(status.get("leader") == status["header"]["member_id"])
 
     def slowest_put_ms(self, member: Member, keys: int, *command: str) -> float:
-        """Puts 1,000 keys a second, from a second before etcdctl's command until after its end."""
+        """Puts 1,000 keys a second, from a second before a client's command until after its end."""
 
         def maintain() -> None:
             time.sleep(1)
-            self.etcdctl(member, *command)
+            self.call(member, *command)
 
         slowest = 0.0
         with ThreadPoolExecutor(1) as pool:
@@ -163,12 +226,12 @@ class Measurement:
             sys.exit(f"requests to {self.name} failed:\n{report[-2000:]}")
         return report
 
-    def etcdctl(self, member: Member, *command: str) -> str:
-        return self.run(
-            "etcdctl", f"--endpoints={member.endpoint}", f"--command-timeout={STEP_TIMEOUT_SECS}s", *command
-        )
+    def call(self, member: Member, program: str, *command: str) -> str:
+        """Runs etcdctl or `keystead` as a client of the member."""
+        return self.run(program, f"--endpoints={member.endpoint}", f"--command-timeout={STEP_TIMEOUT_SECS}s", *command)
 
     def run(self, program: str, *arguments: str) -> str:
+        """`program` is one of etcd's, or an absolute path."""
         command = [str(self.oracle / program), *arguments]
         done = subprocess.run(command, capture_output=True, text=True, timeout=STEP_TIMEOUT_SECS)
         if done.returncode != 0:
@@ -176,9 +239,15 @@ class Measurement:
         return done.stdout
 
 
-def puts(keys: int, value_bytes: int = VALUE_BYTES) -> list[str]:
-    """The workload that writes this many keys in turn."""
-    return ["put", "--sequential-keys", f"--key-space-size={keys}", "--key-size=8", f"--val-size={value_bytes}"]
+def costs(servers: list[Measurement], options: argparse.Namespace) -> Columns:
+    """The selected CPU times. The servers take turns within each row, because the machine's speed drifts."""
+    by_name = {server.name: server for server in servers}
+
+    def row(workload: Workload) -> Columns:
+        return in_rounds(options.rounds, by_name, lambda name: [by_name[name].cost(workload)])
+
+    rows = [row(workload) for workload in selected_workloads(options)]
+    return {name: [figure for cells in rows for figure in cells[name]] for name in by_name}
 
 
 def number_after(label: str, report: str) -> float:

@@ -5,12 +5,14 @@ import os
 import signal
 import subprocess
 import sys
+import time
 from collections import defaultdict
 from pathlib import Path
 
 from testbed import free_port
 
 ROOT = Path(__file__).resolve().parents[2]
+TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).absolute()
 SKIPPED = 77
 QUOTA_BYTES = 8 << 30
 STOP_TIMEOUT_SECS = 300
@@ -18,8 +20,7 @@ STOP_TIMEOUT_SECS = 300
 
 def built(name: str, variable: str) -> str:
     """The path of one of our programs, which the environment may set."""
-    target = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target"))
-    program = Path(os.environ.get(variable, target / "release" / name))
+    program = Path(os.environ.get(variable, TARGET / "release" / name))
     if not program.exists():
         sys.exit(f"{program} is missing; run: cargo build --release -p {name}")
     return str(program)
@@ -108,7 +109,8 @@ class Member:
 
     def cpu_secs(self) -> float:
         """The CPU time of the running process, in user mode and in the kernel."""
-        return cpu_secs(Path(f"/proc/{self.pid}"))
+        # Linux's ID of a process's CPU clock, as from clock_getcpuclockid(3). /proc counts only in ticks of 10 ms.
+        return time.clock_gettime(~self.pid << 3 | 2)
 
     def thread_cpu_secs(self) -> defaultdict[str, float]:
         """The same by the names of its threads, without their numbers."""
@@ -124,6 +126,6 @@ class Member:
         return int(Path(f"/proc/{self.pid}/status").read_text().split(f"{kind}:")[1].split()[0]) * 1024
 
 
-def cpu_secs(process: Path) -> float:
-    fields = (process / "stat").read_text().rsplit(")", 1)[1].split()
+def cpu_secs(thread: Path) -> float:
+    fields = (thread / "stat").read_text().rsplit(")", 1)[1].split()
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

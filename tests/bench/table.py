@@ -52,14 +52,16 @@ def median(row: tuple[Figure, ...]) -> Figure:
 
 
 def print_table(columns: Columns) -> None:
-    """Columns of etcd and Keystead get a third with their ratio."""
-    has_ratio = list(columns) == ["etcd", "Keystead"]
-    heads = [*columns, "ratio"] if has_ratio else list(columns)
+    """Columns of etcd and Keystead get a third with their ratio, and those of before and after with the change."""
+    comparisons: dict[tuple[str, ...], dict[str, Callable[[Figure, Figure], str]]] = {
+        ("etcd", "Keystead"): {"ratio": ratio},
+        ("before", "after"): {"change": change},
+    }
+    derived = comparisons.get(tuple(columns), {})
+    heads = [*columns, *derived]
     print("| | " + " | ".join(heads) + " |\n|---|" + "---|" * len(heads))
     for row in zip(*columns.values(), strict=True):
-        cells = [row[0].title, *map(str, row)]
-        if has_ratio:
-            cells.append(ratio(*row))
+        cells = [row[0].title, *map(str, row), *(compare(*row) for compare in derived.values())]
         print("| " + " | ".join(cells) + " |")
     print(flush=True)
 
@@ -72,3 +74,7 @@ def ratio(peer: Figure, ours: Figure) -> str:
     if times > LARGEST_RATIO:
         return f"over {LARGEST_RATIO}x"
     return f"{times:.0f}x" if times >= 10 else f"{times:.1f}x"
+
+
+def change(before: Figure, after: Figure) -> str:
+    return f"{(after.value / before.value - 1) * 100:+.1f} %"
