@@ -76,7 +76,7 @@ jobs:
         with: { python-version: "3.13" }
       - if: matrix.apt
         run: sudo apt-get update && sudo apt-get install -y ${{ matrix.apt }}
-      - run: rustup target add ${{ matrix.target }}
+      - run: rustup target add ${{ matrix.target }} && rustup component add llvm-tools
       - run: packaging/release ${{ matrix.platform }}
       - if: matrix.platform != 'windows-x86_64'
         run: tests/platforms/scenario target/packages ${{ matrix.platform }}

@@ -28,7 +28,7 @@ x-application: &application
 services:
   m1:
     <<: *member
-    build: { context: ../.., dockerfile: packaging/Containerfile }
+    build: { context: ../.., dockerfile: packaging/Containerfile, args: { PGO: "false" } }
     environment:
       <<: *settings
       ETCD_NAME: m1

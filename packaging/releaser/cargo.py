@@ -6,13 +6,15 @@ enables tokio's feature `signal`, which harms a program that forks.
 
 import re
 import sys
+from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from .platforms import GLIBC, MACOS, Platform
-from .project import TARGET, ReleaseError, run
+from .project import ROOT, TARGET, ReleaseError, run
 
 LIBRARIES = ("keystead-c", "keystead-kotlin", "keystead-python")
+UNOPTIMISED_PROFILES = ("dev", "quick")
 
 
 def compile_for_host() -> Path:
@@ -34,10 +36,15 @@ class Build:
         return self.directory / self.platform.library_file(name)
 
     def compile_server(self) -> Path:
-        static = ["--", "-Ctarget-feature=+crt-static"] if self.platform.system == "musl" else []
-        self._cargo("rustc", ["--package=keystead", "--bin=keystead", *static], {})
-        self._check_glibc(self.directory / "keystead")
-        return self.directory / "keystead"
+        binary = self.directory / "keystead"
+        rustc_flags = ["-Ctarget-feature=+crt-static"] if self.platform.system == "musl" else []
+        pgo = [ROOT / "packaging/pgo", binary] if self.profile not in UNOPTIMISED_PROFILES else []
+        if pgo and not self.platform.runs_here():
+            print(f"{self.platform.name} is built without PGO: its binary cannot run on this machine", file=sys.stderr)
+            pgo = []
+        self._cargo("rustc", ["--package=keystead", "--bin=keystead", "--", *rustc_flags], {}, wrapper=pgo)
+        self._check_glibc(binary)
+        return binary
 
     def compile_libraries(self, *, free_threaded: bool) -> None:
         """The Python extension is built for the stable ABI, or else for free-threaded CPython, which has none."""
@@ -46,7 +53,7 @@ class Build:
         for name in ("keystead", "keystead_kotlin", "_native"):
             self._check_glibc(self.library(name))
 
-    def _cargo(self, verb: str, arguments: list[str], env: dict[str, str]) -> None:
+    def _cargo(self, verb: str, arguments: list[str], env: dict[str, str], wrapper: Sequence[Path] = ()) -> None:
         system, target = self.platform.system, self.platform.triple
         env = env | {
             "PYO3_NO_PYTHON": "1",
@@ -62,7 +69,7 @@ class Build:
             command = ["cargo", verb]
         else:
             command = ["cargo-zigbuild", "zigbuild" if verb == "build" else verb]
-        run(*command, "--locked", f"--profile={self.profile}", f"--target={target}", *arguments, env=env)
+        run(*wrapper, *command, "--locked", f"--profile={self.profile}", f"--target={target}", *arguments, env=env)
 
     def _check_glibc(self, file: Path) -> None:
         """Keeps the wheels' tags true. A linker that is configured for the target would be used in place of zig."""
