@@ -22,6 +22,8 @@ use crate::platform;
 const DIGEST_BYTES: usize = 32;
 /// The most parts queued for writing. Parts from the server have up to 4 MB, so they need at most about 20 MB.
 const MAX_QUEUED_PARTS: usize = 4;
+/// The file is synced after this many bytes. A sync delays all others on its disk, including those of a member's log.
+const SYNC_BYTES: usize = 2 << 20;
 
 /// The progress of a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -196,7 +198,7 @@ fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGE
         match parts.blocking_recv() {
             Some(Part::More(part)) => {
                 digest.push(&part);
-                unfinished.file.write_all(&part).map_err(file_error)?;
+                unfinished.append(&part).map_err(file_error)?;
             }
             Some(Part::End) => break,
             None => {
@@ -215,6 +217,7 @@ fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGE
 struct Unfinished {
     path: PathBuf,
     file: File,
+    unsynced_bytes: usize,
 }
 
 impl Unfinished {
@@ -222,7 +225,21 @@ impl Unfinished {
         // A file left by an interrupted save would keep its mode. If it cannot be removed, `open` fails.
         let _ = fs::remove_file(&path);
         let file = platform::create_private(&path)?;
-        Ok(Unfinished { path, file })
+        Ok(Unfinished {
+            path,
+            file,
+            unsynced_bytes: 0,
+        })
+    }
+
+    fn append(&mut self, part: &[u8]) -> io::Result<()> {
+        self.file.write_all(part)?;
+        self.unsynced_bytes += part.len();
+        if self.unsynced_bytes >= SYNC_BYTES {
+            self.unsynced_bytes = 0;
+            self.file.sync_data()?;
+        }
+        Ok(())
     }
 
     fn finish(&mut self, name: &Path) -> io::Result<()> {
