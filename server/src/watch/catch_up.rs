@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 
 use super::event::key_of;
 use super::history::History;
-use super::hub_state::{Core, Hit};
+use super::hub_state::{Core, Match};
 use super::message::Head;
 use super::registry::Registry;
 use super::round::{Round, RoundMemory, RoundRead, Stuck};
@@ -27,8 +27,6 @@ use super::send_buffer::{HeaderRevision, Source};
 const ROUND_REVISIONS: i64 = 1000;
 /// The most watchers that a round serves.
 const ROUND_WATCHERS: usize = 1024;
-/// With up to this many watchers, each row is compared with every watcher. More are indexed first.
-const COMPARED_WATCHERS: usize = 8;
 
 /// What a round may read outside the budget.
 const UNPAID_BYTES: usize = 512 << 10;
@@ -215,7 +213,11 @@ impl<H: History> Core<H> {
         self.streams[stream as usize].turn = covered + 2;
         let mut slots: Vec<u32> = self.taking_part(stream, round.from, covered).collect();
         slots.sort_unstable();
-        let hits = self.match_behind(&slots, rows);
+        let mut ranges = Registry::new();
+        for (position, slot) in (0..).zip(&slots) {
+            ranges.insert(self.registry.range(*slot), position);
+        }
+        let matches = sorted_matches(&ranges, rows);
         self.start_messages(rows.len());
         let source = Source {
             rows,
@@ -223,11 +225,12 @@ impl<H: History> Core<H> {
             header_revision: HeaderRevision::Published,
             is_paid,
         };
-        let (mut rest, mut stuck) = (hits.as_slice(), None);
-        for slot in slots {
-            let (own, others) = rest.split_at(rest.partition_point(|hit| hit.0 == slot));
-            rest = others;
-            let unsent = self.deliver(slot, own, &source);
+        let mut stuck = None;
+        for (position, slot) in (0..).zip(slots) {
+            let group = ranges.group(position);
+            let start = matches.partition_point(|it| it.group < group);
+            let end = matches.partition_point(|it| it.group <= group);
+            let unsent = self.deliver(slot, &matches[start..end], &source);
             self.move_cursor(slot, unsent.unwrap_or(covered + 1));
             if unsent.is_some() && self.has_room(stream) {
                 stuck = stuck.or(Some(slot));
@@ -235,35 +238,6 @@ impl<H: History> Core<H> {
         }
         self.events.end();
         stuck
-    }
-
-    /// Returns the rows that each of `slots` must get, sorted by slot and row.
-    fn match_behind(&self, slots: &[u32], rows: &[Row]) -> Vec<Hit> {
-        let mut hits = Vec::new();
-        let mut indexed = Registry::new();
-        if slots.len() > COMPARED_WATCHERS {
-            for (position, slot) in slots.iter().enumerate() {
-                indexed.insert(self.registry.range(*slot), position as u32);
-            }
-        }
-        for (index, row) in rows.iter().enumerate() {
-            let key = key_of(row);
-            let mut hit = |slot: u32| {
-                if self.watchers[slot as usize].wants(row) {
-                    hits.push((slot, index as u32));
-                }
-            };
-            if indexed.is_empty() {
-                slots
-                    .iter()
-                    .filter(|slot| self.registry.range(**slot).contains(key))
-                    .for_each(|slot| hit(*slot));
-            } else {
-                indexed.stab(key, &mut |position| hit(slots[position as usize]));
-            }
-        }
-        hits.sort_unstable();
-        hits
     }
 
     /// Sets the cursor of a watcher that is behind. Above the published revision, the watcher is
@@ -330,4 +304,13 @@ impl<H: History> Core<H> {
             .map(|(_, slot)| *slot)
             .collect()
     }
+}
+
+fn sorted_matches(ranges: &Registry, rows: &[Row]) -> Vec<Match> {
+    let mut matches = Vec::new();
+    for (row, key) in (0..).zip(rows.iter().map(key_of)) {
+        ranges.stab_groups(key, &mut |group| matches.push(Match { group, row }));
+    }
+    matches.sort_unstable();
+    matches
 }

@@ -69,6 +69,7 @@ impl<H: History> Hub<H> {
             memory: shared.pool().charge(0),
             shared,
             events: Events::default(),
+            matches: Vec::new(),
             hits: Vec::new(),
             header: HeaderBytes::default(),
             metrics: Arc::default(),

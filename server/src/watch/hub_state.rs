@@ -34,14 +34,20 @@ pub(super) struct Core<H> {
     pub(super) memory: Share,
     pub(super) shared: SharedEvents,
     pub(super) events: Events,
-    /// Reused between calls: the (watcher, row) pairs of the rows being delivered.
-    pub(super) hits: Vec<Hit>,
+    /// Reused between calls: the matches of the rows being delivered.
+    pub(super) matches: Vec<Match>,
+    /// Reused between calls: the indexes of the rows that one watcher gets.
+    pub(super) hits: Vec<u32>,
     pub(super) header: HeaderBytes,
     pub(super) metrics: Arc<WatchMetrics>,
 }
 
-/// A watcher's slot and the index of a row that it gets.
-pub(super) type Hit = (u32, u32);
+/// A row whose key is in the range of a group of watchers. Sorted matches are in the order of delivery.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Match {
+    pub(super) group: u32,
+    pub(super) row: u32,
+}
 
 #[derive(Default)]
 pub(super) struct StreamState {

@@ -4,12 +4,12 @@ use keystead_mvcc::Row;
 
 use super::event::key_of;
 use super::history::{History, PreviousVersions};
-use super::hub_state::{Core, Watcher, wake};
+use super::hub_state::{Core, Match, Watcher, wake};
 use super::send_buffer::{HeaderRevision, Source};
 
-/// A dispatch is delivered in parts of about this many pairs, cut between revisions. This limits
-/// the memory of `hits`.
-const SLICE_HITS: usize = 64 << 10;
+/// A dispatch is delivered in parts of about this many events for all watchers together, cut between revisions. This limits
+/// the memory of the matches, and how far one part can overfill the send buffers.
+const SLICE_EVENTS: usize = 64 << 10;
 
 impl<H: History> Core<H> {
     /// Sends `rows` to the live watchers and moves the published revision past them.
@@ -28,24 +28,25 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Collects the hits of the next whole revisions, up to [`SLICE_HITS`], and returns their row
-    /// count.
+    /// Collects the matches of the next whole revisions, up to [`SLICE_EVENTS`], and returns their row count.
     fn match_live(&mut self, rows: &[Row]) -> usize {
-        self.hits.clear();
-        let mut revision = 0;
+        self.matches.clear();
+        let (mut revision, mut events) = (0, 0);
         for (index, row) in rows.iter().enumerate() {
             if row.revision.main != revision {
-                if self.hits.len() >= SLICE_HITS {
+                if events >= SLICE_EVENTS {
                     return index;
                 }
                 revision = row.revision.main;
             }
             let key = key_of(row);
-            let (watchers, hits) = (&self.watchers, &mut self.hits);
-            self.registry.stab(key, &mut |slot| {
-                let watcher = &watchers[slot as usize];
-                if !watcher.behind && watcher.wants(row) {
-                    hits.push((slot, index as u32));
+            self.registry.stab_groups(key, &mut |group| {
+                let slots = self.registry.slots(group);
+                let mut watchers = slots.iter().map(|slot| &self.watchers[*slot as usize]);
+                if watchers.any(|watcher| !watcher.behind && watcher.wants(row)) {
+                    events += slots.len();
+                    let row = index as u32;
+                    self.matches.push(Match { group, row });
                 }
             });
             self.waits.offer(row, key);
@@ -54,10 +55,8 @@ impl<H: History> Core<H> {
     }
 
     fn deliver_live(&mut self, rows: &[Row]) {
-        let mut hits = std::mem::take(&mut self.hits);
-        if rows.len() > 1 {
-            hits.sort_unstable();
-        }
+        let mut matches = std::mem::take(&mut self.matches);
+        matches.sort_unstable();
         self.start_messages(rows.len());
         let source = Source {
             rows,
@@ -65,17 +64,18 @@ impl<H: History> Core<H> {
             header_revision: HeaderRevision::LastEvent,
             is_paid: false,
         };
-        for group in hits.chunk_by(|a, b| a.0 == b.0) {
-            let slot = group[0].0;
-            if let Some(unsent) = self.deliver(slot, group, &source) {
-                let stream = self.watchers[slot as usize].stream;
-                if self.has_room(stream) {
-                    self.streams[stream as usize].waits_for_disk = true;
+        for of_group in matches.chunk_by(|a, b| a.group == b.group) {
+            let group = of_group[0].group;
+            for position in 0..self.registry.slots(group).len() {
+                let slot = self.registry.slots(group)[position];
+                let Watcher { stream, behind, .. } = self.watchers[slot as usize];
+                if !behind && let Some(unsent) = self.deliver(slot, of_group, &source) {
+                    self.streams[stream as usize].waits_for_disk |= self.has_room(stream);
+                    self.leave_behind(slot, unsent);
                 }
-                self.leave_behind(slot, unsent);
             }
         }
-        self.hits = hits;
+        self.matches = matches;
         self.events.end();
         if let Some(last) = rows.last() {
             self.published = last.revision.main;

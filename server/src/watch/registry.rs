@@ -2,7 +2,7 @@
 //! ranges.
 //!
 //! Each shard has one registry for its watchers and one for its waits ([`super::wait`]). Catch-up
-//! builds a temporary one when it serves many watchers. A registry knows key ranges and slot
+//! builds a temporary one for the watchers of a round. A registry knows key ranges and slot
 //! numbers, but no revisions.
 
 use std::collections::HashMap;
@@ -87,23 +87,34 @@ impl Registry {
 
     /// Returns the range of a registered slot.
     pub(super) fn range(&self, slot: u32) -> &KeyRange {
-        &self.groups[self.places[slot as usize].group as usize].range
+        &self.groups[self.group(slot) as usize].range
+    }
+
+    /// Returns the group of a registered slot. Slots with the same range are in one group.
+    pub(super) fn group(&self, slot: u32) -> u32 {
+        self.places[slot as usize].group
+    }
+
+    /// Returns the slots of a group.
+    pub(super) fn slots(&self, group: u32) -> &[u32] {
+        &self.groups[group as usize].slots
     }
 
     /// Calls `found` once with every slot whose range contains `key`.
     pub(super) fn stab(&self, key: &[u8], found: &mut impl FnMut(u32)) {
-        let mut each = |group: u32| {
-            self.groups[group as usize]
-                .slots
-                .iter()
-                .for_each(|slot| found(*slot))
-        };
+        self.stab_groups(key, &mut |group| {
+            self.slots(group).iter().for_each(|slot| found(*slot));
+        });
+    }
+
+    /// Calls `found` once with every group whose range contains `key`.
+    pub(super) fn stab_groups(&self, key: &[u8], found: &mut impl FnMut(u32)) {
         if !self.keys.is_empty()
             && let Some(group) = self.keys.get(key)
         {
-            each(*group);
+            found(*group);
         }
-        self.intervals.stab(key, &mut each);
+        self.intervals.stab(key, found);
     }
 
     fn add_group(&mut self, range: &KeyRange) -> u32 {

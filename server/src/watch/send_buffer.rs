@@ -7,7 +7,7 @@ use keystead_mvcc::Row;
 
 use super::event::Events;
 use super::history::{History, PreviousVersions};
-use super::hub_state::{Core, Hit, Limits, Watcher, wake};
+use super::hub_state::{Core, Limits, Match, Watcher, wake};
 use super::message::{Head, PREFIX_LEN, fragments};
 use super::queued_messages::Messages;
 use super::shared_events::{Block, Selection};
@@ -40,13 +40,31 @@ impl<H: History> Core<H> {
         self.header.revision = None;
     }
 
-    /// Queues a watcher's events as messages of whole revisions while its stream has room. Returns
-    /// the first revision that did not fit, or that needs a previous version from the disk, or memory.
-    pub(super) fn deliver(&mut self, slot: u32, hits: &[Hit], source: &Source<'_>) -> Option<i64> {
+    /// Queues a watcher's events among its group's `matches`, as messages of whole revisions while its stream has room.
+    /// Returns the first revision that did not fit, or that needs a previous version from the disk, or memory.
+    pub(super) fn deliver(
+        &mut self,
+        slot: u32,
+        matches: &[Match],
+        source: &Source<'_>,
+    ) -> Option<i64> {
+        let (watcher, mut hits) = (
+            &self.watchers[slot as usize],
+            std::mem::take(&mut self.hits),
+        );
+        hits.clear();
+        let rows = matches.iter().map(|it| it.row);
+        hits.extend(rows.filter(|row| watcher.wants(&source.rows[*row as usize])));
+        let unsent = self.put_events(slot, &hits, source);
+        self.hits = hits;
+        unsent
+    }
+
+    fn put_events(&mut self, slot: u32, hits: &[u32], source: &Source<'_>) -> Option<i64> {
         let Watcher {
             stream, prev_kv, ..
         } = self.watchers[slot as usize];
-        let revision_of = |hit: &Hit| source.rows[hit.1 as usize].revision.main;
+        let revision_of = |hit: &u32| source.rows[*hit as usize].revision.main;
         let mut rest = hits;
         while let Some(first) = rest.first() {
             if !self.has_room(stream) {
@@ -84,7 +102,7 @@ impl<H: History> Core<H> {
     /// Returns the number and the size of the first events that make one message of small revisions.
     fn copied_revisions(
         &mut self,
-        hits: &[Hit],
+        hits: &[u32],
         prev_kv: bool,
         source: &Source<'_>,
     ) -> (usize, usize) {
@@ -98,7 +116,7 @@ impl<H: History> Core<H> {
             message_bytes = message_bytes.min(send_buffer_floor_bytes);
             shared_bytes = shared_bytes.min(send_buffer_floor_bytes);
         }
-        let revision_of = |hit: &Hit| source.rows[hit.1 as usize].revision.main;
+        let revision_of = |hit: &u32| source.rows[*hit as usize].revision.main;
         let (mut count, mut size) = (0, 0);
         for revision in hits.chunk_by(|a, b| revision_of(a) == revision_of(b)) {
             if count > 0 && size >= message_bytes {
@@ -117,8 +135,8 @@ impl<H: History> Core<H> {
     }
 
     /// Finds or encodes the block with the events of one revision. None if previous versions or memory are missing.
-    fn block_of(&mut self, hits: &[Hit], prev_kv: bool, source: &Source<'_>) -> Option<Arc<Block>> {
-        let row_of = |hit: &Hit| &source.rows[hit.1 as usize];
+    fn block_of(&mut self, hits: &[u32], prev_kv: bool, source: &Source<'_>) -> Option<Arc<Block>> {
+        let row_of = |hit: &u32| &source.rows[*hit as usize];
         let selection = Selection {
             revision: row_of(hits.first()?).revision.main,
             with_previous: prev_kv,
@@ -136,38 +154,38 @@ impl<H: History> Core<H> {
         let mut encoded = Vec::with_capacity(size);
         for hit in hits {
             self.events
-                .encode_into(&mut encoded, source.rows, hit.1, prev_kv);
+                .encode_into(&mut encoded, source.rows, *hit, prev_kv);
         }
         Some(self.shared.add(selection, encoded, sizes, memory))
     }
 
     fn measure(
         &mut self,
-        hits: &[Hit],
+        hits: &[u32],
         prev_kv: bool,
         source: &Source<'_>,
     ) -> impl Iterator<Item = Option<usize>> {
         let (events, history) = (&mut self.events, &self.history);
         let measure =
-            move |hit: &Hit| events.measure(history, source.versions, source.rows, hit.1, prev_kv);
+            move |hit: &u32| events.measure(history, source.versions, source.rows, *hit, prev_kv);
         hits.iter().map(measure)
     }
 
-    fn put_copies(&mut self, slot: u32, hits: &[Hit], rows: &[Row], size: usize) {
+    fn put_copies(&mut self, slot: u32, hits: &[u32], rows: &[Row], size: usize) {
         let watcher = &self.watchers[slot as usize];
         let (head, prev_kv) = (self.header.head_for(watcher), watcher.prev_kv);
         let out = &mut self.streams[watcher.stream as usize].send_buffer.open;
-        let mut put = |events: &mut Events, fragment: bool, hits: &[Hit], size: usize| {
+        let mut put = |events: &mut Events, fragment: bool, hits: &[u32], size: usize| {
             out.reserve(PREFIX_LEN + head.len() + size);
             Head { fragment, ..head }.put(out, size);
             for hit in hits {
-                out.extend_from_slice(events.piece(rows, hit.1, prev_kv));
+                out.extend_from_slice(events.piece(rows, *hit, prev_kv));
             }
         };
         if !watcher.fragment || head.len() + size < self.limits.fragment_bytes {
             return put(&mut self.events, false, hits, size);
         }
-        let size_of = |hit: &Hit| self.events.piece(rows, hit.1, prev_kv).len();
+        let size_of = |hit: &u32| self.events.piece(rows, *hit, prev_kv).len();
         let sizes: Vec<usize> = hits.iter().map(size_of).collect();
         let mut at = 0;
         for count in fragments(head.len(), &sizes, self.limits.fragment_bytes) {

@@ -89,3 +89,21 @@ fn a_watcher_whose_previous_values_can_never_fit_is_cancelled_alone() {
     );
     assert_eq!(drain(&small).len(), 2);
 }
+
+#[test]
+fn a_long_batch_for_many_streams_overfills_each_only_by_a_few_events() {
+    let limits = Limits {
+        shard_bytes: 1 << 20,
+        send_buffer_floor_bytes: 1 << 10,
+        ..Limits::new(0)
+    };
+    let pool = Pool::new(1 << 30);
+    let member = Fixture::within(limits, &pool);
+    let streams: Vec<_> = (0..4096).map(|_| watch(&member, false)).collect();
+    let change = [(1, Some(Bytes::from(vec![1; 100])))];
+    member.publish((0..256).flat_map(|_| member.model.write(&change)).collect());
+    member.hub.drain();
+    assert!((1 << 20..16 << 20).contains(&pool.used_bytes()));
+    let messages = drain(&streams[0]);
+    assert_eq!(messages.iter().flat_map(|it| &it.events).count(), 256);
+}
