@@ -20,13 +20,13 @@ use system_calls::SystemCalls;
 #[rustfmt::skip]
 const CEILINGS: [(Operation, [u64; 2], [u64; 2]); 7] = [
     //                                                       [allocations, bytes], [I/O, wake-ups]
-    (Operation::Put { value_bytes: 256 },                    [ 85, 17_000], [4,  9]),
-    (Operation::Put { value_bytes: 16_000 },                 [ 86, 51_000], [5,  9]),
-    (Operation::Read { value_bytes: 256 },                   [ 10,  2_400], [2,  1]),
-    (Operation::Read { value_bytes: 16_000 },                [ 12, 92_000], [2,  1]),
+    (Operation::Put { value_bytes: 256 },                    [ 73, 14_800], [4,  9]),
+    (Operation::Put { value_bytes: 16_000 },                 [ 73, 48_500], [5,  9]),
+    (Operation::Read { value_bytes: 256 },                   [  9,  2_300], [2,  1]),
+    (Operation::Read { value_bytes: 16_000 },                [ 11, 92_000], [2,  1]),
     (Operation::KeepAlive,                                   [  5,  2_100], [2,  1]),
-    (Operation::WatchedPut { streams: 1, watchers_each: 1 }, [ 87, 17_500], [5, 11]),
-    (Operation::WatchedPut { streams: 5, watchers_each: 8 }, [121, 99_000], [5, 11]),
+    (Operation::WatchedPut { streams: 1, watchers_each: 1 }, [ 75, 15_200], [5, 11]),
+    (Operation::WatchedPut { streams: 5, watchers_each: 8 }, [108, 96_500], [5, 11]),
 ];
 
 #[tokio::test]

@@ -109,7 +109,8 @@ impl Proposals {
         let sink: Arc<dyn ReplySink> = self.replies.clone();
         loop {
             self.filled.notified().await;
-            let batch = self.queue.take();
+            // The next batch is likely to be as long as this one.
+            let batch = self.queue.replace_with(|it| Vec::with_capacity(it.len()));
             self.member.consensus.propose(&sink, batch);
         }
     }

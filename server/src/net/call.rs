@@ -262,7 +262,7 @@ impl Responder {
             Some(share) => share.attach(framed),
             None => pool.count(framed),
         };
-        let Some(mut outgoing) = grpc::answer(&mut self.respond, &framed) else {
+        let Some(mut outgoing) = grpc::answer(&mut self.respond, framed) else {
             if is_small {
                 self.backlog.count_if_blocked(bytes);
             }
@@ -274,7 +274,7 @@ impl Responder {
             self.backlog.hold(bytes),
         );
         spawn_local(async move {
-            outgoing.finish_with(framed).await;
+            outgoing.finish_later(GrpcStatus::OK).await;
             drop(held);
         });
     }

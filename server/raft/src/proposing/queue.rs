@@ -217,6 +217,8 @@ impl ProposalQueue {
         let batches = self.take_batches(least, |it| meant(it) || failpoint!(RevokeInAnyTerm))?;
         self.in_flight.store(true, Ordering::SeqCst);
         let mut draft = EntryDraft::since(oldest(&batches));
+        let requests = batches.iter().map(|batch| batch.requests.len());
+        draft.records.reserve_exact(requests.sum());
         batches.into_iter().for_each(|batch| draft.add(batch));
         Some((draft, Arc::new(InFlight(self.clone()))))
     }
@@ -233,13 +235,11 @@ impl ProposalQueue {
         meant: impl Fn(Option<u64>) -> bool,
     ) -> Option<Vec<Batch>> {
         loop {
-            let taken = self.change(|waiting| waiting.next_entry(least));
+            let mut taken = self.change(|waiting| waiting.next_entry(least));
             if taken.is_empty() {
                 return None;
             }
-            let (taken, refused): (Vec<_>, Vec<_>) =
-                taken.into_iter().partition(|batch| meant(batch.term));
-            for batch in refused {
+            for batch in taken.extract_if(.., |batch| !meant(batch.term)) {
                 batch.into_waiters().refuse(&Refusal::NoLeader);
             }
             if !taken.is_empty() {

@@ -19,7 +19,7 @@ pub(super) struct FrameCounter {
     is_counted: fn(u8, u8) -> bool,
     /// How many bytes of the current frame or preface are still to be skipped.
     to_skip: usize,
-    /// The part of the next frame's head that has arrived, and of the code in a RST_STREAM frame.
+    /// The beginning of a frame that was cut within its head, or within the code of a RST_STREAM frame.
     head: Vec<u8>,
     /// The last frame was of headers that continue in the next one.
     is_in_headers: bool,
@@ -75,38 +75,34 @@ impl FrameCounter {
             if bytes.is_empty() {
                 return;
             }
-            let wanted = if self.head.len() < HEAD_BYTES {
-                HEAD_BYTES
-            } else {
-                HEAD_BYTES + CODE_BYTES
-            };
-            let missing = wanted - self.head.len();
-            let (head, rest) = bytes.split_at(missing.min(bytes.len()));
-            self.head.extend_from_slice(head);
-            bytes = rest;
-            self.note_if_complete();
+            if self.head.is_empty()
+                && let Some(frame_bytes) = self.note(bytes)
+            {
+                self.to_skip = frame_bytes;
+                continue;
+            }
+            let mut head = std::mem::take(&mut self.head);
+            head.extend(bytes.split_off_first());
+            match self.note(&head) {
+                Some(frame_bytes) => self.to_skip = frame_bytes - head.len(),
+                None => self.head = head,
+            }
         }
     }
 
-    fn note_if_complete(&mut self) {
-        let Some(head) = Head::parse(&self.head) else {
-            return;
-        };
+    /// Notes the frame with which `bytes` begin, and returns its whole size. None if more of it must arrive first.
+    fn note(&mut self, bytes: &[u8]) -> Option<usize> {
+        let head = Head::parse(bytes)?;
         if head.kind == RST_STREAM && head.length == CODE_BYTES {
-            let Some(code) = self.head[HEAD_BYTES..].first_chunk() else {
-                return;
-            };
-            let code = Reason::from(u32::from_be_bytes(*code));
+            let code = Reason::from(u32::from_be_bytes(*bytes[HEAD_BYTES..].first_chunk()?));
             if !NOT_REFUSALS.contains(&code) {
                 self.refusal = Some(code);
             }
-        } else {
-            self.to_skip = head.length;
-            self.is_in_headers =
-                matches!(head.kind, HEADERS | CONTINUATION) && head.flags & END_HEADERS == 0;
-            self.count += u64::from((self.is_counted)(head.kind, head.flags));
         }
-        self.head.clear();
+        self.is_in_headers =
+            matches!(head.kind, HEADERS | CONTINUATION) && head.flags & END_HEADERS == 0;
+        self.count += u64::from((self.is_counted)(head.kind, head.flags));
+        Some(HEAD_BYTES + head.length)
     }
 }
 

@@ -207,13 +207,6 @@ impl Outgoing {
         self.stream.poll_reset(cx).map(|_| Closed)
     }
 
-    /// Sends one message in pieces as the client's flow-control window allows, then ends the call
-    /// with the status OK.
-    pub(in crate::net) async fn finish_with(mut self, framed: Bytes) {
-        self.unsent.push_back(framed);
-        self.finish_later(GrpcStatus::OK).await;
-    }
-
     /// Ends the call after everything queued.
     pub fn finish(mut self, status: GrpcStatus) {
         self.flush();
@@ -223,7 +216,8 @@ impl Outgoing {
         self.send_status(&status);
     }
 
-    async fn finish_later(mut self, status: GrpcStatus) {
+    /// Like [`Outgoing::finish`], but returns when the status is sent or the client is gone.
+    pub(in crate::net) async fn finish_later(mut self, status: GrpcStatus) {
         if poll_fn(|cx| self.poll_unsent(cx)).await.is_ok() {
             self.send_status(&status);
         }
@@ -261,17 +255,16 @@ impl Outgoing {
 
 /// Answers a unary call at once with headers, message and status if the client's flow-control
 /// window has room for the message. Otherwise it sends only the headers and returns the open
-/// answer, so that the caller can count the waiting bytes.
-pub(in crate::net) fn answer(
-    respond: &mut SendResponse<Bytes>,
-    framed: &Bytes,
-) -> Option<Outgoing> {
+/// response with the message, so that the caller can count the waiting bytes.
+pub(in crate::net) fn answer(respond: &mut SendResponse<Bytes>, framed: Bytes) -> Option<Outgoing> {
     let mut stream = respond.send_response(response_head(), false).ok()?;
     stream.reserve_capacity(framed.len());
     if stream.capacity() < framed.len() {
-        return Some(Outgoing::over(stream));
+        let mut outgoing = Outgoing::over(stream);
+        outgoing.unsent.push_back(framed);
+        return Some(outgoing);
     }
-    let sent = stream.send_data(framed.clone(), false);
+    let sent = stream.send_data(framed, false);
     let _gone = sent.and_then(|()| stream.send_trailers(ok_trailers()));
     None
 }

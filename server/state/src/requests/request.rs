@@ -145,8 +145,12 @@ impl Requests {
     /// [`Fatal`] when this version cannot decode a record. The member must stop, because other members may have applied
     /// it.
     pub fn read(records: &[Record]) -> Result<Self, Fatal> {
+        let mut commands = Vec::with_capacity(records.len());
+        for record in records {
+            commands.push(command(record)?);
+        }
         Ok(Self {
-            commands: records.iter().map(command).collect::<Result<_, _>>()?,
+            commands,
             format: Format::FIRST,
         })
     }

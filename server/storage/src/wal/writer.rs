@@ -300,10 +300,9 @@ fn failed(
     shared: &Shared,
     segment: &Segment,
 ) -> impl FnOnce(io::Error) -> WalError {
-    let file = shared.files.path(&segment.name());
     move |source| WalError::Failed {
         operation,
-        file,
+        file: shared.files.path(&segment.name()),
         source: Arc::new(source),
     }
 }
