@@ -72,6 +72,21 @@ def test_a_failure_reaches_stderr_if_logging_is_not_set_up(keystead_member, pref
     assert run(program, keystead_member.endpoint, prefix) == ["True"]
 
 
+def test_closing_the_client_of_a_waiting_candidate_reports_no_failure(keystead_member, prefix):
+    program = """
+        import sys, threading, time, keystead
+        client, closed = (keystead.Client(sys.argv[1], namespace=sys.argv[2]) for _ in range(2))
+        with client.election("e").campaign("first"):
+            closed.election("e").lead("second", print)
+            while client.range(prefix="e/", count_only=True).count < 2:
+                time.sleep(0.01)
+            candidates = [each for each in threading.enumerate() if each.name == "keystead-candidate"]
+            closed.close()
+            candidates[0].join()
+        """
+    assert run(program, keystead_member.endpoint, prefix) == []
+
+
 def test_a_program_that_still_watches_or_leads_exits_quietly(keystead_member, prefix):
     program = """
         import sys, threading, keystead

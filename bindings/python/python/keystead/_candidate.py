@@ -26,8 +26,11 @@ class CandidateMethods:
     program keeps no reference to it. As a context manager it is closed at the end of the block.
     """
 
-    def __init__(self, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str) -> None:
+    def __init__(
+        self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
+    ) -> None:
         """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
+        self._client = client
         self._request, self._elected, self._function, self._what = request, elected, function, what
         self._leadership = None
         self._error: KeysteadError | None = None
@@ -54,6 +57,9 @@ class CandidateMethods:
         except (Closed, Forked):
             raise
         except KeysteadError as error:
+            if self._client.closed:
+                # Closing has revoked the campaign's lease. The next one raises `Closed`.
+                return
             if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or str(error) == str(self._error):
                 _log.logger.warning("campaigning again for %s: %s", self._what, error)
             else:

@@ -258,7 +258,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         >>> async with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
         ...     await leadership.put("plan", "written by the leader")
         """
-        return self._Election(self._native.election(name, native_session(session), ttl), self._native.key_space)
+        return self._Election(self._native.election(name, native_session(session), ttl), self._native)
 
     # Services and caches.
 

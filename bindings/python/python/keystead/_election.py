@@ -66,9 +66,9 @@ class ElectionMethods(GuardFactory, PickledAsCall):
     `concurrency.Election` with the same name take part in the same election.
     """
 
-    def __init__(self, native: Any, key_space: Any) -> None:
-        self._native = native
-        self._demand = Demand("leadership", key_space, native.name)
+    def __init__(self, native: Any, client: Any) -> None:
+        self._native, self._client = native, client
+        self._demand = Demand("leadership", client.key_space, native.name)
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
@@ -95,7 +95,9 @@ class ElectionMethods(GuardFactory, PickledAsCall):
         request = functools.partial(self._native.campaign, value, None)
         # Checks the value while the caller can get the error. A call that is not run sends nothing.
         request()
-        return kind(request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand))
+        return kind(
+            self._client, request, lambda native: self._Guard(native, self._demand, Site()), function, str(self._demand)
+        )
 
 
 _leader_event = _signal_safe.first_as(_signal_safe.record(LeaderEvent))
