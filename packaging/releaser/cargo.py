@@ -38,10 +38,13 @@ class Build:
     def compile_server(self) -> Path:
         binary = self.directory / "keystead"
         rustc_flags = ["-Ctarget-feature=+crt-static"] if self.platform.system == "musl" else []
-        pgo = [ROOT / "packaging/pgo", binary] if self.profile not in UNOPTIMISED_PROFILES else []
-        if pgo and not self.platform.runs_here():
-            print(f"{self.platform.name} is built without PGO: its binary cannot run on this machine", file=sys.stderr)
-            pgo = []
+        pgo = []
+        if self.profile not in UNOPTIMISED_PROFILES:
+            rustc_flags.append("-Clto=fat")
+            if self.platform.runs_here():
+                pgo = [ROOT / "packaging/pgo", binary]
+            else:
+                print(f"{self.platform.name} is built without PGO: its binary cannot run here", file=sys.stderr)
         self._cargo("rustc", ["--package=keystead", "--bin=keystead", "--", *rustc_flags], {}, wrapper=pgo)
         self._check_glibc(binary)
         return binary
