@@ -221,7 +221,7 @@ class Measurement:
         endpoints = ",".join(member.endpoint for member in members)
         options = [f"--endpoints={endpoints}", f"--clients={clients}", f"--conns={min(clients, 10)}", "--precise"]
         report = self.run("benchmark", *workload, *options)
-        # It exits with 0 even if requests fail.
+        # etcd's `benchmark` exits with 0 even if requests fail.
         if "Slowest" not in report or "Error distribution" in report:
             sys.exit(f"requests to {self.name} failed:\n{report[-2000:]}")
         return report
@@ -266,7 +266,7 @@ def restart_secs(member: Member) -> float:
 
 
 def first_answer(member: Member, call: str = "range", timeout_secs: float = STEP_TIMEOUT_SECS) -> bytes:
-    """Repeats a call for `KEY` until it is answered. It uses HTTP, because etcdctl redials only after a second."""
+    """Repeats a call for `KEY` until it succeeds. It uses HTTP, because etcdctl reconnects only after a second."""
     request = json.dumps({"key": base64.b64encode(KEY.encode()).decode()})
     deadline = time.monotonic() + STEP_TIMEOUT_SECS
     while member.is_running() and time.monotonic() < deadline:

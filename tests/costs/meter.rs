@@ -34,7 +34,7 @@ pub trait Meter {
 #[derive(Default)]
 pub struct Count {
     pub total: u64,
-    /// The parts of the total, if they have names.
+    /// The total by the name of the system call. Empty for allocations.
     pub parts: BTreeMap<String, u64>,
     /// How much of the total may be background work.
     pub tolerance: u64,

@@ -38,7 +38,7 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects, and creates the key, lease or watchers that the operation needs. Nobody else may watch `key`.
+    /// Connects, and creates the key, lease or watchers that the operation needs. `key` must have no other watchers.
     pub async fn prepare(address: SocketAddr, operation: Operation, key: String) -> Self {
         let value_bytes = match operation {
             Operation::Put { value_bytes } | Operation::Read { value_bytes } => value_bytes,
