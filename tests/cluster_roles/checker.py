@@ -47,7 +47,7 @@ def main() -> None:
         skip("etcd as a source: tests/oracle/build has not built it")
     runs = chosen_runs(options)
     counts, failures = Counter[str](), 0
-    with ThreadPoolExecutor(options.jobs or len(runs)) as pool:
+    with ThreadPoolExecutor(options.jobs) as pool:
         for outcome in pool.map(partial(execute, is_verbose=options.verbose), runs):
             counts.update(outcome or {})
             failures += outcome is None
@@ -63,7 +63,8 @@ def parse_options() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, default=os.environ.get("KEYSTEAD_SEED"), help="the first of them")
     parser.add_argument("--length", type=int, default=25, help="the random choices of each seed")
     parser.add_argument("--steps", help="run this schedule, such as 'bootstrap a, follow b a, force b, check'")
-    parser.add_argument("--jobs", type=int, help="how many runs go side by side; by default all")
+    # The members of all runs compete for the cores. With too many, they miss the product's own timeouts.
+    parser.add_argument("--jobs", type=int, default=os.cpu_count(), help="concurrent runs; by default one per core")
     parser.add_argument("--verbose", action="store_true", help="print the trace of a run that passes too")
     return parser.parse_args()
 
