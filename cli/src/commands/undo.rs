@@ -98,6 +98,9 @@ impl Undo {
         let (plan, revision) = planned.map_err(|error| with_advice(error, prefix.is_some()))?;
         let done = self.options.apply(context, plan).await?;
         match (done.items.is_empty(), done.unchanged, &self.prefix) {
+            (true, _, Some(_)) if matches!(self.when, RevisionOrTime::Time(_)) => {
+                report("The prefix is already as it was at that time");
+            }
             (true, _, Some(_)) => report(&format!(
                 "The prefix is as it was after revision {revision}. `keystead undo {revision}` reverts that revision"
             )),

@@ -2,7 +2,7 @@
 
 use keystead_tests::Server;
 
-use super::{backed_up, columns, contents, fails, history, ok, on_each, start_backup};
+use super::{backed_up, columns, contents, fails, history, ok, on_each, run, start_backup};
 
 const FORCE: &str = "--force overwrites";
 
@@ -88,6 +88,8 @@ async fn what_is_compacted_is_read_from_the_clusters_own_backup() {
     )
     .await;
     assert_eq!(contents(&server, "a/").await, "a/1 old a/2 new");
+    let (_, _, note) = run(&server, &format!("undo --prefix a/ {time} --force")).await;
+    assert_eq!(note, "The prefix is already as it was at that time\n");
 
     let other = Server::keystead().await;
     ok(
