@@ -47,6 +47,12 @@ async fn requests_stay_within_their_system_calls() {
     check(member, &ceilings).await;
 }
 
+#[test]
+fn the_first_handshake_collects_no_cpu_jitter() {
+    let jitter = aws_lc_rs::try_fips_cpu_jitter_entropy();
+    assert!(jitter.is_err(), "see .cargo/config.toml");
+}
+
 async fn check<M: Meter>(mut meter: M, table: &[(Operation, [u64; 2])]) {
     let mut exceeded = Vec::new();
     for (row, &(operation, ceilings)) in table.iter().enumerate() {
