@@ -141,8 +141,9 @@ def test_a_callback_does_not_keep_a_dropped_lock(other):
 
 
 def test_a_lost_session_is_logged_and_a_closed_one_is_not(other, caplog):
-    closed, lost = other.session(2), other.session(2)
+    closed = other.session(6)
     closed.close()
+    lost = other.session(6)
     other.revoke(lost)
     until(lambda: f"lease={lost.lease:x}" in caplog.text, "log record")
     assert f"lease={closed.lease:x}" not in caplog.text

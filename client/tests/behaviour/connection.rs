@@ -47,15 +47,14 @@ async fn connecting_to_a_closed_port_fails_immediately_with_the_reason() {
 #[tokio::test]
 async fn a_write_without_a_reachable_endpoint_was_not_applied() {
     let client = client_of([closed_port().await]).with_deadline(Duration::from_millis(300));
-    let error = client.put("k", "v").await.expect_err("the port is closed");
-    assert_eq!(
-        (error.kind, error.outcome),
-        (Kind::Unavailable, Outcome::NotApplied)
-    );
-    assert!(
-        error.retryable && error.message.contains("refused"),
-        "{error}"
-    );
+    // On a busy machine, the deadline may pass before the connection is refused.
+    eventually("the refusal", async || {
+        let error = client.put("k", "v").await.expect_err("the port is closed");
+        assert_eq!(error.outcome, Outcome::NotApplied);
+        assert!(error.retryable, "{error}");
+        (error.kind == Kind::Unavailable && error.message.contains("refused")).then_some(())
+    })
+    .await;
 }
 
 #[tokio::test]

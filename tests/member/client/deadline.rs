@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use keystead_client::{Kind, Outcome};
 
-use super::{client, on_each};
+use super::{client, eventually, on_each};
 
 #[tokio::test]
 async fn a_write_that_exceeds_its_deadline_has_an_unknown_outcome() {
@@ -43,11 +43,13 @@ async fn a_write_that_reaches_no_member_before_its_deadline_was_not_applied() {
         let client = client(server);
         server.kill();
         let short = client.with_deadline(Duration::from_millis(300));
-        let error = short.put("k", "v").await.expect_err("no member is running");
-        assert_eq!(
-            (error.kind, error.outcome),
-            (Kind::Unavailable, Outcome::NotApplied)
-        );
+        // On a busy machine, the deadline may pass before the connection is refused.
+        eventually("the refusal", async || {
+            let error = short.put("k", "v").await.expect_err("no member is running");
+            assert_eq!(error.outcome, Outcome::NotApplied);
+            (error.kind == Kind::Unavailable).then_some(())
+        })
+        .await;
         server.restart().await;
         assert_eq!(client.get("k").await, Ok(None));
     })

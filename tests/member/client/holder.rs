@@ -3,7 +3,7 @@
 
 use std::num::NonZeroU32;
 use std::ops::Deref;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use keystead_client::{Client, Guard, Handover, Kind, Loss, Put};
 use tokio::time::timeout;
@@ -137,7 +137,7 @@ async fn an_outage_that_begins_in_the_queue_is_not_reported_as_busy() {
         let (client, other) = (connect(server), connect(server));
         let _guard = client.lock("locks/x").lock().await.expect("free");
         let lock = other.lock("locks/x").with_ttl(HOUR);
-        let limit = Duration::from_secs(2);
+        let (limit, begin) = (Duration::from_secs(2), Instant::now());
         let waiting = tokio::spawn(async move { lock.lock_within(limit).await.map(drop) });
         eventually("the second in the queue", async || {
             let is_queued = keys_below(&client, "locks/x/").await == 2;
@@ -145,7 +145,7 @@ async fn an_outage_that_begins_in_the_queue_is_not_reported_as_busy() {
         })
         .await;
         server.kill();
-        let is_late = waiting.is_finished();
+        let is_late = begin.elapsed() >= limit;
         let error = waiting.await.expect("no panic").expect_err("it is held");
         // On a busy machine the limit may pass before the outage.
         assert!(error.kind == Kind::Unavailable || is_late, "{error}");

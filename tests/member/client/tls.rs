@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Error, Identity, Kind, Outcome, Tls};
-use keystead_tests::{Kind as Program, Server};
+use keystead_client::{Client, ConnectOptions, Identity, Kind, Outcome, Tls};
+use keystead_tests::{Kind as Program, Server, eventually};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
@@ -156,19 +156,17 @@ fn directory(authority: &Authority) -> (TempDir, PathBuf) {
     (directory, ca)
 }
 
-/// Checks that a put is refused. Its deadline is short, because the client keeps trying.
-async fn refused(client: &Client) -> Error {
+/// Checks that a put is refused with an error that contains `reason`. Its deadline is short, because the client keeps
+/// trying. So on a busy machine it may pass before the first handshake has ended.
+async fn refused(client: &Client, reason: &str) {
     let short = client.with_deadline(Duration::from_millis(1500));
-    let error = short
-        .put("k", "never")
-        .await
-        .expect_err("the connection is refused");
-    assert_eq!(
-        (error.kind, error.outcome),
-        (Kind::Unavailable, Outcome::NotApplied),
-        "{error}"
-    );
-    error
+    eventually(reason, async || {
+        let error = short.put("k", "never").await.expect_err("it is refused");
+        println!("{error}");
+        assert_eq!(error.outcome, Outcome::NotApplied);
+        (error.kind == Kind::Unavailable && error.message.contains(reason)).then_some(())
+    })
+    .await;
 }
 
 /// Checks that `address` serves a client only if both sides have and trust certificates of `authority`.
@@ -181,16 +179,15 @@ async fn assert_requires_trusted_certificates(address: SocketAddr, authority: &A
         .put("k", "v")
         .await
         .expect("both sides trust each other");
-    refused(&client(address, &ca, None)).await;
+    refused(&client(address, &ca, None), "requires a certificate").await;
     let other_authority = Authority::new("other");
     let untrusted = other_authority.write(directory.path(), "untrusted");
-    refused(&client(address, &ca, Some(&untrusted))).await;
+    refused(&client(address, &ca, Some(&untrusted)), "does not trust").await;
     let other = directory.path().join("other.crt");
     fs::write(&other, &other_authority.pem).expect("it can be written");
-    let error = refused(&client(address, &other, Some(&identity))).await;
-    assert!(error.message.contains("UnknownIssuer"), "{error}");
-    let error = refused(&client(address, Path::new("/nowhere/ca.crt"), None)).await;
-    assert!(error.message.contains("/nowhere/ca.crt"), "{error}");
+    refused(&client(address, &other, Some(&identity)), "UnknownIssuer").await;
+    let missing = "/nowhere/ca.crt";
+    refused(&client(address, Path::new(missing), None), missing).await;
     let now = trusted
         .get("k")
         .await
@@ -225,8 +222,7 @@ async fn an_untrusted_server_is_accepted_only_with_dangerously_skip_verify() {
         })
         .expect("an address is an endpoint")
     };
-    let error = refused(&with(false)).await;
-    assert!(error.message.contains("UnknownIssuer"), "{error}");
+    refused(&with(false), "UnknownIssuer").await;
     let unchecked = with(true).with_deadline(Duration::from_secs(60));
     unchecked
         .put("k", "v")
@@ -277,7 +273,7 @@ async fn the_client_reads_replaced_certificates_while_it_runs() {
     // Wait until the proxy has closed the old connection.
     let short = client.with_deadline(Duration::from_millis(1500));
     while short.get("k").await.is_ok() {}
-    refused(&client).await;
+    refused(&client, "UnknownIssuer").await;
     fs::write(&ca, &second.pem).expect("it can be written");
     second.write(directory.path(), "client");
     client

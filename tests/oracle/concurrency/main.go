@@ -219,6 +219,7 @@ func tryLock(ctx context.Context, client *clientv3.Client, _ *member) error {
 }
 
 func lockEndsWithSession(ctx context.Context, client *clientv3.Client, _ *member) error {
+	begin := time.Now()
 	holder, err := concurrency.NewSession(client, concurrency.WithTTL(5))
 	if err != nil {
 		return err
@@ -226,18 +227,17 @@ func lockEndsWithSession(ctx context.Context, client *clientv3.Client, _ *member
 	if err := concurrency.NewMutex(holder, "/locks/session").Lock(ctx); err != nil {
 		return err
 	}
-	waiter, err := concurrency.NewSession(client, concurrency.WithTTL(5))
+	waiter, err := concurrency.NewSession(client)
 	if err != nil {
 		return err
 	}
 	defer waiter.Close()
 	// The holder stops renewing its lease, so the lease must expire and release the lock.
 	holder.Orphan()
-	begin := time.Now()
 	if err := concurrency.NewMutex(waiter, "/locks/session").Lock(ctx); err != nil {
 		return err
 	}
-	if waited := time.Since(begin); waited < 2*time.Second {
+	if waited := time.Since(begin); waited < 4*time.Second {
 		return fmt.Errorf("the lock was released after %v, before the lease could expire", waited)
 	}
 	return nil
