@@ -40,7 +40,7 @@ async fn main() -> Result<()> {
         let is_free = (1..=PORTS).all(|offset| bind(port + offset).is_some());
         is_free.then_some((reservation, port + 1))
     };
-    // Below the ports of the testbed and of outgoing connections.
+    // This range lies below the testbed's ports and the ephemeral ones, so neither can take a member's port.
     let mut blocks = (10_000..11_000).step_by(usize::from(PORTS) + 1);
     let block = blocks.find_map(reserve);
     let (_reservation, first_port) = block.context("too few ports from 10000 on are free")?;
@@ -58,7 +58,7 @@ async fn train(binary: &Path, first_port: u16, scale: Scale) -> Result<()> {
     trained.with_context(|| format!("the training failed; the output was:\n{}", sandbox.log()))
 }
 
-/// One member without TLS or authentication.
+/// Runs the workload on one member without TLS or authentication.
 async fn single_member(sandbox: &Sandbox, first_port: u16, scale: Scale) -> Result<()> {
     let [address, peer, dns] = [0, 1, 2].map(|offset| format!("127.0.0.1:{}", first_port + offset));
     let serve = format!(

@@ -1,5 +1,5 @@
-//! Runs the binary in a temporary directory. A process writes its profile only if it exits normally, so any other exit is
-//! an error.
+//! Runs the instrumented `keystead` in a temporary directory. A process writes its PGO profile only if it exits normally,
+//! so any other exit is an error.
 
 use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};
