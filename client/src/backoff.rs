@@ -9,8 +9,7 @@ pub(crate) struct Backoff {
     max: Duration,
 }
 
-/// Between attempts of one call, and between reconnects to one endpoint. A restarted member is usually back within a
-/// second.
+/// Between attempts of one call, and between rounds of dials. A restarted member is usually back within a second.
 pub(crate) const ATTEMPTS: Backoff = Backoff {
     min: Duration::from_millis(25),
     max: Duration::from_secs(2),
@@ -29,6 +28,14 @@ pub(crate) const CONTENTION: Backoff = Backoff {
 };
 
 impl Backoff {
+    /// The same backoff, with no delay above `limit`.
+    pub(crate) fn at_most(self, limit: Duration) -> Backoff {
+        Backoff {
+            max: self.max.min(limit),
+            ..self
+        }
+    }
+
     /// The delay after `failures` consecutive failures (at least one): half of it is fixed, half is random.
     pub(crate) fn after(self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(16);

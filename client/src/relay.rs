@@ -8,6 +8,7 @@ use http::HeaderValue;
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use keystead_proto::replication::{Batch, ChangesRequest};
 
+pub use crate::channel::Pacer;
 pub use crate::channel::http1::HttpDialler;
 use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
 use crate::client::Client;
@@ -55,6 +56,11 @@ impl Relay {
         self.channel
             .call_encoded(method, Effect::WriteWithReads, request, self.options)
             .await
+    }
+
+    /// For a caller that opens its stream again after each failure.
+    pub fn pacer(&self) -> Pacer {
+        self.channel.pacer()
     }
 
     /// Opens a stream of watches. It ends with its connection.
@@ -175,7 +181,7 @@ impl<A> StreamEndpoint<'_, A> {
         self.0.shares_connection()
     }
 
-    /// Makes the client prefer its other endpoints for a while.
+    /// Makes the client try its other endpoints before it returns to this one.
     pub fn eject(&self) {
         self.0.eject_endpoint();
     }

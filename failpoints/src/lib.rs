@@ -133,8 +133,10 @@ pub enum Failpoint {
     IgnoreSmallerLimit,
     /// A reader does not wait for writers.
     ReadBesideWriter,
-    /// A client with one endpoint opens its next keepalive stream on the silent connection.
+    /// A client opens its next keepalive stream on the silent connection.
     KeepDeadConnection,
+    /// A client whose lease is about to expire waits for the dial timeout of a silent member.
+    WaitForSlowDial,
     /// A waiter whose shared session expired fails instead of queueing again.
     FailCutOffWaiter,
     /// The keys of a lost session are left to expire.
@@ -250,6 +252,7 @@ impl Failpoint {
         Failpoint::IgnoreSmallerLimit,
         Failpoint::ReadBesideWriter,
         Failpoint::KeepDeadConnection,
+        Failpoint::WaitForSlowDial,
         Failpoint::FailCutOffWaiter,
         Failpoint::KeepLostKey,
         Failpoint::FailStmOnCompaction,
@@ -340,6 +343,7 @@ impl Failpoint {
             Failpoint::IgnoreSmallerLimit => "ignore_smaller_limit",
             Failpoint::ReadBesideWriter => "read_beside_writer",
             Failpoint::KeepDeadConnection => "keep_dead_connection",
+            Failpoint::WaitForSlowDial => "wait_for_slow_dial",
             Failpoint::FailCutOffWaiter => "fail_cut_off_waiter",
             Failpoint::KeepLostKey => "keep_lost_key",
             Failpoint::FailStmOnCompaction => "fail_stm_on_compaction",

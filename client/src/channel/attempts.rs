@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
+use super::balancer::Fault;
 use super::classification::Classification;
 use super::connection::{Connection, Head};
 use super::{Channel, Effect, Failure, frame};
@@ -55,7 +56,12 @@ impl Channel {
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         loop {
-            let connection = self.balancer.connection(self.driven_by).await?;
+            let takes_any_member = !head.requires_leader && last.number == 0;
+            let leaderless = takes_any_member.then(|| self.balancer.leaderless_connection());
+            let connection = match leaderless.flatten() {
+                Some(connection) => connection,
+                None => self.balancer.connection(self.driven_by).await?,
+            };
             last.reads_before = connection.reads();
             last.connection = Some(connection.clone());
             last.number += 1;
@@ -63,6 +69,7 @@ impl Channel {
             let ended = connection
                 .unary(head, message.clone(), &mut last.sent)
                 .await
+                .map_err(|failure| self.balancer.routes.interpret(head.path, failure))
                 .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
             if let (Some(sink), Some(begin)) = (&self.sink, begin) {
                 sink.get().attempt(&telemetry::Attempt {
@@ -79,7 +86,7 @@ impl Channel {
             }
             let failure = match ended {
                 Ok(answer) => {
-                    self.balancer.answered(&connection);
+                    self.balancer.answered(&connection, head.path);
                     return Ok(answer);
                 }
                 Err(failure) => failure,
@@ -88,9 +95,13 @@ impl Channel {
             if self.may_have_moved(&failure, last) {
                 classification.retryable = true;
                 classification.endpoint_at_fault = true;
-                self.balancer.leave_cluster(&connection);
+                self.balancer.eject(&connection, Fault::NotPrimary);
             } else if classification.endpoint_at_fault {
-                self.balancer.eject(&connection);
+                let fault = match failure {
+                    Failure::GoneAway | Failure::Broken(_) => Fault::Interrupted,
+                    _ => Fault::Refused,
+                };
+                self.balancer.eject(&connection, fault);
             } else if matches!(failure, Failure::Unsent(_)) {
                 self.balancer.drop_connection(&connection);
             }
@@ -100,7 +111,7 @@ impl Channel {
             last.sent = false;
             last.failures += 1;
             last.failure = Some(failure);
-            // When another endpoint is used there is no need to wait. Without another one, the balancer waits.
+            // After an ejection, the balancer decides how long to wait.
             if !classification.endpoint_at_fault {
                 sleep(ATTEMPTS.after(last.failures)).await;
             }
@@ -136,7 +147,7 @@ impl Channel {
         {
             // No data has arrived since the attempt began. Keepalive may need longer to be certain, but the next call
             // should already use another endpoint.
-            self.balancer.eject(connection);
+            self.balancer.eject(connection, Fault::Unusable);
         }
         Failure::TimedOut { sent: true }
     }

@@ -3,14 +3,16 @@
 
 use std::future::poll_fn;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use h2::client::{ResponseFuture, SendRequest};
 use h2::{RecvStream, SendStream};
 use http::header::{CONTENT_TYPE, HeaderName, HeaderValue, TE, USER_AGENT};
-use http::uri::{Authority, PathAndQuery, Scheme};
+use http::uri::PathAndQuery;
 use http::{HeaderMap, Method, Request, Uri, Version};
+use tokio::time::Instant;
 
 use super::activity::{Activity, Waiting};
 use super::address::Address;
@@ -27,9 +29,10 @@ const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
 pub(crate) struct Connection {
     requests: SendRequest<Bytes>,
     activity: Arc<Activity>,
-    scheme: Scheme,
-    authority: Authority,
-    name: String,
+    address: Address,
+    established: Instant,
+    /// The number of [`StreamSlot`]s.
+    reserved: AtomicUsize,
     answered: AtomicBool,
     /// Sent until a call has been answered. A member remembers it for the connection.
     user_agent: Option<HeaderValue>,
@@ -61,9 +64,9 @@ impl Connection {
         Connection {
             requests,
             activity,
-            scheme: address.scheme(),
-            authority: address.authority.clone(),
-            name: address.name().to_owned(),
+            address: address.clone(),
+            established: Instant::now(),
+            reserved: AtomicUsize::new(0),
             answered: AtomicBool::new(false),
             user_agent,
         }
@@ -71,16 +74,46 @@ impl Connection {
 
     /// The endpoint as the user wrote it.
     pub(super) fn name(&self) -> &str {
-        &self.name
+        self.address.name()
+    }
+
+    pub(super) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    pub(super) fn age(&self) -> Duration {
+        self.established.elapsed()
     }
 
     pub(super) fn is_open(&self) -> bool {
         !self.activity.has_ended()
     }
 
-    /// Returns true once, after the first successful call.
-    pub(super) fn first_answer(&self) -> bool {
-        !self.answered.load(Ordering::Relaxed) && !self.answered.swap(true, Ordering::Relaxed)
+    pub(super) fn record_answer(&self) {
+        if !self.has_answered() {
+            self.answered.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Whether a call has succeeded.
+    pub(super) fn has_answered(&self) -> bool {
+        self.answered.load(Ordering::Relaxed)
+    }
+
+    /// How many concurrent streams the server allows, including those of unary calls.
+    pub(super) fn max_streams(&self) -> usize {
+        self.requests.current_max_send_streams()
+    }
+
+    /// Reserves a stream, unless `limit` are reserved already.
+    pub(super) fn reserve(self: &Arc<Self>, limit: usize) -> Option<StreamSlot> {
+        let add = |reserved| (reserved < limit).then_some(reserved + 1);
+        let added = self
+            .reserved
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
+        added.ok().map(|_| StreamSlot {
+            connection: self.clone(),
+        })
     }
 
     /// A number that changes whenever data arrives from the server.
@@ -145,8 +178,8 @@ impl Connection {
         *request.method_mut() = Method::POST;
         *request.version_mut() = Version::HTTP_2;
         let mut parts = http::uri::Parts::default();
-        parts.scheme = Some(self.scheme.clone());
-        parts.authority = Some(self.authority.clone());
+        parts.scheme = Some(self.address.scheme());
+        parts.authority = Some(self.address.authority.clone());
         parts.path_and_query = Some(PathAndQuery::from_static(head.path));
         *request.uri_mut() = Uri::from_parts(parts).expect("all three parts are there");
         let mut headers = HeaderMap::with_capacity(4);
@@ -159,12 +192,23 @@ impl Connection {
             headers.insert(TOKEN, token.clone());
         }
         if let Some(user_agent) = &self.user_agent
-            && !self.answered.load(Ordering::Relaxed)
+            && !self.has_answered()
         {
             headers.insert(USER_AGENT, user_agent.clone());
         }
         *request.headers_mut() = headers;
         request
+    }
+}
+
+/// Room for one streaming call on a connection, until it is dropped.
+pub(super) struct StreamSlot {
+    pub connection: Arc<Connection>,
+}
+
+impl Drop for StreamSlot {
+    fn drop(&mut self) {
+        self.connection.reserved.fetch_sub(1, Ordering::Relaxed);
     }
 }
 

@@ -130,7 +130,7 @@ pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io:
             encrypted,
         } => {
             let resolved = lookup_host((host.as_str(), *port)).await?;
-            let socket = connect_first(resolved).await?;
+            let socket = connect_first(shuffled(resolved.collect())).await?;
             let descriptor = platform::descriptor(&socket);
             // Only after the handshake, because a failed one closes the socket.
             let register = || RegisteredDescriptor::new(&descriptor);
@@ -221,6 +221,15 @@ fn not_a_client_port(error: h2::Error) -> io::Error {
     }
 }
 
+/// The addresses of a name in random order, because each may be another member. The family that the resolver prefers
+/// stays first.
+fn shuffled(mut addresses: Vec<SocketAddr>) -> impl Iterator<Item = SocketAddr> {
+    let prefers_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
+    fastrand::shuffle(&mut addresses);
+    addresses.sort_by_key(|address| address.is_ipv4() != prefers_ipv4);
+    addresses.into_iter()
+}
+
 /// Tries the addresses of a name in order, because some may be unreachable.
 async fn connect_first(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
     /// Time limit for an address that is followed by another, so that one dead address does not use up the whole limit.
@@ -245,4 +254,22 @@ async fn connect_first(addresses: impl Iterator<Item = SocketAddr>) -> io::Resul
         }
     }
     Err(last)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    #[test]
+    fn each_address_of_the_preferred_family_is_sometimes_tried_first() {
+        let addresses =
+            ["127.0.0.1:1", "[::1]:1", "127.0.0.2:1"].map(|it| it.parse().expect("it is valid"));
+        let firsts = (0..100).filter_map(|_| shuffled(addresses.to_vec()).next());
+        assert_eq!(
+            HashSet::from_iter(firsts),
+            HashSet::from([addresses[0], addresses[2]])
+        );
+    }
 }

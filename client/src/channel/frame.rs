@@ -147,6 +147,9 @@ pub(super) fn status(headers: &HeaderMap) -> Option<Result<(), Failure>> {
 pub(crate) const DEMOTED: &str =
     "this cluster was demoted; use the endpoints of the cluster that took over";
 
+/// How the message for a response without a gRPC status begins.
+pub(super) const HTTP_STATUS: &str = "the server responded with HTTP";
+
 /// A cluster that is not a primary refuses with etcd's text for learners, and names its role in a trailer.
 fn describe_role(role: &[u8]) -> &'static str {
     match role {
@@ -171,7 +174,7 @@ pub(super) fn http_status(status: StatusCode) -> Failure {
     };
     Failure::Status {
         code,
-        message: format!("the server responded with HTTP {status}"),
+        message: format!("{HTTP_STATUS} {status}"),
     }
 }
 

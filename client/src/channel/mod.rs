@@ -27,6 +27,7 @@ pub(crate) mod http1;
 pub(crate) mod in_memory;
 mod keepalive;
 mod login;
+mod routes;
 pub(crate) mod rpc;
 mod socket;
 pub mod srv;
@@ -36,6 +37,7 @@ mod tls;
 
 use std::pin::Pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderValue;
@@ -46,8 +48,9 @@ use tracing::Instrument;
 pub(crate) use address::Address;
 use attempts::Attempt;
 use auth::Auth;
-pub(crate) use balancer::DrivenBy;
+pub use balancer::Pacer;
 use balancer::{Balancer, Configured};
+pub(crate) use balancer::{DrivenBy, attempt_budget};
 use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
@@ -349,25 +352,37 @@ impl Channel {
                 requires_leader: options.requires_leader,
                 token: self.token_header(token.as_ref()),
             };
+            let is_keepalive = path == rpc::LEASE_KEEP_ALIVE.path;
             loop {
-                let connection = self.balancer.connection(DrivenBy::Runtime).await?;
-                match connection.open(&head).await {
-                    Ok(stream) => return Ok((stream, connection, token)),
+                let slot = self.balancer.stream_slot(is_keepalive).await?;
+                match slot.connection.open(&head).await {
+                    Ok(stream) => return Ok((stream, slot, token)),
                     // The connection has just closed and nothing was sent, so use another one. The balancer applies the
                     // backoff.
-                    Err(_) => self.balancer.drop_connection(&connection),
+                    Err(_) => self.balancer.drop_connection(&slot.connection),
                 }
             }
         });
         let opened = opened.await;
-        let (stream, connection, token) = opened
+        let (stream, slot, token) = opened
             .unwrap_or_else(|_| Err(login.refusal().unwrap_or_else(|| self.timeout_failure())))?;
         let origin = Origin {
             balancer: self.balancer.clone(),
-            connection,
+            slot,
+            path,
             token,
         };
         Ok((stream, origin))
+    }
+
+    /// For a caller that opens its stream again after each failure.
+    pub(crate) fn pacer(&self) -> Pacer {
+        Pacer::new(self.balancer.clone())
+    }
+
+    /// Tells the balancer that a lease is lost unless it is renewed within `remaining`.
+    pub(crate) fn need_within(&self, remaining: Duration) {
+        self.balancer.need_within(remaining);
     }
 
     /// The number of endpoints.

@@ -9,9 +9,9 @@ use h2::SendStream;
 use prost::Message;
 
 use super::auth::{Auth, Token};
-use super::balancer::Balancer;
+use super::balancer::{Balancer, Fault};
 use super::classification::Classification;
-use super::connection::{Answers, Connection, RawStream};
+use super::connection::{Answers, RawStream, StreamSlot};
 use super::failure::Failure;
 use super::frame;
 use super::rpc::Effect;
@@ -61,7 +61,13 @@ impl<A: Message + Default> Receiver<A> {
         };
         match answer {
             Ok(message) => {
-                self.origin.balancer.answered(&self.origin.connection);
+                let Origin {
+                    balancer,
+                    slot,
+                    path,
+                    ..
+                } = &self.origin;
+                balancer.answered(&slot.connection, path);
                 Ok(Some(message))
             }
             Err(failure) => Err(self.origin.error(failure, self.effect)),
@@ -87,32 +93,19 @@ impl<A> Receiver<A> {
 
     /// The endpoint as the user wrote it.
     pub(crate) fn endpoint(&self) -> &str {
-        self.origin.connection.name()
+        self.origin.slot.connection.name()
     }
 
     /// Whether new calls still use the stream's connection.
     pub(crate) fn shares_connection(&self) -> bool {
-        self.origin.balancer.uses(&self.origin.connection)
+        self.origin.balancer.uses(&self.origin.slot.connection)
     }
 
     /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it without notice.
     /// They go to another endpoint if there is one.
     pub(crate) fn eject_endpoint(&self) {
-        if self.origin.balancer.endpoints() > 1 {
-            self.origin.balancer.eject(&self.origin.connection);
-        } else if !failpoint!(KeepDeadConnection) {
-            self.origin
-                .balancer
-                .drop_connection(&self.origin.connection);
-        }
-    }
-
-    /// Like [`Receiver::eject_endpoint`], for a caller that has time for only one more attempt. If another connection
-    /// has replaced this one meanwhile, the same firewall may have dropped that too.
-    pub(crate) fn reconnect(&self) {
-        match self.shares_connection() {
-            true => self.eject_endpoint(),
-            false => self.origin.balancer.drop_connections(),
+        if !failpoint!(KeepDeadConnection) {
+            self.origin.eject(Fault::Unusable);
         }
     }
 }
@@ -120,24 +113,33 @@ impl<A> Receiver<A> {
 /// The connection and the token of a stream.
 pub(super) struct Origin {
     pub balancer: Arc<Balancer>,
-    pub connection: Arc<Connection>,
+    pub slot: StreamSlot,
+    pub path: &'static str,
     /// Set when the client has a user.
     pub token: Option<(Arc<Auth>, Token)>,
 }
 
 impl Origin {
     fn error(&self, failure: Failure, effect: Effect) -> Error {
+        let failure = self.balancer.routes.interpret(self.path, failure);
         if failure.is_refused_by_role() {
-            self.balancer.leave_cluster(&self.connection);
+            self.eject(Fault::NotPrimary);
         } else if Classification::of(&failure, effect).endpoint_at_fault {
-            self.balancer.eject(&self.connection);
+            self.eject(match failure {
+                Failure::Status { .. } => Fault::Refused,
+                _ => Fault::Unusable,
+            });
         }
         self.refused(failure, effect)
     }
 
+    fn eject(&self, fault: Fault) {
+        self.balancer.eject(&self.slot.connection, fault);
+    }
+
     fn refused(&self, failure: Failure, effect: Effect) -> Error {
         let classification = Classification::of(&failure, effect);
-        let mut error = Error::new(failure, effect, self.connection.name());
+        let mut error = Error::new(failure, effect, self.slot.connection.name());
         if let Some((auth, token)) = &self.token
             && classification.stale_token
         {

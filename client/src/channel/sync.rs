@@ -1,4 +1,4 @@
-//! Updates the endpoints from the cluster's member list, periodically or on request. `balancer.rs` describes how they
+//! Updates the endpoints from the cluster's member list, periodically or on request. `balancer/` describes how they
 //! replace the configured endpoints.
 
 use std::time::Duration;

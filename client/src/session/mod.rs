@@ -14,5 +14,6 @@ pub(crate) mod clock;
 pub(crate) mod lease_validity;
 pub(crate) mod names;
 mod renewal;
+mod renewal_link;
 pub(crate) mod shared;
 pub(crate) mod task;

@@ -1,20 +1,15 @@
-//! The consumer's side of a feed: one batch at a time, with backoff after errors.
+//! The consumer's side of a feed: one batch at a time. The client decides where and when to continue after an error.
 
-use std::time::Duration;
-
+use keystead_client::relay::Pacer;
 use keystead_proto::replication::Batch;
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep_until};
 
 use crate::cursor::end;
 use crate::error::{FeedError, RENEWALS};
 use crate::history::History;
 use crate::log::Log;
 use crate::task::Task;
-
-/// The pause after the first error. It doubles with each further one.
-const FIRST_PAUSE: Duration = Duration::from_millis(25);
-const LONGEST_PAUSE: Duration = Duration::from_secs(1);
 
 /// The changes of a source after a cursor. It reads ahead only as far as HTTP/2's window allows.
 pub struct Feed {
@@ -24,7 +19,8 @@ pub struct Feed {
     /// A batch that looks complete but lacks the result of a refresh. It is returned together with the next one.
     outdated: Option<Batch>,
     refresh: watch::Sender<()>,
-    pause: Duration,
+    pacer: Pacer,
+    paused_until: Option<Instant>,
 }
 
 enum Reader {
@@ -34,22 +30,23 @@ enum Reader {
 }
 
 impl Feed {
-    pub(crate) fn of_log(log: Log) -> Self {
-        Self::new(Reader::Log(Box::new(log)), watch::Sender::new(()))
+    pub(crate) fn of_log(log: Log, pacer: Pacer) -> Self {
+        Self::new(Reader::Log(Box::new(log)), watch::Sender::new(()), pacer)
     }
 
-    pub(crate) fn of_history(history: History) -> Self {
+    pub(crate) fn of_history(history: History, pacer: Pacer) -> Self {
         let (refresh, requests) = watch::channel(());
-        Self::new(Reader::History(Box::new(history), requests), refresh)
+        Self::new(Reader::History(Box::new(history), requests), refresh, pacer)
     }
 
-    fn new(reader: Reader, refresh: watch::Sender<()>) -> Self {
+    fn new(reader: Reader, refresh: watch::Sender<()>, pacer: Pacer) -> Self {
         Self {
             idle: Some(reader),
             reading: None,
             outdated: None,
             refresh,
-            pause: Duration::ZERO,
+            pacer,
+            paused_until: None,
         }
     }
 
@@ -58,21 +55,17 @@ impl Feed {
     /// No batch is lost when the future is dropped.
     ///
     /// # Errors
-    /// See [`FeedError`]. The next call pauses for up to a second, and then tries again.
+    /// See [`FeedError`]. The next call tries again, after a pause if errors repeat.
     pub async fn next(&mut self) -> Result<Batch, FeedError> {
         loop {
             if let Some(reader) = self.idle.take() {
-                self.reading = Some(Task::spawn(reader.read_after(self.pause)));
+                self.reading = Some(Task::spawn(reader.read_after(self.paused_until.take())));
             }
             let reading = self.reading.as_mut();
             let (reader, read) = reading.expect("a task has the reader").result().await;
             let is_refreshing = reader.is_refreshing();
             self.idle = Some(reader);
-            self.pause = match read {
-                Ok(_) => Duration::ZERO,
-                Err(_) => (self.pause * 2).clamp(FIRST_PAUSE, LONGEST_PAUSE),
-            };
-            let mut batch = read?;
+            let mut batch = read.inspect_err(|_| self.paused_until = self.pacer.failed())?;
             if let Some(mut earlier) = self.outdated.take() {
                 earlier.changes.append(&mut batch.changes);
                 (batch.after, batch.changes) = (earlier.after, earlier.changes);
@@ -93,9 +86,9 @@ impl Feed {
 }
 
 impl Reader {
-    async fn read_after(mut self, pause: Duration) -> (Self, Result<Batch, FeedError>) {
-        if !pause.is_zero() {
-            sleep(pause).await;
+    async fn read_after(mut self, pause_end: Option<Instant>) -> (Self, Result<Batch, FeedError>) {
+        if let Some(end) = pause_end {
+            sleep_until(end).await;
         }
         let mut renewals = 0;
         loop {

@@ -67,9 +67,10 @@ impl Source {
 
     /// The changes after a cursor that a snapshot or a batch of this source gave. The first batch connects.
     pub async fn follow(&self, after: Cursor) -> Feed {
+        let pacer = self.relay().pacer();
         match after.by_revision {
-            true => Feed::of_history(History::after(self.relay(), after)),
-            false => Feed::of_log(Log::after(self.relay(), self.endpoints(), after)),
+            true => Feed::of_history(History::after(self.relay(), after), pacer),
+            false => Feed::of_log(Log::after(self.relay(), self.endpoints(), after), pacer),
         }
     }
 
@@ -99,7 +100,7 @@ impl Source {
             cluster_id,
             timeline: log.timeline(),
         };
-        Ok((snapshot, Feed::of_log(log)))
+        Ok((snapshot, Feed::of_log(log, self.relay().pacer())))
     }
 
     async fn snapshot_of_history(&self, file: &Path) -> Result<(Snapshot, Feed), FeedError> {
@@ -115,7 +116,7 @@ impl Source {
             cluster_id,
             timeline: None,
         };
-        Ok((snapshot, Feed::of_history(history)))
+        Ok((snapshot, Feed::of_history(history, self.relay().pacer())))
     }
 
     /// Saves a snapshot of the member at `endpoint`. A file does not name its cluster, and other endpoints may lead to

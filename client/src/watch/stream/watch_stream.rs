@@ -12,8 +12,7 @@ use tokio::time::{Instant, sleep_until};
 use super::open_stream::{OpenStream, checked};
 use super::progress_order::answers_follow_events;
 use super::{StreamHandle, closed};
-use crate::backoff::ATTEMPTS;
-use crate::channel::{DEMOTED, Effect, Failure, rpc};
+use crate::channel::{DEMOTED, Effect, Failure, Pacer, rpc};
 use crate::error::{Error, Kind};
 use crate::header::Header;
 use crate::telemetry::{WatchChange, WatchEvent};
@@ -24,8 +23,6 @@ use crate::watch::notice::ResetCause;
 
 /// The most unanswered creation requests. It limits the memory for requests that the server has not read yet.
 const MAX_UNANSWERED_CREATIONS: usize = 128;
-/// A stream that ends sooner counts as a failure, so that reconnects to a server that closes every stream back off.
-const MIN_STREAM_AGE: Duration = Duration::from_secs(1);
 /// How often a cache may read the whole state again.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(100);
 /// The watch id in responses that concern the whole stream.
@@ -39,8 +36,7 @@ pub(super) struct WatchStream {
     pub(super) queue: VecDeque<u64>,
     /// The earliest time to open a stream after failures.
     not_before: Option<Instant>,
-    /// Consecutive failures.
-    failures: u32,
+    pacer: Pacer,
     /// Why there is no stream at the moment.
     failure: Option<Error>,
     /// The cluster id that all members must report; 0 until a member has responded.
@@ -90,11 +86,11 @@ pub(super) enum End {
 impl WatchStream {
     pub(super) fn new(handle: Arc<StreamHandle>) -> WatchStream {
         WatchStream {
+            pacer: handle.channel.pacer(),
             handle,
             slots: HashMap::new(),
             queue: VecDeque::new(),
             not_before: None,
-            failures: 0,
             failure: None,
             cluster: 0,
             term: 0,
@@ -251,10 +247,6 @@ impl WatchStream {
 
     /// Decides what to do after a stream.
     async fn leave(&mut self, stream: OpenStream, end: End) {
-        let settled = stream.opened.elapsed() >= MIN_STREAM_AGE;
-        if settled {
-            self.failures = 0;
-        }
         match end {
             End::Idle => {}
             End::Closed => self.end_all(&closed()),
@@ -263,9 +255,6 @@ impl WatchStream {
                     self.other_clusters.insert(error.endpoint.clone(), None);
                 }
                 self.failed(error);
-                if settled {
-                    self.not_before = None;
-                }
             }
             End::Behind => {
                 drop(stream);
@@ -290,11 +279,7 @@ impl WatchStream {
             self.report(WatchEvent::Disconnected, &error.message);
         }
         self.failure = Some(error);
-        self.failures = self.failures.saturating_add(1);
-        // The balancer ejects the failed endpoint for about as long as this delay, so another endpoint can be tried
-        // immediately.
-        let others = (self.failures as usize) < self.handle.channel.endpoints();
-        self.not_before = (!others).then(|| Instant::now() + ATTEMPTS.after(self.failures));
+        self.not_before = self.pacer.failed();
     }
 
     fn report(&self, event: WatchEvent, reason: &str) {

@@ -1,0 +1,390 @@
+//! Owns reconnection: it alone decides where and when to dial, for calls, keepalives, watches and feeds.
+//!
+//! Its users ask for a connection, report a [`Fault`] of the one that they got, and say how long a lease can wait. They
+//! keep no backoff of their own. A fault *ejects* the endpoint: new calls get a new connection, and running ones continue
+//! on theirs. That helps with a single endpoint too, because one address may lead to several members.
+//!
+//! `policy.rs` chooses the next dial, `connecting.rs` makes it, and `pool.rs` shares the connections.
+//!
+//! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
+//! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
+//! are tried again too.
+
+mod connecting;
+mod pacer;
+mod policy;
+mod pool;
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Notify;
+use tokio::task::yield_now;
+use tokio::time::Instant;
+
+pub use self::pacer::Pacer;
+pub(crate) use self::policy::attempt_budget;
+use self::policy::{HEDGE_DELAY, Policy};
+pub(crate) use self::pool::DrivenBy;
+use self::pool::Pool;
+use super::address::Address;
+use super::connection::{Connection, StreamSlot};
+use super::dial::Dialler;
+use super::failure::Failure;
+use super::routes::Routes;
+use super::srv::Srv;
+use crate::mutex::Mutex;
+use crate::telemetry::{self, ConnectionEvent};
+
+/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too little: a member
+/// without a leader serves some calls and refuses the others.
+const STABLE_AGE: Duration = Duration::from_secs(1);
+
+/// Why a connection is given up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Fault {
+    /// It ended during a unary call. Proxies do that routinely after a number of requests.
+    Interrupted,
+    /// A response is overdue, or a stream broke.
+    Unusable,
+    /// The endpoint responded that it is unavailable.
+    Refused,
+    /// The endpoint refused a call that its whole cluster would refuse, and that another cluster may serve.
+    NotPrimary,
+}
+
+/// The endpoints and the current connections.
+pub(super) struct Balancer {
+    state: Mutex<State>,
+    /// Notified when a connection was made or an attempt to connect failed.
+    changed: Notify,
+    /// The number of calls that wait for a connection. While it is above 0, a task tries to connect.
+    waiting: AtomicUsize,
+    dialler: Dialler,
+    configured: Configured,
+    pub(super) routes: Routes,
+}
+
+/// The endpoints from the user's options.
+pub(super) struct Configured {
+    pub addresses: Vec<Address>,
+    pub services: Vec<Srv>,
+    /// The DNS servers for SRV records; empty for those of the system.
+    pub nameservers: Vec<SocketAddr>,
+    /// Calls wait for the first connection even if every endpoint refuses it.
+    pub wait_for_server: bool,
+}
+
+#[derive(Default)]
+struct State {
+    policy: Policy,
+    pool: Pool,
+    /// The last ejected connection, if its member still responded.
+    refusing: Option<Arc<Connection>>,
+    ejections: u64,
+    /// The endpoints came from the member list.
+    from_member_list: bool,
+    /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
+    needs_other_cluster: bool,
+    /// A task is connecting.
+    connecting: bool,
+    last_failure: Option<Failure>,
+    /// Refused connections in a row; `None` after the first connection was made.
+    refusals: Option<usize>,
+    closed: bool,
+}
+
+impl Balancer {
+    /// Creates a balancer that is not connected. There must be at least one address or SRV name.
+    pub(super) fn new(configured: Configured, dialler: Dialler) -> Balancer {
+        let mut state = State {
+            refusals: (!configured.wait_for_server).then_some(0),
+            ..State::default()
+        };
+        state.replace(configured.addresses.clone());
+        Balancer {
+            state: Mutex::new(state),
+            changed: Notify::new(),
+            waiting: AtomicUsize::new(0),
+            dialler,
+            configured,
+            routes: Routes::default(),
+        }
+    }
+
+    /// Returns the current connection, or waits for a new one without a time limit.
+    ///
+    /// # Errors
+    /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused the first connection,
+    /// and the options say not to wait.
+    pub(super) async fn connection(
+        self: &Arc<Self>,
+        driven_by: DrivenBy,
+    ) -> Result<Arc<Connection>, Failure> {
+        if driven_by == DrivenBy::WaitingThread {
+            return self.connection_of_waiting_thread().await;
+        }
+        self.wait_for(State::main, State::refused_by_all).await
+    }
+
+    /// Like `connection`, with room for a stream.
+    pub(super) async fn stream_slot(
+        self: &Arc<Self>,
+        is_keepalive: bool,
+    ) -> Result<StreamSlot, Failure> {
+        let reserve = |state: &State| state.pool.reserve(is_keepalive);
+        self.wait_for(reserve, State::refused_by_all).await
+    }
+
+    async fn connection_of_waiting_thread(&self) -> Result<Arc<Connection>, Failure> {
+        // The connection was not driven since the last call. During the first yield the runtime learns whether data has
+        // arrived, and during the second one the connection reads it. So a connection that has ended is not used.
+        yield_now().await;
+        yield_now().await;
+        let _waiting = WaitingCall::new(&self.waiting);
+        loop {
+            let ready = {
+                let mut state = self.state.lock();
+                state.prune()?;
+                state.pool.main(DrivenBy::WaitingThread).cloned()
+            };
+            if let Some(connection) = ready {
+                return Ok(connection);
+            }
+            // Not in a task, which would stand still if the call ended first.
+            Box::pin(self.connect(DrivenBy::WaitingThread)).await;
+        }
+    }
+
+    /// Like `connection`, but gives up once every endpoint has failed.
+    ///
+    /// # Errors
+    /// The failure of the last endpoint.
+    pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
+        self.wait_for(State::main, |state| state.policy.all_unreachable())
+            .await
+    }
+
+    /// During a pause, the connection of the member that refused last. It still serves calls that need no leader.
+    pub(super) fn leaderless_connection(&self) -> Option<Arc<Connection>> {
+        let state = self.state.lock();
+        let connection = state.refusing.as_ref().filter(|it| it.is_open())?;
+        state.policy.pause_end(Instant::now())?;
+        Some(connection.clone())
+    }
+
+    /// The latest failure to connect; `None` while connected.
+    pub(super) fn last_failure(&self) -> Option<Failure> {
+        self.state.lock().last_failure.clone()
+    }
+
+    /// A call of the method at `path` got a response on `connection`.
+    pub(super) fn answered(&self, connection: &Connection, path: &str) {
+        connection.record_answer();
+        self.routes.worked(path);
+    }
+
+    /// Ejects the endpoint of `connection`, unless another call has already done so.
+    pub(super) fn eject(&self, connection: &Arc<Connection>, fault: Fault) {
+        if self.state.lock().eject(connection, fault) {
+            tracing::info!(
+                endpoint = connection.name(),
+                "the endpoint failed and is ejected for a while"
+            );
+            let (sink, ejected) = (&self.dialler.sink, ConnectionEvent::Ejected);
+            telemetry::connection(sink, connection.name(), ejected, "");
+        }
+    }
+
+    /// A lease is lost unless it is renewed within `remaining`.
+    pub(super) fn need_within(&self, remaining: Duration) {
+        self.state
+            .lock()
+            .policy
+            .need_within(remaining, Instant::now());
+    }
+
+    /// The number of endpoints that [`Fault::NotPrimary`] can lead to, as far as they are known.
+    pub(super) fn reachable_endpoints(&self) -> usize {
+        self.endpoints().max(self.configured.addresses.len())
+    }
+
+    /// Replaces the endpoints with those from the member list. An empty list changes nothing.
+    pub(super) fn set_members(&self, addresses: Vec<Address>) {
+        let mut state = self.state.lock();
+        if !addresses.is_empty() {
+            state.from_member_list = true;
+            state.replace(addresses);
+        }
+    }
+
+    /// The current endpoints, as text.
+    pub(super) fn names(&self) -> Vec<String> {
+        let state = self.state.lock();
+        state.policy.addresses().map(Address::to_string).collect()
+    }
+
+    /// Stops using a connection that is closing.
+    pub(super) fn drop_connection(&self, connection: &Arc<Connection>) {
+        self.state.lock().drop_connection(connection);
+    }
+
+    /// Whether `connection` is the main one. Once it is not, it never will be again.
+    pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
+        self.state.lock().is_main(connection)
+    }
+
+    /// The number of endpoints.
+    pub(super) fn endpoints(&self) -> usize {
+        self.state.lock().policy.addresses().len()
+    }
+
+    /// Refuses all later calls. Open streams continue.
+    pub(super) fn close(&self) {
+        let mut state = self.state.lock();
+        (state.closed, state.pool, state.refusing) = (true, Pool::default(), None);
+        drop(state);
+        self.changed.notify_waiters();
+    }
+
+    pub(super) fn is_closed(&self) -> bool {
+        self.state.lock().closed
+    }
+
+    /// Has connections made until `take` finds what it needs, or `gives_up` after a failed dial.
+    async fn wait_for<T>(
+        self: &Arc<Self>,
+        take: impl Fn(&State) -> Result<Option<T>, Failure>,
+        gives_up: fn(&State) -> bool,
+    ) -> Result<T, Failure> {
+        let mut waiting = None;
+        loop {
+            let changed = {
+                let mut state = self.state.lock();
+                state.prune()?;
+                if let Some(found) = take(&state)? {
+                    return Ok(found);
+                }
+                if waiting.is_none() {
+                    waiting = Some(WaitingCall::new(&self.waiting));
+                } else if let Some(failure) =
+                    state.last_failure.as_ref().filter(|_| gives_up(&state))
+                {
+                    return Err(failure.clone());
+                }
+                if !std::mem::replace(&mut state.connecting, true) {
+                    let this = self.clone();
+                    tokio::spawn(async move {
+                        let _connecting = ConnectingTask(&this);
+                        this.connect(DrivenBy::Runtime).await;
+                    });
+                }
+                self.changed.notified()
+            };
+            changed.await;
+        }
+    }
+}
+
+impl State {
+    /// Removes the connections that have ended.
+    ///
+    /// # Errors
+    /// [`Failure::Closed`]: the client was closed.
+    fn prune(&mut self) -> Result<(), Failure> {
+        if self.closed {
+            return Err(Failure::Closed);
+        }
+        for ended in Vec::from_iter(self.pool.iter().filter(|it| !it.is_open()).cloned()) {
+            self.drop_connection(&ended);
+        }
+        Ok(())
+    }
+
+    fn main(&self) -> Result<Option<Arc<Connection>>, Failure> {
+        Ok(self.pool.main(DrivenBy::Runtime).cloned())
+    }
+
+    fn is_main(&self, connection: &Arc<Connection>) -> bool {
+        let main = self.pool.main(DrivenBy::Runtime);
+        main.is_some_and(|main| Arc::ptr_eq(main, connection))
+    }
+
+    /// The next dial goes to the same endpoint, unless that closes its connections as soon as they are made.
+    fn drop_connection(&mut self, connection: &Arc<Connection>) {
+        if !self.pool.contains(connection) {
+            return;
+        }
+        if connection.has_answered() && connection.age() >= STABLE_AGE {
+            self.policy.worked(connection.address());
+        } else if !connection.has_answered() && connection.age() < HEDGE_DELAY {
+            self.policy.failed(connection.address(), Instant::now());
+        }
+        self.pool.retain(|it| !Arc::ptr_eq(it, connection));
+    }
+
+    /// Returns whether new calls still used the connection.
+    fn eject(&mut self, connection: &Arc<Connection>, fault: Fault) -> bool {
+        self.needs_other_cluster |= fault == Fault::NotPrimary;
+        let responds = matches!(fault, Fault::Refused | Fault::NotPrimary);
+        if !self.pool.contains(connection) {
+            self.refusing
+                .take_if(|it| !responds && Arc::ptr_eq(it, connection));
+            return false;
+        }
+        let address = connection.address();
+        if connection.has_answered()
+            && (fault == Fault::Interrupted || connection.age() >= STABLE_AGE)
+        {
+            self.policy.worked(address);
+        }
+        if fault == Fault::NotPrimary {
+            self.policy.mark_not_primary(address);
+        }
+        self.policy.failed(address, Instant::now());
+        self.refusing = (responds && self.is_main(connection)).then(|| connection.clone());
+        self.pool = Pool::default();
+        self.ejections += 1;
+        true
+    }
+
+    /// Whether there was no connection yet, and every endpoint has refused one.
+    fn refused_by_all(&self) -> bool {
+        let refusals = self.refusals.unwrap_or(0);
+        refusals > 0 && refusals >= self.policy.addresses().len()
+    }
+
+    /// Replaces the endpoints. If the current one is removed, its connections are no longer used.
+    fn replace(&mut self, addresses: Vec<Address>) {
+        self.policy.replace(addresses);
+        self.pool.retain(|it| self.policy.contains(it.address()));
+    }
+}
+
+/// Counts a call that waits for a connection.
+struct WaitingCall<'a>(&'a AtomicUsize);
+
+impl<'a> WaitingCall<'a> {
+    fn new(count: &'a AtomicUsize) -> WaitingCall<'a> {
+        count.fetch_add(1, Ordering::Relaxed);
+        WaitingCall(count)
+    }
+}
+
+impl Drop for WaitingCall<'_> {
+    fn drop(&mut self) {
+        self.0.fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
+/// Wakes the waiting calls when the connecting task ends for any reason, so that one of them can start it again.
+struct ConnectingTask<'a>(&'a Balancer);
+
+impl Drop for ConnectingTask<'_> {
+    fn drop(&mut self) {
+        self.0.state.lock().connecting = false;
+        self.0.changed.notify_waiters();
+    }
+}

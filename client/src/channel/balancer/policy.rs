@@ -1,0 +1,264 @@
+//! Decides where and when to dial. It does no I/O and reads no clock.
+//!
+//! The client stays with one endpoint until that fails. It then tries the others in random order, each once: a *round*.
+//! Only a complete round is followed by a pause, which doubles with each round. A lease that waits for its renewal
+//! shortens the pauses to fit its remaining time.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::backoff::ATTEMPTS;
+use crate::channel::address::Address;
+
+/// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305 recommends this delay.
+pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(250);
+
+/// How long to wait for one attempt when `remaining` is left for all of them. A lease with the default TTL gets about a
+/// dozen attempts, and the early ones are long enough for a busy server.
+pub(crate) fn attempt_budget(remaining: Duration) -> Duration {
+    (remaining / 5).max(HEDGE_DELAY)
+}
+
+/// The endpoints, and what is known about each.
+#[derive(Default)]
+pub(super) struct Policy {
+    endpoints: Vec<Endpoint>,
+    /// The endpoint that is in use or being dialled.
+    current: Option<Address>,
+    last_failed: Option<Address>,
+    /// Complete rounds since an endpoint last worked.
+    rounds: u32,
+    paused_until: Option<Instant>,
+    /// When the first lease that waits for a connection is lost.
+    needed_by: Option<Instant>,
+}
+
+struct Endpoint {
+    address: Address,
+    /// It has failed in this round.
+    tried: bool,
+    /// A dial has failed since the client last connected to any endpoint.
+    unreachable: bool,
+    /// It has refused a call that only a primary serves.
+    not_primary: bool,
+}
+
+/// What to do for a connection.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Next {
+    Dial(Address),
+    WaitUntil(Instant),
+    /// There are no endpoints, because DNS has not responded yet.
+    Resolve,
+}
+
+impl Policy {
+    /// Replaces the endpoints. What is known about those that remain is kept.
+    pub(super) fn replace(&mut self, addresses: Vec<Address>) {
+        let mut before = std::mem::take(&mut self.endpoints);
+        for address in addresses {
+            if self.contains(&address) {
+                continue;
+            }
+            let known = before.iter().position(|known| known.address == address);
+            self.endpoints.push(match known {
+                Some(index) => before.swap_remove(index),
+                None => Endpoint {
+                    address,
+                    tried: false,
+                    unreachable: false,
+                    not_primary: false,
+                },
+            });
+        }
+        self.current = self.current.take().filter(|it| self.contains(it));
+    }
+
+    pub(super) fn addresses(&self) -> impl ExactSizeIterator<Item = &Address> {
+        self.endpoints.iter().map(|endpoint| &endpoint.address)
+    }
+
+    pub(super) fn contains(&self, address: &Address) -> bool {
+        self.addresses().any(|known| known == address)
+    }
+
+    /// Chooses the endpoint to dial. The choice holds until that endpoint fails.
+    pub(super) fn next(&mut self, now: Instant) -> Next {
+        if let Some(until) = self.pause_end(now) {
+            return Next::WaitUntil(until);
+        }
+        if self.current.is_none() {
+            let best = self.endpoints.iter().min_by_key(|it| {
+                let failed_last = self.last_failed.as_ref() == Some(&it.address);
+                (it.tried, failed_last, it.not_primary, fastrand::u32(..))
+            });
+            self.current = best.map(|endpoint| endpoint.address.clone());
+        }
+        self.current.clone().map_or(Next::Resolve, Next::Dial)
+    }
+
+    /// A dial has succeeded, even if the policy had already moved on.
+    pub(super) fn connected(&mut self, address: &Address) {
+        (self.current, self.paused_until) = (Some(address.clone()), None);
+        for endpoint in &mut self.endpoints {
+            endpoint.unreachable = false;
+        }
+    }
+
+    /// The endpoint has served the client, so earlier failures no longer count.
+    pub(super) fn worked(&mut self, address: &Address) {
+        self.rounds = 0;
+        for endpoint in &mut self.endpoints {
+            endpoint.tried = false;
+            endpoint.not_primary &= endpoint.address != *address;
+        }
+    }
+
+    /// Tries this endpoint after the others from now on.
+    pub(super) fn mark_not_primary(&mut self, address: &Address) {
+        self.update(address, |endpoint| endpoint.not_primary = true);
+    }
+
+    pub(super) fn mark_unreachable(&mut self, address: &Address) {
+        self.update(address, |endpoint| endpoint.unreachable = true);
+    }
+
+    pub(super) fn all_unreachable(&self) -> bool {
+        self.endpoints.iter().all(|endpoint| endpoint.unreachable)
+    }
+
+    /// Moves on from `address` if that is the current endpoint. A pause counts from `since`.
+    pub(super) fn failed(&mut self, address: &Address, since: Instant) {
+        if self.current.as_ref() != Some(address) {
+            return;
+        }
+        self.last_failed = self.current.take();
+        self.update(address, |endpoint| endpoint.tried = true);
+        if self.endpoints.iter().all(|endpoint| endpoint.tried) {
+            self.end_round(since);
+        }
+    }
+
+    /// Begins a pause, after which all endpoints are tried again.
+    pub(super) fn end_round(&mut self, since: Instant) {
+        self.rounds = self.rounds.saturating_add(1);
+        self.paused_until = Some(since + self.pause(self.rounds, since));
+        for endpoint in &mut self.endpoints {
+            endpoint.tried = false;
+        }
+    }
+
+    /// The length of the pause after so many failures in a row.
+    pub(super) fn pause(&self, failures: u32, now: Instant) -> Duration {
+        let limit = self.remaining(now).map_or(Duration::MAX, attempt_budget);
+        ATTEMPTS.at_most(limit).after(failures)
+    }
+
+    /// When the running pause ends.
+    pub(super) fn pause_end(&self, now: Instant) -> Option<Instant> {
+        self.paused_until.filter(|&until| until > now)
+    }
+
+    /// A lease is lost unless it is renewed within `remaining`.
+    pub(super) fn need_within(&mut self, remaining: Duration, now: Instant) {
+        let remaining = remaining.min(self.remaining(now).unwrap_or(Duration::MAX));
+        self.needed_by = now.checked_add(remaining);
+        if let Some(until) = self.pause_end(now) {
+            self.paused_until = Some(now + attempt_budget(remaining).min(until - now));
+        }
+    }
+
+    /// Whether a slow dial must not delay the next one.
+    pub(super) fn is_urgent(&self, now: Instant) -> bool {
+        self.remaining(now).is_some()
+    }
+
+    fn remaining(&self, now: Instant) -> Option<Duration> {
+        self.needed_by?.checked_duration_since(now)
+    }
+
+    fn update(&mut self, address: &Address, change: impl FnOnce(&mut Endpoint)) {
+        if let Some(endpoint) = self.endpoints.iter_mut().find(|it| it.address == *address) {
+            change(endpoint);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::HashSet;
+
+    use super::*;
+
+    fn address(number: usize) -> Address {
+        Address::parse(&format!("m{number}")).expect("it is valid")
+    }
+
+    fn policy(endpoints: usize) -> Policy {
+        let mut policy = Policy::default();
+        policy.replace((0..endpoints).map(address).collect());
+        policy
+    }
+
+    /// Fails every dial up to the next pause. Returns the endpoints and the end of that pause.
+    fn fail_round(policy: &mut Policy, now: Instant) -> (Vec<Address>, Instant) {
+        let mut dialled = Vec::new();
+        loop {
+            match policy.next(now) {
+                Next::Dial(address) => {
+                    policy.failed(&address, now);
+                    dialled.push(address);
+                }
+                Next::WaitUntil(end) => return (dialled, end),
+                Next::Resolve => panic!("it has endpoints"),
+            }
+        }
+    }
+
+    #[test]
+    fn each_round_tries_every_endpoint_once_and_standbys_last() {
+        let (mut policy, mut now) = (policy(6), Instant::now());
+        let standbys = [0, 2, 4].map(address);
+        standbys.iter().for_each(|it| policy.mark_not_primary(it));
+        for _ in 0..20 {
+            let dialled;
+            (dialled, now) = fail_round(&mut policy, now);
+            assert_eq!(dialled.len(), 6);
+            assert!(policy.addresses().all(|it| dialled.contains(it)));
+            assert!(dialled[3..].iter().all(|it| standbys.contains(it)));
+        }
+    }
+
+    #[test]
+    fn the_clients_of_a_failed_member_spread_over_the_others_however_late_they_dial() {
+        let now = Instant::now();
+        let chosen = (0..100).map(|_| {
+            let mut policy = policy(3);
+            policy.connected(&address(0));
+            policy.failed(&address(0), now);
+            fail_round(&mut policy, now + Duration::from_secs(60)).0[0].to_string()
+        });
+        let others = [1, 2].map(|number| address(number).to_string());
+        assert_eq!(HashSet::from_iter(chosen), HashSet::from(others));
+    }
+
+    #[test]
+    fn pauses_grow_until_a_lease_limits_them_or_an_endpoint_works() {
+        let (mut policy, mut now) = (policy(1), Instant::now());
+        for _ in 0..10 {
+            now = fail_round(&mut policy, now).1;
+        }
+        assert!(fail_round(&mut policy, now).1 - now >= Duration::from_secs(1));
+
+        policy.need_within(Duration::from_secs(2), now);
+        for _ in 0..4 {
+            let end = fail_round(&mut policy, now).1;
+            assert!(end - now <= Duration::from_millis(400));
+            now = end;
+        }
+
+        policy.worked(&address(0));
+        assert!(fail_round(&mut policy, now).1 - now <= Duration::from_millis(25));
+    }
+}

@@ -1,0 +1,93 @@
+//! The connections to the current endpoint, and which of them a call or a stream gets.
+//!
+//! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch occupies its stream for
+//! as long as it runs. Watches therefore get only half of the main connection, and then overflow connections.
+
+use std::sync::Arc;
+
+use tonic::Code;
+
+use crate::channel::connection::{Connection, StreamSlot};
+use crate::channel::failure::Failure;
+
+/// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit of open files.
+const MAX_OVERFLOW_CONNECTIONS: usize = 256;
+
+/// What drives a connection.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DrivenBy {
+    /// A runtime that runs all the time.
+    Runtime,
+    /// A runtime that runs only while a thread waits for a call. There is one such call at a time.
+    WaitingThread,
+}
+
+/// The connections that new calls use. Running calls and streams keep theirs open after it has left the pool.
+#[derive(Default)]
+pub(super) struct Pool {
+    /// Indexed by [`DrivenBy`].
+    main: [Option<Arc<Connection>>; 2],
+    overflow: Vec<Arc<Connection>>,
+}
+
+impl Pool {
+    /// Adds a connection, and removes those to other endpoints.
+    pub(super) fn add(&mut self, connection: Connection, driven_by: DrivenBy) {
+        self.retain(|it| it.address() == connection.address());
+        let main = &mut self.main[driven_by as usize];
+        if main.is_some() && driven_by == DrivenBy::Runtime {
+            self.overflow.push(Arc::new(connection));
+        } else {
+            *main = Some(Arc::new(connection));
+        }
+    }
+
+    pub(super) fn retain(&mut self, keep: impl Fn(&Arc<Connection>) -> bool) {
+        for main in &mut self.main {
+            main.take_if(|it| !keep(it));
+        }
+        self.overflow.retain(keep);
+    }
+
+    /// The connection for unary calls.
+    pub(super) fn main(&self, driven_by: DrivenBy) -> Option<&Arc<Connection>> {
+        self.main[driven_by as usize].as_ref()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Connection>> {
+        self.main.iter().flatten().chain(&self.overflow)
+    }
+
+    pub(super) fn contains(&self, connection: &Arc<Connection>) -> bool {
+        self.iter().any(|it| Arc::ptr_eq(it, connection))
+    }
+
+    /// Reserves a stream. `None` if that needs another connection.
+    ///
+    /// # Errors
+    /// All connections are full, and there may be no more.
+    pub(super) fn reserve(&self, is_keepalive: bool) -> Result<Option<StreamSlot>, Failure> {
+        let Some(main) = self.main(DrivenBy::Runtime) else {
+            return Ok(None);
+        };
+        let limit = main.max_streams();
+        let share = match is_keepalive {
+            true => limit.saturating_sub(1),
+            false => limit / 2,
+        };
+        let mut overflow = self.overflow.iter();
+        let slot = main.reserve(share);
+        let slot = slot.or_else(|| overflow.find_map(|it| it.reserve(it.max_streams().max(1))));
+        if slot.is_none() && self.overflow.len() >= MAX_OVERFLOW_CONNECTIONS {
+            return Err(Failure::Status {
+                code: Code::ResourceExhausted,
+                message: format!(
+                    "too many requests: {} allows {limit} streams per connection, and the client's \
+                     {MAX_OVERFLOW_CONNECTIONS} additional connections are full",
+                    main.name()
+                ),
+            });
+        }
+        Ok(slot)
+    }
+}

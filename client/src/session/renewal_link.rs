@@ -1,0 +1,195 @@
+//! Carries renewals to the cluster. It replaces a keepalive stream that has ended, and hedges one that is late.
+//!
+//! A late response may mean a dead member or only a slow one. So the late stream stays open while its renewals are sent
+//! again on a new connection, and the first stream that confirms all of its renewals is kept.
+
+use std::collections::HashMap;
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::{Context, Poll, ready};
+
+use keystead_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
+use tokio::time::{Instant, sleep_until};
+
+use super::clock::BootInstant;
+use super::lease_validity::LeaseValidity;
+use crate::channel::{Boxed, Channel, Pacer, Receiver, Sender, attempt_budget, rpc};
+use crate::error::{Error, Result};
+use crate::options::CallOptions;
+
+/// The most late streams that stay open, each with its connection. The oldest are kept, because a slow cluster responds
+/// to those first.
+const MAX_LATE_STREAMS: usize = 3;
+
+/// The keepalive stream of a group of leases, and its late predecessors.
+pub(super) struct Link {
+    channel: Channel,
+    options: CallOptions,
+    pacer: Pacer,
+    current: Current,
+    late: Vec<Stream>,
+}
+
+enum Current {
+    /// With the end of the pause before the next stream.
+    Closed(Option<Instant>),
+    Opening(Boxed<'static, Result<Stream>>),
+    Open(Box<Stream>),
+}
+
+struct Stream {
+    sender: Sender<LeaseKeepAliveRequest>,
+    receiver: Receiver<LeaseKeepAliveResponse>,
+    /// A lease has at most one unconfirmed renewal on a stream, so a response always belongs to it.
+    pending: HashMap<i64, PendingRenewal>,
+}
+
+/// A renewal that was sent.
+pub(super) struct PendingRenewal {
+    pub sent: BootInstant,
+    /// The highest revision seen before it was sent. A server at a lower revision has lost data.
+    pub revision: i64,
+    late_from: BootInstant,
+}
+
+/// What has happened on a link.
+pub(super) enum Event {
+    /// Another stream takes the renewals from now on.
+    Opened,
+    Answer(LeaseKeepAliveResponse, PendingRenewal),
+    /// The stream has ended or could not be opened; `None` means with status OK.
+    Ended(Option<Error>),
+}
+
+impl Link {
+    pub(super) fn new(channel: Channel, options: CallOptions) -> Link {
+        Link {
+            pacer: channel.pacer(),
+            channel,
+            options,
+            current: Current::Closed(None),
+            late: Vec::new(),
+        }
+    }
+
+    /// Begins to open a stream if there is none.
+    pub(super) fn open(&mut self) {
+        let Current::Closed(pause_end) = self.current else {
+            return;
+        };
+        let (channel, options) = (self.channel.clone(), self.options);
+        self.current = Current::Opening(Box::pin(async move {
+            if let Some(end) = pause_end {
+                sleep_until(end).await;
+            }
+            let (sender, receiver) = channel.open(&rpc::LEASE_KEEP_ALIVE, &options).await?;
+            Ok(Stream {
+                sender,
+                receiver,
+                pending: HashMap::new(),
+            })
+        }));
+    }
+
+    /// Sends a renewal, unless the stream has one for this lease. Without a stream, it tells the balancer how long the
+    /// lease can wait.
+    pub(super) fn renew(&mut self, lease: &LeaseValidity, now: BootInstant) {
+        let (id, remaining) = (lease.lease(), lease.remaining_at(now));
+        let Current::Open(stream) = &mut self.current else {
+            return self.channel.need_within(remaining);
+        };
+        if stream.pending.contains_key(&id) {
+            return;
+        }
+        let renewal = PendingRenewal {
+            sent: now,
+            revision: lease.revision(),
+            late_from: now.after(attempt_budget(remaining)),
+        };
+        stream.pending.insert(id, renewal);
+        stream.sender.send(&LeaseKeepAliveRequest { id });
+    }
+
+    /// When an unconfirmed renewal makes the stream late.
+    pub(super) fn late_from(&self) -> Option<BootInstant> {
+        let Current::Open(stream) = &self.current else {
+            return None;
+        };
+        stream.pending.values().map(|it| it.late_from).min()
+    }
+
+    /// Sets a late stream aside and ejects its endpoint.
+    pub(super) fn replace_late_stream(&mut self, now: BootInstant) {
+        if self.late_from().is_some_and(|from| from <= now)
+            && let Current::Open(stream) =
+                std::mem::replace(&mut self.current, Current::Closed(None))
+        {
+            stream.receiver.eject_endpoint();
+            self.late.truncate(MAX_LATE_STREAMS - 1);
+            self.late.push(*stream);
+        }
+    }
+
+    /// Waits for the next event. No event is lost when the future is dropped.
+    pub(super) async fn event(&mut self) -> Event {
+        poll_fn(|context| match self.poll_current(context) {
+            Poll::Pending => self.poll_late(context),
+            event => event,
+        })
+        .await
+    }
+
+    fn poll_current(&mut self, context: &mut Context<'_>) -> Poll<Event> {
+        let event = match &mut self.current {
+            Current::Closed(_) => return Poll::Pending,
+            Current::Opening(opening) => match ready!(opening.as_mut().poll(context)) {
+                Ok(stream) => {
+                    self.current = Current::Open(Box::new(stream));
+                    Event::Opened
+                }
+                Err(error) => Event::Ended(Some(error)),
+            },
+            Current::Open(stream) => {
+                let event = ready!(stream.poll(context));
+                if matches!(event, Event::Answer(..)) && stream.pending.is_empty() {
+                    self.late.clear();
+                }
+                event
+            }
+        };
+        if matches!(event, Event::Ended(_)) {
+            self.current = Current::Closed(self.pacer.failed());
+        }
+        Poll::Ready(event)
+    }
+
+    fn poll_late(&mut self, context: &mut Context<'_>) -> Poll<Event> {
+        for index in (0..self.late.len()).rev() {
+            if self.late[index].pending.is_empty() {
+                self.current = Current::Open(Box::new(self.late.swap_remove(index)));
+                self.late.clear();
+                return Poll::Ready(Event::Opened);
+            }
+            match self.late[index].poll(context) {
+                Poll::Pending => {}
+                Poll::Ready(Event::Ended(_)) => drop(self.late.remove(index)),
+                answer => return answer,
+            }
+        }
+        Poll::Pending
+    }
+}
+
+impl Stream {
+    fn poll(&mut self, context: &mut Context<'_>) -> Poll<Event> {
+        loop {
+            let answer = match ready!(pin!(self.receiver.next()).poll(context)) {
+                Ok(Some(answer)) => answer,
+                end => return Poll::Ready(Event::Ended(end.err())),
+            };
+            if let Some(renewal) = self.pending.remove(&answer.id) {
+                return Poll::Ready(Event::Answer(answer, renewal));
+            }
+        }
+    }
+}
