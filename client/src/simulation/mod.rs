@@ -4,6 +4,7 @@
 //!
 //! `KEYSTEAD_SEED` repeats the faults and calls of one seed, although tokio may schedule them in another order.
 
+mod availability;
 mod barriers;
 mod cluster;
 mod locks;

@@ -64,18 +64,14 @@ pub(super) async fn serve(shared: Arc<Shared>, host: usize, socket: DuplexStream
     }
 }
 
-async fn call(
+pub(super) async fn call(
     shared: &Shared,
     host: &Host,
     request: Request<RecvStream>,
-    mut respond: SendResponse<Bytes>,
+    respond: SendResponse<Bytes>,
 ) -> Option<()> {
     let method = request.uri().path().rsplit('/').next()?.to_owned();
-    let mut stream = Stream {
-        body: request.into_body(),
-        received: BytesMut::new(),
-        send: respond.send_response(Response::new(()), false).ok()?,
-    };
+    let mut stream = Stream::accept(request, respond)?;
     match method.as_str() {
         "Watch" => watches(shared, host, stream).await,
         "LeaseKeepAlive" => loop {
@@ -204,13 +200,24 @@ fn decode<M: Message + Default>(message: Bytes) -> M {
 }
 
 /// A gRPC call. Its methods return `None` when the client has ended it.
-struct Stream {
+pub(super) struct Stream {
     body: RecvStream,
     received: BytesMut,
     send: SendStream<Bytes>,
 }
 
 impl Stream {
+    pub(super) fn accept(
+        request: Request<RecvStream>,
+        mut respond: SendResponse<Bytes>,
+    ) -> Option<Stream> {
+        Some(Stream {
+            body: request.into_body(),
+            received: BytesMut::new(),
+            send: respond.send_response(Response::new(()), false).ok()?,
+        })
+    }
+
     async fn next(&mut self) -> Option<Bytes> {
         loop {
             if let [_, a, b, c, d, rest @ ..] = &self.received[..] {
@@ -228,7 +235,7 @@ impl Stream {
         }
     }
 
-    fn send(&mut self, message: &[u8]) -> Option<()> {
+    pub(super) fn send(&mut self, message: &[u8]) -> Option<()> {
         let mut frame = BytesMut::new();
         frame.put_u8(0);
         frame.put_u32(message.len() as u32);
@@ -236,7 +243,7 @@ impl Stream {
         self.send.send_data(frame.freeze(), false).ok()
     }
 
-    fn end(&mut self, (code, message): Refusal) -> Option<()> {
+    pub(super) fn end(&mut self, (code, message): Refusal) -> Option<()> {
         let mut trailers = HeaderMap::new();
         trailers.insert("grpc-status", HeaderValue::from(code as i32));
         trailers.insert("grpc-message", HeaderValue::from_static(message));

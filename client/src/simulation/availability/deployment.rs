@@ -1,0 +1,153 @@
+//! A model of two sites with three members each, and of what stands between them and their clients. All members share one
+//! store, so it models who serves a call, and not replication.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tonic::Code;
+
+use crate::simulation::server::Shared;
+use crate::simulation::store::{Refusal, Store};
+use crate::{Client, ConnectOptions, Credentials};
+
+/// The members of one site. The first site has the lowest numbers.
+pub(super) const SITE_SIZE: usize = 3;
+
+/// What the endpoints of a client lead to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Topology {
+    MemberList,
+    /// A TCP load balancer, which gives each connection to a random member.
+    OneAddress,
+    /// A DNS name with an address for each member.
+    ChangingName,
+    /// A proxy that gives each call to a random member.
+    GrpcProxy,
+    /// The members of both sites.
+    TwoSites,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Login {
+    None,
+    /// The handshake takes one more round trip.
+    Certificate,
+    /// Also with TLS. As with etcd, a member accepts only tokens that its site has issued since the member started.
+    Password,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Health {
+    Up,
+    /// It refuses connections.
+    Down,
+    /// Its connections stay open, and nothing arrives.
+    Silent,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Proxy {
+    Up,
+    Down,
+    /// It responds with 404.
+    WithoutRoutes,
+}
+
+#[derive(Clone)]
+pub(super) struct Deployment {
+    pub topology: Topology,
+    pub login: Login,
+    pub round_trip: Duration,
+    pub shared: Arc<Shared>,
+    pub state: watch::Sender<State>,
+}
+
+pub(super) struct State {
+    pub health: [Health; 2 * SITE_SIZE],
+    /// The members that the load balancer, the proxy or DNS lists.
+    pub listed: Vec<usize>,
+    pub primary_site: Option<usize>,
+    pub leader: Option<usize>,
+    pub proxy: Proxy,
+    pub max_streams: u32,
+    pub accepts_connections: bool,
+    /// For each token, the members that know it.
+    pub tokens: Vec<Vec<usize>>,
+    pub dials: usize,
+}
+
+impl Deployment {
+    pub(super) fn client(&self) -> Client {
+        let endpoints = match self.topology {
+            Topology::MemberList => SITE_SIZE,
+            Topology::TwoSites => 2 * SITE_SIZE,
+            _ => 1,
+        };
+        let options = ConnectOptions {
+            credentials: (self.login == Login::Password).then(|| Credentials::new("app", "secret")),
+            ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.invalid")))
+        };
+        Client::lazy(options).expect("it is valid")
+    }
+
+    pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
+        self.state.send_modify(change);
+    }
+
+    pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
+        drop(self.state.subscribe().wait_for(condition).await);
+    }
+
+    pub(super) fn set_health(&self, member: usize, health: Health) {
+        self.change(|state| {
+            state.health[member] = health;
+            if health == Health::Down {
+                for members in &mut state.tokens {
+                    members.retain(|&it| it != member);
+                }
+            }
+        });
+    }
+
+    pub(super) fn elect(&self, member: usize) {
+        self.change(|state| state.leader = Some(member));
+        self.shared.write(Store::extend_leases);
+    }
+}
+
+impl State {
+    pub(super) fn healthy() -> State {
+        State {
+            health: [Health::Up; 2 * SITE_SIZE],
+            listed: Vec::from_iter(0..SITE_SIZE),
+            primary_site: Some(0),
+            leader: Some(0),
+            proxy: Proxy::Up,
+            max_streams: 100,
+            accepts_connections: true,
+            tokens: Vec::new(),
+            dials: 0,
+        }
+    }
+
+    /// Why `member` does not serve `method` now.
+    pub(super) fn refusal(
+        &self,
+        member: usize,
+        method: &str,
+        requires_leader: bool,
+    ) -> Option<Refusal> {
+        let on_standbys = ["Authenticate", "Status", "Watch"].contains(&method);
+        let message = if self.health[member] == Health::Down {
+            "the proxy cannot connect"
+        } else if self.primary_site != Some(member / SITE_SIZE) && !on_standbys {
+            "etcdserver: rpc not supported for learner"
+        } else if self.leader.is_none() && requires_leader {
+            "etcdserver: no leader"
+        } else {
+            return None;
+        };
+        Some((Code::Unavailable, message))
+    }
+}

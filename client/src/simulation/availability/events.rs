@@ -1,0 +1,109 @@
+//! The operations and failures that a deployment goes through, with their usual durations.
+
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::deployment::{Deployment, Health, Proxy, SITE_SIZE, Topology};
+use crate::simulation::{millis, secs};
+
+/// The longest election timeout with the default flags.
+const ELECTION: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Event {
+    RollingRestart,
+    /// Each member is away for longer than a TTL.
+    RollingUpgrade,
+    LostFollower(Health),
+    LostLeader(Health),
+    MemberReplacement,
+    /// The old certificates are revoked too, which closes all connections at once.
+    CertificateRenewal,
+    Switchover,
+    ProxyRestart,
+}
+
+impl Event {
+    pub(super) const ALL: [Event; 10] = [
+        Event::RollingRestart,
+        Event::RollingUpgrade,
+        Event::LostFollower(Health::Down),
+        Event::LostFollower(Health::Silent),
+        Event::LostLeader(Health::Down),
+        Event::LostLeader(Health::Silent),
+        Event::MemberReplacement,
+        Event::CertificateRenewal,
+        Event::Switchover,
+        Event::ProxyRestart,
+    ];
+
+    pub(super) fn applies_to(self, topology: Topology) -> bool {
+        match self {
+            Event::Switchover => topology != Topology::MemberList,
+            Event::ProxyRestart => matches!(topology, Topology::OneAddress | Topology::GrpcProxy),
+            _ => true,
+        }
+    }
+
+    pub(super) async fn happen(self, deployment: &Deployment) {
+        match self {
+            Event::RollingRestart => restart_each(deployment, millis(1000)).await,
+            Event::RollingUpgrade => restart_each(deployment, secs(11)).await,
+            Event::LostFollower(health) => {
+                deployment.set_health(1, health);
+                unlist_late(deployment, 1).await;
+            }
+            Event::LostLeader(health) => {
+                deployment.set_health(0, health);
+                deployment.change(|state| state.leader = None);
+                sleep(ELECTION).await;
+                deployment.elect(1);
+                unlist_late(deployment, 0).await;
+            }
+            Event::MemberReplacement => {
+                deployment.set_health(1, Health::Down);
+                unlist_late(deployment, 1).await;
+                deployment.set_health(1, Health::Up);
+                deployment.change(|state| state.listed.push(1));
+            }
+            Event::CertificateRenewal => {
+                for health in [Health::Down, Health::Up] {
+                    deployment.change(|state| state.health.fill(health));
+                    sleep(millis(10)).await;
+                }
+            }
+            Event::Switchover => {
+                deployment.change(|state| state.primary_site = None);
+                sleep(secs(2)).await;
+                deployment.change(|state| state.primary_site = Some(1));
+                deployment.elect(SITE_SIZE);
+                sleep(secs(1)).await;
+                deployment.change(|state| state.listed = Vec::from_iter(SITE_SIZE..2 * SITE_SIZE));
+            }
+            Event::ProxyRestart => {
+                for proxy in [Proxy::Down, Proxy::WithoutRoutes, Proxy::Up] {
+                    deployment.change(|state| state.proxy = proxy);
+                    sleep(secs(2)).await;
+                }
+            }
+        }
+    }
+}
+
+async fn restart_each(deployment: &Deployment, downtime: Duration) {
+    for member in 0..SITE_SIZE {
+        // A leader that stops transfers its leadership first.
+        deployment.elect((member + 1) % SITE_SIZE);
+        deployment.set_health(member, Health::Down);
+        sleep(downtime).await;
+        deployment.set_health(member, Health::Up);
+        sleep(secs(2)).await;
+    }
+}
+
+/// Health checks and DNS caches take longer than a TTL to drop a member.
+async fn unlist_late(deployment: &Deployment, member: usize) {
+    sleep(secs(15)).await;
+    deployment.change(|state| state.listed.retain(|&it| it != member));
+}

@@ -1,0 +1,217 @@
+//! Checks that no routine operation costs a client anything, for each topology, login, round-trip time and event.
+//!
+//! Invariants, for clients with default settings:
+//! - They keep their locks, leaderships and registrations, and waiters keep their places.
+//! - Their watches, caches and resolvers become current again.
+
+mod deployment;
+mod events;
+mod network;
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::task::JoinHandle;
+use tokio::time::{sleep, timeout};
+
+use self::deployment::{Deployment, Health, Login, Topology};
+use self::events::Event;
+use super::{SETTLE, in_virtual_time, millis, secs};
+use crate::{
+    Cache, Client, Endpoint, KeyRange, Leadership, LockGuard, Notice, Range, Registration,
+    Resolver, Result, Watch, Watcher,
+};
+
+const WAN: Duration = Duration::from_millis(60);
+
+/// A client with one of each long-lived object.
+struct Application {
+    guard: LockGuard,
+    waiter: JoinHandle<Result<LockGuard>>,
+    leadership: Leadership,
+    _registration: Registration,
+    cache: Cache,
+    resolver: Resolver,
+    watcher: Watcher,
+}
+
+impl Application {
+    async fn start(client: Client, number: usize) -> Result<Application> {
+        // Renewals are then due at any time during the event.
+        sleep(millis(3000)).await;
+        let lock = client.lock(format!("locks/{number}"));
+        let election = client.election(format!("elections/{number}"));
+        let endpoint = Endpoint::new(format!("host{number}:1"));
+        Ok(Application {
+            guard: lock.lock().await?,
+            waiter: tokio::spawn(async move { lock.lock().await }),
+            leadership: election.campaign("").await?,
+            _registration: client.register("own", endpoint).await?,
+            cache: client.cache(KeyRange::prefix("api/")).await?,
+            resolver: client.resolve("api").await?,
+            watcher: client.watch(Watch::new(KeyRange::prefix("api/"))).await?,
+        })
+    }
+
+    /// Waits until each object has seen the endpoint of `api`, and the waiter its turn.
+    async fn catch_up(self) -> Result<()> {
+        assert!(self.guard.held() && self.leadership.held());
+        self.resolver.changed(&[]).await?;
+        while self.cache.is_empty()? || self.cache.error().is_some() {
+            sleep(secs(1)).await;
+        }
+        while !matches!(self.watcher.next().await?, Some(Notice::Events { .. })) {}
+        drop(self.guard);
+        self.waiter.await.expect("it does not panic").map(drop)
+    }
+}
+
+async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
+    let starts = (0..clients).map(|number| Application::start(deployment.client(), number));
+    let applications = Result::<Vec<_>>::from_iter(join_all(starts).await).expect("it is healthy");
+    sleep(secs(2)).await;
+    let keys = || deployment.shared.store.borrow().keys.clone();
+    let before = keys();
+
+    event.happen(deployment).await;
+    sleep(secs(11)).await;
+
+    assert_eq!(keys(), before);
+    deployment
+        .shared
+        .write(|store| store.set("api/a:1", r#"{"Addr":"a:1"}"#));
+    let current = timeout(
+        SETTLE,
+        join_all(applications.into_iter().map(Application::catch_up)),
+    )
+    .await;
+    Result::<()>::from_iter(current.expect("an object stays stale")).expect("an object has ended");
+}
+
+fn outlast_every_event(topology: Topology) {
+    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
+    fastrand::seed(0);
+    for login in [Login::None, Login::Certificate, Login::Password] {
+        for round_trip in [Duration::ZERO, WAN] {
+            for event in Event::ALL.into_iter().filter(|it| it.applies_to(topology)) {
+                println!("{topology:?}, {login:?}, {round_trip:?}, {event:?}");
+                in_virtual_time(async {
+                    let deployment = network::deploy(topology, login, round_trip);
+                    outlast(&deployment, event, if is_long { 20 } else { 2 }).await;
+                });
+            }
+        }
+    }
+}
+
+#[test]
+fn clients_with_a_member_list_outlast_every_event() {
+    outlast_every_event(Topology::MemberList);
+}
+
+#[test]
+fn clients_with_one_address_outlast_every_event() {
+    outlast_every_event(Topology::OneAddress);
+}
+
+#[test]
+fn clients_with_a_changing_name_outlast_every_event() {
+    outlast_every_event(Topology::ChangingName);
+}
+
+#[test]
+fn clients_behind_a_grpc_proxy_outlast_every_event() {
+    outlast_every_event(Topology::GrpcProxy);
+}
+
+#[test]
+fn clients_of_two_sites_outlast_every_event() {
+    outlast_every_event(Topology::TwoSites);
+}
+
+#[test]
+fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
+    fastrand::seed(0);
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+        let lock = async |number| {
+            let lock = deployment.client().lock(format!("locks/{number}"));
+            lock.lock().await.expect("it is free")
+        };
+        let guards = join_all((0..100).map(lock)).await;
+        for member in (0..3).cycle().take(6) {
+            deployment.set_health(member, Health::Silent);
+            sleep(secs(12)).await;
+            deployment.set_health(member, Health::Up);
+        }
+        assert_eq!(guards.iter().filter(|guard| guard.held()).count(), 100);
+    });
+}
+
+#[test]
+fn resolvers_leave_streams_for_keepalives_and_calls() {
+    for (max_streams, resolvers, connections) in [(100, 120, 2), (4, 10, 4), (1, 3, 6)] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::GrpcProxy, Login::None, WAN);
+            deployment.change(|state| state.max_streams = max_streams);
+            let client = deployment.client();
+            let resolvers = join_all((0..resolvers).map(|_| client.resolve("api"))).await;
+            let guard = client.lock("x").lock().await.expect("it is free");
+            sleep(secs(11)).await;
+            assert_eq!(deployment.state.borrow().dials, connections);
+
+            Event::ProxyRestart.happen(&deployment).await;
+            sleep(secs(11)).await;
+            assert!(guard.held());
+            client
+                .put("api/a:1", r#"{"Addr":"a:1"}"#)
+                .await
+                .expect("a stream is left");
+            sleep(secs(1)).await;
+            for resolver in resolvers {
+                let endpoints = resolver.and_then(|it| it.endpoints());
+                assert_eq!(endpoints.expect("it works").len(), 1);
+            }
+        });
+    }
+}
+
+#[test]
+fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
+        let lock = deployment.client().lock("x");
+        let guard = lock.lock().await.expect("it is free");
+        deployment.change(|state| state.accepts_connections = false);
+        for (health, time) in [(Health::Silent, secs(2)), (Health::Up, secs(30))] {
+            sleep(secs(2)).await;
+            (0..3).for_each(|member| deployment.set_health(member, health));
+            sleep(time).await;
+        }
+        assert!(deployment.state.borrow().dials > 1, "no renewal was late");
+        assert!(guard.held());
+    });
+}
+
+#[test]
+fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::None, Duration::ZERO);
+        let client = deployment.client();
+        let _application = Application::start(client.clone(), 0)
+            .await
+            .expect("it is healthy");
+        deployment.change(|state| state.leader = None);
+        for _ in 0..60 {
+            sleep(secs(1)).await;
+            let read = Range {
+                serializable: true,
+                ..Range::new(KeyRange::key("k"))
+            };
+            let hasty = client.with_deadline(Duration::from_millis(200));
+            hasty.range(read).await.expect("it needs no leader");
+        }
+        let dials = deployment.state.borrow().dials;
+        assert!(dials < 250, "{dials} dials in a minute");
+    });
+}

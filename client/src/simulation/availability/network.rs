@@ -1,0 +1,209 @@
+//! Routes connections and calls to the members of a deployment, delays them, and applies the state of each member.
+
+use std::io;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use h2::RecvStream;
+use h2::server::SendResponse;
+use http::{Request, Response};
+use keystead_proto::etcdserverpb::AuthenticateResponse;
+use prost::Message as _;
+use tokio::io::{
+    AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
+};
+use tokio::sync::{mpsc, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+use tonic::Code;
+
+use super::deployment::{Deployment, Health, Login, Proxy, SITE_SIZE, State, Topology};
+use crate::channel::in_memory;
+use crate::simulation::cluster::{Cluster, Faults};
+use crate::simulation::server::{self, Stream};
+use crate::simulation::store::Refusal;
+
+const PIPE_BYTES: usize = 1 << 16;
+const PASSWORD_CHECK: Duration = Duration::from_millis(100);
+
+/// Starts a healthy deployment, which becomes the network of this thread.
+pub(super) fn deploy(topology: Topology, login: Login, round_trip: Duration) -> Deployment {
+    let cluster = Cluster::start(Faults::Mild);
+    let deployment = Deployment {
+        topology,
+        login,
+        round_trip,
+        shared: cluster.shared.clone(),
+        state: watch::Sender::new(State::healthy()),
+    };
+    tokio::spawn(async move { cluster.pass(Duration::MAX).await });
+    let network = deployment.clone();
+    in_memory::install(move |endpoint| network.connect(endpoint));
+    deployment
+}
+
+impl Deployment {
+    fn connect(&self, endpoint: &str) -> io::Result<DuplexStream> {
+        self.state.send_if_modified(|state| {
+            state.dials += 1;
+            false
+        });
+        let state = self.state.borrow();
+        let listed = state.listed.iter().copied();
+        let member = match self.topology {
+            Topology::MemberList | Topology::TwoSites => endpoint[..1].parse().ok(),
+            Topology::OneAddress => fastrand::choice(listed),
+            // A dial goes on to the name's next address after a refusal.
+            Topology::ChangingName => fastrand::choice(Vec::from_iter(
+                listed.filter(|&it| state.health[it] != Health::Down),
+            )),
+            Topology::GrpcProxy => None,
+        };
+        let is_down = match member {
+            Some(member) => state.health[member] == Health::Down,
+            None => self.topology != Topology::GrpcProxy,
+        };
+        if is_down || state.proxy == Proxy::Down || !state.accepts_connections {
+            return Err(io::ErrorKind::ConnectionRefused.into());
+        }
+        let (client, server) = delayed_pipe(self.round_trip / 2);
+        let this = self.clone();
+        tokio::spawn(async move {
+            tokio::select! {
+                _ = this.run_on(member, this.serve(member, server)) => {}
+                () = this.until(|state| state.proxy == Proxy::Down) => {}
+            }
+        });
+        Ok(client)
+    }
+
+    /// Runs `work`, except while `member` is silent and after it went down. `None` stands for the proxy.
+    async fn run_on(
+        &self,
+        member: Option<usize>,
+        work: impl Future<Output = Option<()>>,
+    ) -> Option<()> {
+        let (mut work, mut state) = (pin!(work), self.state.subscribe());
+        loop {
+            let health = member.map_or(Health::Up, |it| state.borrow().health[it]);
+            if health == Health::Down {
+                return None;
+            }
+            tokio::select! {
+                biased;
+                _ = state.changed() => {}
+                ended = &mut work, if health == Health::Up => return ended,
+            }
+        }
+    }
+
+    async fn serve(&self, member: Option<usize>, socket: DuplexStream) -> Option<()> {
+        let handshakes = if self.login == Login::None { 1 } else { 2 };
+        sleep(self.round_trip * handshakes + self.round_trip / 2).await;
+        let mut builder = h2::server::Builder::new();
+        builder.max_concurrent_streams(self.state.borrow().max_streams);
+        let mut connection = builder.handshake(socket).await.ok()?;
+        let mut calls = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                accepted = connection.accept() => {
+                    let (request, respond) = accepted?.ok()?;
+                    calls.push(self.route(member, request, respond));
+                }
+                Some(_) = calls.next() => {}
+            }
+        }
+    }
+
+    async fn route(
+        &self,
+        member: Option<usize>,
+        request: Request<RecvStream>,
+        mut respond: SendResponse<Bytes>,
+    ) -> Option<()> {
+        if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
+            let response = Response::builder().status(404).body(()).ok()?;
+            return respond.send_response(response, true).ok().map(drop);
+        }
+        let member = member.or_else(|| fastrand::choice(&self.state.borrow().listed).copied())?;
+        let method = request.uri().path().rsplit('/').next()?.to_owned();
+        let requires_leader = request.headers().contains_key("hasleader");
+        let refusal = |state: &State| state.refusal(member, &method, requires_leader);
+        if let Some(refusal) = refusal(&self.state.borrow()) {
+            return Stream::accept(request, respond)?.end(refusal);
+        }
+        tokio::select! {
+            ended = self.run_on(Some(member), self.call(member, &method, request, respond)) => ended,
+            () = self.until(|state| refusal(state).is_some()) => None,
+        }
+    }
+
+    async fn call(
+        &self,
+        member: usize,
+        method: &str,
+        request: Request<RecvStream>,
+        respond: SendResponse<Bytes>,
+    ) -> Option<()> {
+        const STALE_TOKEN: Refusal = (Code::Unauthenticated, "etcdserver: invalid auth token");
+        if method == "Authenticate" {
+            return self.log_in(member, Stream::accept(request, respond)?).await;
+        }
+        if let Some(token) = request.headers().get("token") {
+            let token: usize = token.to_str().ok()?.parse().ok()?;
+            if !self.state.borrow().tokens[token].contains(&member) {
+                return Stream::accept(request, respond)?.end(STALE_TOKEN);
+            }
+        }
+        server::call(&self.shared, &self.shared.hosts[0], request, respond).await
+    }
+
+    async fn log_in(&self, member: usize, mut stream: Stream) -> Option<()> {
+        sleep(PASSWORD_CHECK).await;
+        let token = self.state.borrow().tokens.len().to_string();
+        let first = member - member % SITE_SIZE;
+        self.change(|state| state.tokens.push(Vec::from_iter(first..first + SITE_SIZE)));
+        stream.send(
+            &AuthenticateResponse {
+                header: None,
+                token,
+            }
+            .encode_to_vec(),
+        )?;
+        stream.end((Code::Ok, ""))
+    }
+}
+
+/// A connection on which data takes `delay` in each direction.
+fn delayed_pipe(delay: Duration) -> (DuplexStream, DuplexStream) {
+    let (client, near) = duplex(PIPE_BYTES);
+    if delay.is_zero() {
+        return (client, near);
+    }
+    let (far, server) = duplex(PIPE_BYTES);
+    let (near, far) = (split(near), split(far));
+    tokio::spawn(forward(near.0, far.1, delay));
+    tokio::spawn(forward(far.0, near.1, delay));
+    (client, server)
+}
+
+async fn forward(
+    mut from: ReadHalf<DuplexStream>,
+    mut to: WriteHalf<DuplexStream>,
+    delay: Duration,
+) -> io::Result<()> {
+    let (sent, mut in_flight) = mpsc::unbounded_channel();
+    tokio::spawn(async move {
+        let mut buffer = [0; 4096];
+        while let Ok(length @ 1..) = from.read(&mut buffer).await {
+            let _ = sent.send((Instant::now() + delay, buffer[..length].to_vec()));
+        }
+    });
+    while let Some((arrival, data)) = in_flight.recv().await {
+        sleep_until(arrival).await;
+        to.write_all(&data).await?;
+    }
+    to.shutdown().await
+}
