@@ -19,7 +19,7 @@ use crate::output::response::Response;
 use crate::terminal::notice;
 
 /// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
-/// which it notices after two thirds of the TTL.
+/// which it notices before half of the TTL has passed.
 const DEFAULT_GRACE_DIVISOR: u32 = 5;
 
 /// A program may take at most this part of the TTL to stop, because renewals come only every third of it.

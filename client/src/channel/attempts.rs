@@ -56,9 +56,8 @@ impl Channel {
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         loop {
-            let takes_any_member = !head.requires_leader && last.number == 0;
-            let leaderless = takes_any_member.then(|| self.balancer.leaderless_connection());
-            let connection = match leaderless.flatten() {
+            let paused = (last.number == 0).then(|| self.balancer.connection_during_pause());
+            let connection = match paused.flatten() {
                 Some(connection) => connection,
                 None => self.balancer.connection(self.driven_by).await?,
             };
@@ -99,7 +98,8 @@ impl Channel {
             } else if classification.endpoint_at_fault {
                 let fault = match failure {
                     Failure::GoneAway | Failure::Broken(_) => Fault::Interrupted,
-                    _ => Fault::Refused,
+                    _ if failure.is_refused_without_leader() => Fault::Refused,
+                    _ => Fault::Failed,
                 };
                 self.balancer.eject(&connection, fault);
             } else if matches!(failure, Failure::Unsent(_)) {
@@ -147,7 +147,7 @@ impl Channel {
         {
             // No data has arrived since the attempt began. Keepalive may need longer to be certain, but the next call
             // should already use another endpoint.
-            self.balancer.eject(connection, Fault::Unusable);
+            self.balancer.eject(connection, Fault::Silent);
         }
         Failure::TimedOut { sent: true }
     }

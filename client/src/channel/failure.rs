@@ -66,6 +66,11 @@ impl Failure {
         matches!(self, Failure::Status { message, .. } if message.contains("rpc not supported for learner"))
     }
 
+    /// Whether a member that has no leader refused the call.
+    pub(super) fn is_refused_without_leader(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.contains("etcdserver: no leader"))
+    }
+
     /// Whether the alarm CORRUPT refused the call. It also stops an etcd whose standby takes over.
     pub(super) fn is_refused_by_alarm(&self) -> bool {
         matches!(self, Failure::Status { message, .. } if message == "etcdserver: corrupt cluster")

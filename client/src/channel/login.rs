@@ -5,9 +5,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use tokio::time::{sleep, timeout};
+use tonic::Code;
 
 use super::attempts::Attempt;
 use super::auth::{Auth, Token};
+use super::balancer::HEDGE_DELAY;
 use super::classification::Classification;
 use super::connection::Head;
 use super::{Channel, DrivenBy, Effect, Failure, frame, rpc};
@@ -95,10 +98,20 @@ impl Channel {
         };
         let message = frame::encode(&request)?;
         let effect = rpc::AUTHENTICATE.effect;
-        let answer = match self.attempts(&head, effect, &message, last).await {
+        let answer = tokio::select! {
+            answer = self.attempts(&head, effect, &message, last) => answer,
+            answer = Box::pin(self.hedge_login(&head, &message)) => answer,
+        };
+        let answer = match answer {
             Ok(answer) => answer,
             Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
                 return Ok(None);
+            }
+            // A member or proxy that is stopping has not judged the password.
+            Err(Failure::Status { code, message })
+                if code == Code::Cancelled || message.contains("context canceled") =>
+            {
+                return Err(Failure::Unreachable(message));
             }
             Err(Failure::Status { code, message }) => {
                 return Err(Failure::NoToken { code, message });
@@ -115,5 +128,21 @@ impl Channel {
                 "the server sent a token that is not a valid header value".to_owned(),
             )
         })
+    }
+
+    /// Repeats a slow login while a lease waits for it, because a gRPC proxy may have given it to a silent member.
+    async fn hedge_login(&self, head: &Head, message: &Bytes) -> Result<Bytes, Failure> {
+        sleep(self.balancer.login_budget().unwrap_or(HEDGE_DELAY)).await;
+        loop {
+            let Some(budget) = self.balancer.login_budget() else {
+                sleep(HEDGE_DELAY).await;
+                continue;
+            };
+            let mut attempt = Attempt::default();
+            let login = self.attempts(head, rpc::AUTHENTICATE.effect, message, &mut attempt);
+            if let Ok(answer) = timeout(budget, login).await {
+                return answer;
+            }
+        }
     }
 }

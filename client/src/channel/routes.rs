@@ -1,26 +1,37 @@
 //! Tells a proxy's outage from a wrong address. A proxy that restarts may respond with 404 until it has loaded its
 //! routes, exactly like a web server that was never meant for this client. Only the past distinguishes them.
 
+use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tonic::Code;
 
 use super::failure::Failure;
 use super::frame::HTTP_STATUS;
+use crate::mutex::Mutex;
 
-/// The routes that have worked. A proxy may forward etcd's services and not Keystead's own.
+/// What every application needs, so that a proxy forwards either all of it or nothing.
+const BASIC: [&str; 4] = [
+    "/etcdserverpb.KV/",
+    "/etcdserverpb.Lease/",
+    "/etcdserverpb.Watch/",
+    "/etcdserverpb.Auth/Authenticate",
+];
+
+/// The routes that have worked.
 #[derive(Default)]
 pub(super) struct Routes {
-    etcd: AtomicBool,
-    own: AtomicBool,
+    basic: AtomicBool,
+    others: Mutex<HashSet<&'static str>>,
 }
 
 impl Routes {
     /// A call of the method at `path` has succeeded.
-    pub(super) fn worked(&self, path: &str) {
-        let route = self.route(path);
-        if !route.load(Ordering::Relaxed) {
-            route.store(true, Ordering::Relaxed);
+    pub(super) fn worked(&self, path: &'static str) {
+        if !is_basic(path) {
+            self.others.lock().insert(path);
+        } else if !self.basic.load(Ordering::Relaxed) {
+            self.basic.store(true, Ordering::Relaxed);
         }
     }
 
@@ -29,7 +40,7 @@ impl Routes {
         let Failure::Status { code, message } = &failure else {
             return failure;
         };
-        if !self.route(path).load(Ordering::Relaxed) {
+        if !self.has_worked(path) {
             return failure;
         }
         let is_http = message.starts_with(HTTP_STATUS);
@@ -47,19 +58,23 @@ impl Routes {
         }
     }
 
-    fn route(&self, path: &str) -> &AtomicBool {
-        match path.starts_with("/keystead.") {
-            true => &self.own,
-            false => &self.etcd,
+    fn has_worked(&self, path: &str) -> bool {
+        match is_basic(path) {
+            true => self.basic.load(Ordering::Relaxed),
+            false => self.others.lock().contains(path),
         }
     }
+}
+
+fn is_basic(path: &str) -> bool {
+    BASIC.iter().any(|prefix| path.starts_with(prefix))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::channel::frame::http_status;
-    use crate::channel::rpc::{CHANGES, Effect, PUT, RANGE};
+    use crate::channel::rpc::{Effect, PUT, RANGE, STATUS};
     use crate::error::Outcome::{NotApplied, Unknown};
     use crate::error::{Error, Kind};
 
@@ -79,7 +94,7 @@ mod tests {
             (http(403), (Kind::PermissionDenied, NotApplied)),
             (grpc("unknown method"), (Kind::Unimplemented, NotApplied)),
         ] {
-            assert_eq!(routes.interpret(CHANGES.path, failure.clone()), failure);
+            assert_eq!(routes.interpret(STATUS.path, failure.clone()), failure);
             let error = Error::new(routes.interpret(PUT.path, failure), Effect::Write, "");
             assert_eq!((error.kind, error.outcome), expected, "{error}");
         }

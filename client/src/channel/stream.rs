@@ -105,8 +105,13 @@ impl<A> Receiver<A> {
     /// They go to another endpoint if there is one.
     pub(crate) fn eject_endpoint(&self) {
         if !failpoint!(KeepDeadConnection) {
-            self.origin.eject(Fault::Unusable);
+            self.origin.eject(Fault::Silent);
         }
+    }
+
+    /// Makes the next stream use another endpoint, because this one works but is the wrong one for it.
+    pub(crate) fn skip_endpoint(&self) {
+        self.origin.eject(Fault::Refused);
     }
 }
 
@@ -125,9 +130,9 @@ impl Origin {
         if failure.is_refused_by_role() {
             self.eject(Fault::NotPrimary);
         } else if Classification::of(&failure, effect).endpoint_at_fault {
-            self.eject(match failure {
-                Failure::Status { .. } => Fault::Refused,
-                _ => Fault::Unusable,
+            self.eject(match failure.is_refused_without_leader() {
+                true => Fault::Refused,
+                false => Fault::Failed,
             });
         }
         self.refused(failure, effect)

@@ -195,7 +195,10 @@ impl Task {
                 for entry in self.leases.values_mut() {
                     // Only a renewal shows whether the next stream works, so send it while most time is left.
                     entry.next = now;
-                    if error.as_ref().is_some_and(is_refusal) {
+                    if error
+                        .as_ref()
+                        .is_some_and(|it| is_refusal(it) && !it.retryable)
+                    {
                         entry.validity.refused();
                     }
                 }

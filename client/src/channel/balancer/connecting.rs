@@ -52,7 +52,7 @@ impl Balancer {
             match timeout(HEDGE_DELAY, &mut dial).await {
                 Ok(true) => return Dial::Connected,
                 Ok(false) => break Dial::Failed,
-                Err(_) if self.is_urgent() => break Dial::Slow(dial),
+                Err(_) if self.is_overdue(began) => break Dial::Slow(dial),
                 Err(_) => {}
             }
         };
@@ -74,10 +74,11 @@ impl Balancer {
         }
     }
 
-    /// Whether a lease waits for this dial. It does not while there is a main connection.
-    fn is_urgent(&self) -> bool {
+    /// Whether a lease cannot wait for this dial any longer. It waits for none while there is a main connection.
+    fn is_overdue(&self, began: Instant) -> bool {
         let state = self.state.lock();
-        state.policy.is_urgent(Instant::now())
+        let budget = state.policy.budget(Instant::now());
+        budget.is_some_and(|budget| state.met_silence || began.elapsed() >= budget)
             && state.pool.main(DrivenBy::Runtime).is_none()
             && !failpoint!(WaitForSlowDial)
     }

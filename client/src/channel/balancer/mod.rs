@@ -25,8 +25,9 @@ use tokio::task::yield_now;
 use tokio::time::Instant;
 
 pub use self::pacer::Pacer;
+pub(super) use self::policy::HEDGE_DELAY;
+use self::policy::Policy;
 pub(crate) use self::policy::attempt_budget;
-use self::policy::{HEDGE_DELAY, Policy};
 pub(crate) use self::pool::DrivenBy;
 use self::pool::Pool;
 use super::address::Address;
@@ -47,9 +48,11 @@ const STABLE_AGE: Duration = Duration::from_secs(1);
 pub(super) enum Fault {
     /// It ended during a unary call. Proxies do that routinely after a number of requests.
     Interrupted,
-    /// A response is overdue, or a stream broke.
-    Unusable,
-    /// The endpoint responded that it is unavailable.
+    /// A stream broke, or the endpoint failed a call that it had accepted.
+    Failed,
+    /// A response is overdue.
+    Silent,
+    /// The endpoint works, but cannot serve this call or stream.
     Refused,
     /// The endpoint refused a call that its whole cluster would refuse, and that another cluster may serve.
     NotPrimary,
@@ -84,6 +87,9 @@ struct State {
     /// The last ejected connection, if its member still responded.
     refusing: Option<Arc<Connection>>,
     ejections: u64,
+    /// The last ejection was for silence, so a slow attempt has probably reached that member again. After a restart,
+    /// slowness rather means that all clients are reconnecting, and more attempts would add to that load.
+    met_silence: bool,
     /// The endpoints came from the member list.
     from_member_list: bool,
     /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
@@ -167,8 +173,8 @@ impl Balancer {
             .await
     }
 
-    /// During a pause, the connection of the member that refused last. It still serves calls that need no leader.
-    pub(super) fn leaderless_connection(&self) -> Option<Arc<Connection>> {
+    /// During a pause, the connection of the member that refused last. It may serve other calls, such as serializable reads.
+    pub(super) fn connection_during_pause(&self) -> Option<Arc<Connection>> {
         let state = self.state.lock();
         let connection = state.refusing.as_ref().filter(|it| it.is_open())?;
         state.policy.pause_end(Instant::now())?;
@@ -181,7 +187,7 @@ impl Balancer {
     }
 
     /// A call of the method at `path` got a response on `connection`.
-    pub(super) fn answered(&self, connection: &Connection, path: &str) {
+    pub(super) fn answered(&self, connection: &Connection, path: &'static str) {
         connection.record_answer();
         self.routes.worked(path);
     }
@@ -204,6 +210,15 @@ impl Balancer {
             .lock()
             .policy
             .need_within(remaining, Instant::now());
+    }
+
+    /// How long a login may take before it is sent again. `None` unless a lease waits and a member was silent.
+    pub(super) fn login_budget(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        state
+            .policy
+            .budget(Instant::now())
+            .filter(|_| state.met_silence)
     }
 
     /// The number of endpoints that [`Fault::NotPrimary`] can lead to, as far as they are known.
@@ -347,6 +362,7 @@ impl State {
         self.refusing = (responds && self.is_main(connection)).then(|| connection.clone());
         self.pool = Pool::default();
         self.ejections += 1;
+        self.met_silence = fault == Fault::Silent;
         true
     }
 

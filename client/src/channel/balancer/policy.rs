@@ -12,7 +12,7 @@ use crate::backoff::ATTEMPTS;
 use crate::channel::address::Address;
 
 /// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305 recommends this delay.
-pub(super) const HEDGE_DELAY: Duration = Duration::from_millis(250);
+pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// How long to wait for one attempt when `remaining` is left for all of them. A lease with the default TTL gets about a
 /// dozen attempts, and the early ones are long enough for a busy server.
@@ -26,7 +26,8 @@ pub(super) struct Policy {
     endpoints: Vec<Endpoint>,
     /// The endpoint that is in use or being dialled.
     current: Option<Address>,
-    last_failed: Option<Address>,
+    /// Counts all failures.
+    failures: u64,
     /// Complete rounds since an endpoint last worked.
     rounds: u32,
     paused_until: Option<Instant>,
@@ -38,6 +39,9 @@ struct Endpoint {
     address: Address,
     /// It has failed in this round.
     tried: bool,
+    /// The number of its last failure since an endpoint worked. Later rounds thus repeat the order of the first, and
+    /// callers can rely on N attempts in a row to reach N endpoints.
+    last_failure: Option<u64>,
     /// A dial has failed since the client last connected to any endpoint.
     unreachable: bool,
     /// It has refused a call that only a primary serves.
@@ -67,6 +71,7 @@ impl Policy {
                 None => Endpoint {
                     address,
                     tried: false,
+                    last_failure: None,
                     unreachable: false,
                     not_primary: false,
                 },
@@ -89,10 +94,10 @@ impl Policy {
             return Next::WaitUntil(until);
         }
         if self.current.is_none() {
-            let best = self.endpoints.iter().min_by_key(|it| {
-                let failed_last = self.last_failed.as_ref() == Some(&it.address);
-                (it.tried, failed_last, it.not_primary, fastrand::u32(..))
-            });
+            let best = self
+                .endpoints
+                .iter()
+                .min_by_key(|it| (it.last_failure, it.not_primary, fastrand::u32(..)));
             self.current = best.map(|endpoint| endpoint.address.clone());
         }
         self.current.clone().map_or(Next::Resolve, Next::Dial)
@@ -110,7 +115,7 @@ impl Policy {
     pub(super) fn worked(&mut self, address: &Address) {
         self.rounds = 0;
         for endpoint in &mut self.endpoints {
-            endpoint.tried = false;
+            (endpoint.tried, endpoint.last_failure) = (false, None);
             endpoint.not_primary &= endpoint.address != *address;
         }
     }
@@ -133,8 +138,10 @@ impl Policy {
         if self.current.as_ref() != Some(address) {
             return;
         }
-        self.last_failed = self.current.take();
-        self.update(address, |endpoint| endpoint.tried = true);
+        self.current = None;
+        self.failures += 1;
+        let number = Some(self.failures);
+        self.update(address, |it| (it.tried, it.last_failure) = (true, number));
         if self.endpoints.iter().all(|endpoint| endpoint.tried) {
             self.end_round(since);
         }
@@ -151,7 +158,7 @@ impl Policy {
 
     /// The length of the pause after so many failures in a row.
     pub(super) fn pause(&self, failures: u32, now: Instant) -> Duration {
-        let limit = self.remaining(now).map_or(Duration::MAX, attempt_budget);
+        let limit = self.budget(now).unwrap_or(Duration::MAX);
         ATTEMPTS.at_most(limit).after(failures)
     }
 
@@ -169,9 +176,9 @@ impl Policy {
         }
     }
 
-    /// Whether a slow dial must not delay the next one.
-    pub(super) fn is_urgent(&self, now: Instant) -> bool {
-        self.remaining(now).is_some()
+    /// How long one attempt may delay the next. `None` unless a lease waits.
+    pub(super) fn budget(&self, now: Instant) -> Option<Duration> {
+        self.remaining(now).map(attempt_budget)
     }
 
     fn remaining(&self, now: Instant) -> Option<Duration> {
@@ -221,10 +228,12 @@ mod tests {
         let (mut policy, mut now) = (policy(6), Instant::now());
         let standbys = [0, 2, 4].map(address);
         standbys.iter().for_each(|it| policy.mark_not_primary(it));
+        let mut first = None;
         for _ in 0..20 {
             let dialled;
             (dialled, now) = fail_round(&mut policy, now);
             assert_eq!(dialled.len(), 6);
+            assert_eq!(dialled, *first.get_or_insert(dialled.clone()));
             assert!(policy.addresses().all(|it| dialled.contains(it)));
             assert!(dialled[3..].iter().all(|it| standbys.contains(it)));
         }

@@ -74,6 +74,8 @@ pub(super) struct State {
     pub accepts_connections: bool,
     /// For each token, the members that know it.
     pub tokens: Vec<Vec<usize>>,
+    /// How many of the next logins get no response.
+    pub lost_logins: usize,
     pub dials: usize,
 }
 
@@ -127,6 +129,7 @@ impl State {
             max_streams: 100,
             accepts_connections: true,
             tokens: Vec::new(),
+            lost_logins: 0,
             dials: 0,
         }
     }

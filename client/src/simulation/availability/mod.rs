@@ -194,6 +194,24 @@ fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
 }
 
 #[test]
+fn logins_that_a_proxy_gives_to_a_silent_member_cost_no_lock() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::GrpcProxy, Login::Password, WAN);
+        deployment.change(|state| state.listed = vec![1]);
+        let lock = deployment.client().lock("x");
+        let guard = lock.lock().await.expect("it is free");
+        sleep(secs(1)).await;
+        deployment.set_health(1, Health::Silent);
+        // A token expires on the members that do not see it.
+        deployment.change(|state| (state.listed, state.tokens[0]) = (vec![0], vec![1]));
+        deployment.change(|state| state.lost_logins = 3);
+        sleep(secs(11)).await;
+        assert_eq!(deployment.state.borrow().lost_logins, 0);
+        assert!(guard.held());
+    });
+}
+
+#[test]
 fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::MemberList, Login::None, Duration::ZERO);

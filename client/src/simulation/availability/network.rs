@@ -161,6 +161,10 @@ impl Deployment {
     }
 
     async fn log_in(&self, member: usize, mut stream: Stream) -> Option<()> {
+        if self.state.borrow().lost_logins > 0 {
+            self.change(|state| state.lost_logins -= 1);
+            return std::future::pending().await;
+        }
         sleep(PASSWORD_CHECK).await;
         let token = self.state.borrow().tokens.len().to_string();
         let first = member - member % SITE_SIZE;

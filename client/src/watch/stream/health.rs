@@ -79,7 +79,7 @@ impl WatchStream {
                      endpoints do, or when the program restarts"
                 );
             }
-            stream.answers.eject_endpoint();
+            stream.answers.skip_endpoint();
             self.failed(other_cluster(cluster, endpoint));
             return;
         }
