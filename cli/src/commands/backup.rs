@@ -205,7 +205,6 @@ impl Restore {
             skip_hash_check: false,
             bump_revision,
             keep_leases: self.member.keep_leases,
-            parent: restored.timeline,
         };
         self.member.restore(program, config, what).await
     }

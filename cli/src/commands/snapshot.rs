@@ -216,7 +216,6 @@ impl Restore {
             skip_hash_check: self.skip_hash_check,
             bump_revision,
             keep_leases: self.member.keep_leases,
-            parent: None,
         };
         match self.member.config(program)? {
             Some(config) => self.member.restore(program, config, what).await,

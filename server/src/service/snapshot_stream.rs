@@ -84,7 +84,15 @@ async fn take(
     let (answer, answered) = oneshot::channel();
     spawn_low_priority(move || {
         let is_wanted = || !answer.is_closed();
-        let taken = Snapshot::take(&store, term, whole, STORAGE_VERSION, stamps, is_wanted);
+        let taken = Snapshot::take(
+            &store,
+            term,
+            whole,
+            STORAGE_VERSION,
+            stamps,
+            None,
+            is_wanted,
+        );
         // The client may have stopped waiting.
         answer.send((taken, permit)).ok();
     });

@@ -28,6 +28,7 @@ mod status;
 mod unlinked_file;
 
 pub(crate) use adopt::adopt;
+pub use buckets::Origin;
 pub(crate) use difference::{Difference, DifferenceError};
 pub use end_state::{EndState, read_end_state, rows_at};
 pub use file_error::{FileError, FileProblem};

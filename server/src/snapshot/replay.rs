@@ -16,6 +16,7 @@ use keystead_state::{Fatal, Format, Limits, Refusal, Requests, SnapshotTables, S
 use prost::Message;
 use tempfile::TempDir;
 
+use super::buckets::Origin;
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, Restored, build};
 use super::save::{Snapshot, Stamps, file_tables};
@@ -254,7 +255,11 @@ impl Replay {
     ///
     /// # Errors
     /// [`ReplayError::Io`].
-    pub fn save(mut self, out: &mut impl io::Write) -> Result<Restored, ReplayError> {
+    pub fn save(
+        mut self,
+        origin: Origin,
+        out: &mut impl io::Write,
+    ) -> Result<Restored, ReplayError> {
         self.settle()?;
         let snapshot = Snapshot::take(
             &self.store,
@@ -262,6 +267,7 @@ impl Replay {
             i64::MAX,
             REPORTED_VERSION,
             Stamps::With,
+            Some(origin),
             || true,
         )?;
         snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;

@@ -19,7 +19,6 @@ use keystead_bootstrap::{self as bootstrap, Bootstrap, BootstrapError};
 use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, FlushError, NewStore, Options, Revision, Row, Stamp, TableEntry};
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::internal::Timeline;
 use keystead_raft::first_applied_state;
 use keystead_state::timeline::is_fence;
 use keystead_storage::data_dir::{DataDir, DataDirError, Incarnation, RestoredDir, has_set_aside};
@@ -55,8 +54,6 @@ pub struct Restore {
     /// Whether the leases can be renewed. That is safe only if no write was made after the snapshot: the holder of a lease
     /// may rely on a key that the file lacks, such as that of a lock.
     pub keep_leases: bool,
-    /// The timeline of the file's last revision, if it is known. Without it, the cluster begins a new history.
-    pub parent: Option<Timeline>,
 }
 
 /// What a restored member has.
@@ -189,10 +186,8 @@ pub(super) fn build(
     };
     let (last, rows_crc) = copy_rows(&source.buckets, replaced, &mut store, compacted, &what.file)?;
     let mut cut = cut(&facts, last, &founding);
-    let further =
-        facts
-            .tables
-            .restore_entries(what.keep_leases, what.parent.as_ref(), cut.revision);
+    let parent = facts.origin.as_ref().map(|it| (&it.timeline, it.revision));
+    let further = facts.tables.restore_entries(what.keep_leases, parent);
     store.rows(last_row(&mut cut, last, what.bump_revision)?)?;
     // The alarms of a promotion have stopped an etcd, and say nothing about its data.
     facts.tables.alarms.retain(|it| !is_fence(it.member_id));

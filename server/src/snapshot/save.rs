@@ -12,7 +12,7 @@ use keystead_state::SnapshotTables;
 use sha2::{Digest, Sha256};
 
 use super::bolt::Head;
-use super::buckets::{self, Facts};
+use super::buckets::{self, Facts, Origin};
 
 /// How many bytes to read from the store at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -61,6 +61,7 @@ impl Snapshot {
         last: i64,
         version: &str,
         stamps: Stamps,
+        origin: Option<Origin>,
         is_wanted: impl Fn() -> bool,
     ) -> io::Result<Self> {
         let export = store.export().map_err(unreadable)?;
@@ -71,6 +72,7 @@ impl Snapshot {
             finished_compaction: (cut.physically_compacted > 0).then_some(cut.physically_compacted),
             tables: file_tables(&export)?,
             version: version.to_owned(),
+            origin,
         };
         let rows = Rows {
             export: RefCell::new(export),

@@ -106,20 +106,19 @@ impl SnapshotTables {
         entries.chain(auth).map(entry).collect()
     }
 
-    /// Encodes the further entries of a store that is restored at `revision`: its leases are ending unless it may
-    /// `keep_leases`, and its timeline leaves `parent`. The members must be equal, so the timeline gets its id later.
+    /// Encodes the further entries of a restored store: its leases are ending unless it may `keep_leases`, and its
+    /// timeline leaves `parent` after the given revision. The members must be equal, so the timeline gets its id later.
     /// No older release has run the new cluster, so it stores authors from the start.
     pub fn restore_entries(
         &self,
         keep_leases: bool,
-        parent: Option<&Timeline>,
-        revision: i64,
+        parent: Option<(&Timeline, i64)>,
     ) -> Vec<TableEntry> {
         let ending = self.leases.iter().filter(|_| !keep_leases);
         let mut entries = Vec::from_iter(ending.map(|(id, _)| lease::encode_ending(*id)));
-        if parent.is_some() {
+        if let Some((parent, revision)) = parent {
             let lineage = Lineage {
-                timeline: Some(timeline::branch(parent, 0, revision)),
+                timeline: Some(timeline::branch(Some(parent), 0, revision)),
                 ..Lineage::default()
             };
             entries.push((LINEAGE, lineage::KEY.to_vec(), lineage::encode(&lineage)));

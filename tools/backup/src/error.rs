@@ -57,8 +57,8 @@ pub enum Error {
     Storage(#[from] object_store::Error),
     /// The storage has the backup of another cluster.
     #[error(
-        "{url} has the backup of cluster {found:x}, and the endpoints belong to cluster {cluster:x}: give each cluster its \
-         own directory or prefix"
+        "{url} has the backup of cluster {found:x}, and the endpoints belong to cluster {cluster:x}, which does not descend \
+         from it: give each cluster its own directory or prefix"
     )]
     OtherCluster {
         /// The storage.
@@ -78,7 +78,9 @@ pub enum Error {
     #[error("objects in {0} have disappeared, so a new snapshot is needed")]
     Vanished(String),
     /// The endpoints belong only to standbys, and to former primaries after a switchover.
-    #[error("{0}; list the members of the primary and of its standbys in --endpoints")]
+    #[error(
+        "{0}; list the members of the primary and of its standbys in --endpoints, or use a profile of `keystead cert user`"
+    )]
     NoPrimary(NoPrimary),
     /// The cluster refuses the client.
     #[error("the cluster cannot be read: {0}")]

@@ -167,11 +167,6 @@ impl Primary {
     pub fn is_etcd(&self) -> bool {
         self.status.is_etcd
     }
-
-    /// Whether it has `timeline`, or a descendant of it.
-    pub fn continues(&self, timeline: &Timeline) -> bool {
-        self.status.continues(Some(timeline))
-    }
 }
 
 impl Responses {

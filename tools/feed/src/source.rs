@@ -65,6 +65,15 @@ impl Source {
         Ok(log.map_or(Kind::History, |_| Kind::Log))
     }
 
+    /// The source's timeline. A restored cluster reports none in its status until this call or a feed has completed it.
+    ///
+    /// # Errors
+    /// [`FeedError::Unreachable`] and [`FeedError::Refused`].
+    pub async fn timeline(&self) -> Result<Option<Timeline>, FeedError> {
+        let log = Log::at_end(self.relay(), self.endpoints()).await?;
+        Ok(log.and_then(|log| log.timeline()))
+    }
+
     /// The changes after a cursor that a snapshot or a batch of this source gave. The first batch connects.
     pub async fn follow(&self, after: Cursor) -> Feed {
         let pacer = self.relay().pacer();

@@ -11,15 +11,17 @@
 //! members_removed  id in hexadecimal                           ->  anything
 //! cluster          clusterVersion, downgrade
 //! meta             consistent_index, term, confState, storageVersion, scheduledCompactRev, finishedCompactRev
+//! keystead_origin  origin                                      ->  `Origin`
 //! keystead_stamps  revision 8                                  ->  the stamp of its rows
 //! ```
-//! Only the files of backups and standbys have the last bucket, which etcd ignores.
+//! Only the files of backups and standbys have the last two buckets, which etcd ignores.
 //!
 //! Integers are big-endian. `term`, `confState` and `cluster` exist since etcd 3.5, `storageVersion` since 3.6.
 
 mod read;
 mod write;
 
+use keystead_proto::internal::Timeline;
 use keystead_state::SnapshotTables;
 use prost::Message;
 
@@ -38,6 +40,7 @@ pub mod bucket {
     pub const MEMBERS: &str = "members";
     pub const MEMBERS_REMOVED: &str = "members_removed";
     pub const META: &str = "meta";
+    pub const ORIGIN: &str = "keystead_origin";
     pub const STAMPS: &str = "keystead_stamps";
 }
 
@@ -47,6 +50,7 @@ mod key {
     pub const AUTH_REVISION: &str = "authRevision";
     pub const CONSISTENT_INDEX: &str = "consistent_index";
     pub const FINISHED_COMPACTION: &str = "finishedCompactRev";
+    pub const ORIGIN: &str = "origin";
     pub const SCHEDULED_COMPACTION: &str = "scheduledCompactRev";
     pub const STORAGE_VERSION: &str = "storageVersion";
     pub const TERM: &str = "term";
@@ -65,6 +69,19 @@ pub struct Facts {
     pub tables: SnapshotTables,
     /// The etcd version of the file, such as `3.6.0`. It sets the storage version and the cluster version.
     pub version: String,
+    /// Present if the data was restored from a backup.
+    pub origin: Option<Origin>,
+}
+
+/// The state in a backup from which a file was written. etcd keeps this record, so the file may have later revisions.
+#[derive(Clone, PartialEq, Message)]
+pub struct Origin {
+    /// The timeline from which a restored cluster descends.
+    #[prost(message, required, tag = "1")]
+    pub timeline: Timeline,
+    /// The last revision that the file has in common with that timeline.
+    #[prost(int64, tag = "2")]
+    pub revision: i64,
 }
 
 /// The message leasepb.Lease in etcd's `lease/leasepb/lease.proto`.

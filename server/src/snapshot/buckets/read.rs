@@ -9,7 +9,7 @@ use keystead_proto::etcdserverpb::AlarmMember;
 use keystead_state::{LeaseInfo, SnapshotTables};
 use prost::Message;
 
-use super::{Facts, LeaseRecord, bucket, key};
+use super::{Facts, LeaseRecord, Origin, bucket, key};
 use crate::snapshot::bolt::{Bucket, Damage, Reader};
 use crate::snapshot::file_error::FileProblem;
 
@@ -140,6 +140,7 @@ impl Buckets {
             version: self
                 .value(bucket::META, key::STORAGE_VERSION, text)?
                 .unwrap_or_default(),
+            origin: self.value(bucket::ORIGIN, key::ORIGIN, |it| Origin::decode(it).ok())?,
         })
     }
 
@@ -277,6 +278,10 @@ mod tests {
                 auth_revision: 4,
             },
             version: "3.6.0".to_owned(),
+            origin: Some(Origin {
+                revision: 13,
+                ..Origin::default()
+            }),
         };
         let row = |main, tombstone| Row {
             revision: Revision { main, sub: 1 },

@@ -43,6 +43,10 @@ pub fn write(
     file.bucket(bucket::AUTH_USERS, sorted(tables.users.iter().map(user)))?;
     file.bucket(bucket::CLUSTER, sorted(cluster(facts)))?;
     file.bucket(bucket::KEY, rows)?;
+    if let Some(origin) = &facts.origin {
+        let record = entry(key::ORIGIN, origin.encode_to_vec());
+        file.bucket(bucket::ORIGIN, sorted(std::iter::once(record)))?;
+    }
     let mut stamps = stamps(stamped).peekable();
     if stamps.peek().is_some() {
         file.bucket(bucket::STAMPS, stamps)?;

@@ -1,6 +1,7 @@
 //! A backup follows its cluster's successors, and keeps other histories apart.
 
 use std::process::Command;
+use std::slice;
 
 use keystead_tests::{Kind, Server, eventually, free_address, keystead, output_of};
 
@@ -103,6 +104,36 @@ async fn a_restore_leaves_out_the_alarms_that_stopped_an_etcd() {
     command(&etcd, &line, "").await;
     member.restart().await;
     write(&member, "new").await;
+}
+
+#[tokio::test]
+async fn a_restored_cluster_with_another_id_continues_the_backup() {
+    tokio::join!(restore_twice(Kind::Keystead), restore_twice(Kind::Etcd));
+}
+
+/// Restores one state directly, and then through a snapshot file.
+async fn restore_twice(kind: Kind) {
+    let Some(source) = Server::start(kind, &[], &[]).await else {
+        return;
+    };
+    let place = Place::new();
+    write(&source, "old").await;
+    place.recording(&source, &[]).await.stop().await;
+    let file = source.directory().join("restored.db").display().to_string();
+    let saved = place.run("restore", &["--snapshot-file", &file]);
+    assert!(saved.status.success(), "{saved:?}");
+    for (way, from) in [("backup", &place.url), ("snapshot", &file)] {
+        let mut member = Server::prepare(Kind::Keystead, &[], &[]).expect("it is built");
+        let flags = member_flags(&member).join(" ");
+        command(&source, &format!("{way} restore {from} {flags}"), "").await;
+        member.restart().await;
+        write(&member, way).await;
+        let recorder = place.record(slice::from_ref(&member), &[]).await;
+        recorder.process.logs("stored a snapshot").await;
+        recorder.stop().await;
+    }
+    // With several histories, this would need --chain.
+    assert_eq!(keys(&mut place.restored(&[]).await).await, "old snapshot");
 }
 
 #[tokio::test]

@@ -2,6 +2,8 @@
 
 use std::collections::HashMap;
 
+use keystead_proto::internal::Timeline;
+
 use super::head::{Head, Label, read_heads, read_label};
 use super::names::{ChainDir, ChainId, Mark, Piece, Role, Snapshot};
 use crate::error::{Error, Problem};
@@ -69,6 +71,16 @@ impl Chain {
         chain.add_snapshots(storage).await?;
         chain.recover_label(storage).await?;
         Ok(chain)
+    }
+
+    /// The timeline from which a cluster descends that is restored from this chain. For a source without timelines, such
+    /// as etcd, it identifies the chain itself.
+    pub(crate) fn timeline(&self) -> Timeline {
+        let recorded = self.label.timeline.clone().filter(|it| it.id != 0);
+        recorded.unwrap_or_else(|| Timeline {
+            id: self.dir.cluster ^ u64::from(self.dir.chain.0),
+            ..Timeline::default()
+        })
     }
 
     /// Like [`Chain::list`], without the pieces.

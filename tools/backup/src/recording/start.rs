@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use keystead_client::Kind;
 use keystead_feed::{
-    Ancestry, EarlierHistory, Feed, FeedError, GapReason, NoPrimary, Primary, RolePoller,
+    Ancestry, EarlierHistory, Feed, FeedError, GapReason, NoPrimary, Primary, RolePoller, descends,
 };
+use keystead_proto::internal::Timeline;
 use keystead_proto::replication::Batch;
 use tokio::time::{Instant, sleep};
 
@@ -102,10 +103,10 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
     })?;
     let place = match newest {
         Some((chain, head)) => {
-            admit(backup, &primary, &chains, chain)?;
-            follow(backup, &primary, chain, head, is_first).await?
+            admit(backup, &primary, &chains, chain).await?;
+            follow(backup, &primary, &chains, chain, head, is_first).await?
         }
-        None => begin(backup, &primary, None).await?,
+        None => begin(backup, &primary, &chains, None).await?,
     };
     let run_time = chains.iter().map(Chain::last_run_time).max();
     Ok(place.map(|place| Start {
@@ -116,13 +117,16 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
     }))
 }
 
-fn admit(backup: &Backup, primary: &Primary, all: &[Chain], newest: &Chain) -> Result<(), Error> {
+async fn admit(
+    backup: &Backup,
+    primary: &Primary,
+    all: &[Chain],
+    newest: &Chain,
+) -> Result<(), Error> {
     let (url, cluster) = (backup.storage.to_string(), primary.cluster_id());
-    let is_own = |chain: &Chain| {
-        let timeline = chain.label.timeline.as_ref();
-        chain.dir.cluster == cluster || timeline.is_some_and(|it| primary.continues(it))
-    };
-    if !all.iter().any(is_own) {
+    let is_own = all.iter().any(|chain| chain.dir.cluster == cluster)
+        || last_ancestor(all, primary.source.timeline().await?.as_ref()).is_some();
+    if !is_own {
         let found = newest.dir.cluster;
         return Err(Error::OtherCluster {
             url,
@@ -136,10 +140,21 @@ fn admit(backup: &Backup, primary: &Primary, all: &[Chain], newest: &Chain) -> R
     }
 }
 
+/// The newest chain that has `timeline` or one of its ancestors.
+fn last_ancestor<'a>(all: &'a [Chain], timeline: Option<&Timeline>) -> Option<&'a Chain> {
+    let timeline = timeline?;
+    let ancestors = all.iter().filter(|chain| {
+        let earlier = chain.timeline();
+        earlier.id == timeline.id || descends(timeline, Some(&earlier))
+    });
+    ancestors.max_by_key(|chain| chain.rank())
+}
+
 /// Continues the newest chain, which ends at `head`, or begins the next one.
 async fn follow(
     backup: &Backup,
     primary: &Primary,
+    all: &[Chain],
     chain: &Chain,
     head: Option<Head>,
     is_first: bool,
@@ -168,7 +183,7 @@ async fn follow(
         timeline: chain.label.timeline.clone(),
         gap,
     };
-    begin(backup, primary, Some((chain, earlier))).await
+    begin(backup, primary, all, Some((chain, earlier))).await
 }
 
 /// A chain has one set of keys, so that any one of them restores it.
@@ -208,6 +223,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
 async fn begin(
     backup: &Backup,
     primary: &Primary,
+    all: &[Chain],
     after: Option<(&Chain, EarlierHistory)>,
 ) -> Result<Option<Place>, Error> {
     let opened = Instant::now();
@@ -230,9 +246,10 @@ async fn begin(
             return Err(Error::OtherRecorder(backup.storage.to_string()));
         }
         label.generation = label.generation.max(chain.label.generation + 1);
-        label.history = match ancestry {
-            Ancestry::Continues | Ancestry::Unknown => chain.label.history,
-            Ancestry::Other => {
+        label.history = match (last_ancestor(all, label.timeline.as_ref()), ancestry) {
+            (Some(ancestor), _) => ancestor.label.history,
+            (None, Ancestry::Continues | Ancestry::Unknown) => chain.label.history,
+            (None, Ancestry::Other) => {
                 tracing::warn!(chain = %chain.dir.chain, "the cluster's history differs from that of the last chain");
                 history.unwrap_or_else(|| fastrand::u64(1..))
             }

@@ -3,8 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use keystead_proto::internal::Timeline;
-use keystead_server::snapshot::{Replay, ReplayError};
+use keystead_server::snapshot::{Origin, Replay, ReplayError};
 use tempfile::NamedTempFile;
 
 use super::on_thread;
@@ -46,8 +45,6 @@ pub struct Restored {
     pub time: Time,
     /// The chain that had it.
     pub chain: ChainId,
-    /// The source's timeline, from which a restored member descends.
-    pub timeline: Option<Timeline>,
     /// Whether the chain has no later revision, so that a running backup agent may still add to this one.
     pub is_last: bool,
     /// If the newest state was wanted, the last span with a higher revision, as after a point-in-time recovery.
@@ -76,7 +73,11 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let mut reading = Reading::new(storage, &request.identities, choice.chain, &request.scratch);
     let replayer = replay(&mut reading, &choice, target).await?;
     let time = replayer.current;
-    let saved = save(replayer.replay, path).map_err(unwritable)?;
+    let origin = Origin {
+        timeline: choice.chain.timeline(),
+        revision: replayer.replay.revision(),
+    };
+    let saved = save(replayer.replay, origin, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
     problems.append(&mut reading.problems);
     let others = if target == Target::Newest {
@@ -92,7 +93,6 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
         time,
         chain: choice.span.chain,
         is_last: saved.revision >= choice.span.last.revision,
-        timeline: choice.chain.label.timeline.clone(),
         higher: higher.copied(),
         problems,
     })
@@ -166,12 +166,18 @@ fn draft(path: &Path) -> io::Result<NamedTempFile> {
     NamedTempFile::new_in(path.parent().unwrap_or(&path))
 }
 
-fn save(replay: Replay, path: &Path) -> io::Result<keystead_server::snapshot::Restored> {
+fn save(
+    replay: Replay,
+    origin: Origin,
+    path: &Path,
+) -> io::Result<keystead_server::snapshot::Restored> {
     let mut draft = draft(path)?;
-    let saved = replay.save(&mut draft).map_err(|error| match error {
-        ReplayError::Io(error) => error,
-        other => io::Error::other(other),
-    })?;
+    let saved = replay
+        .save(origin, &mut draft)
+        .map_err(|error| match error {
+            ReplayError::Io(error) => error,
+            other => io::Error::other(other),
+        })?;
     keystead_platform::sync_all(draft.as_file())?;
     let dir = draft.path().with_file_name("");
     draft.persist_noclobber(path)?;
