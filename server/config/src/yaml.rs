@@ -4,18 +4,11 @@ use serde_json::{Number, Value};
 
 use crate::value;
 
-/// The most `[` and `{` in a file. The parser's time grows with the square of their depth, and it
-/// checks the depth only afterwards. Their number bounds it without a parser of our own.
-const MAX_BRACKETS: usize = 1000;
-
 /// Parses the first document of `text`. Also returns each part of the text that has no effect.
 ///
 /// # Errors
 /// Why the text is not YAML, or which limit it exceeds.
 pub fn parse(text: &str) -> Result<(Value, Vec<keystead_yaml::Error>), String> {
-    if text.matches(['[', '{']).count() > MAX_BRACKETS {
-        return Err(format!("more than {MAX_BRACKETS} opening brackets"));
-    }
     let parsed = keystead_yaml::from_str_like_etcd(text);
     parsed.map_err(|error| format!("not YAML: {error}"))
 }
@@ -30,17 +23,4 @@ pub fn number(text: &str) -> Option<Number> {
     let signed = value::integer(&plain).map(Number::from);
     let whole = signed.or_else(|_| value::unsigned(&plain).map(Number::from));
     whole.ok().or_else(|| Number::from_f64(plain.parse().ok()?))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn brackets_are_limited() {
-        for open in ["[", "{a: ", "[']',"] {
-            let error = parse(&open.repeat(1001)).expect_err(open);
-            assert_eq!(error, "more than 1000 opening brackets");
-        }
-    }
 }

@@ -45,7 +45,7 @@ pub(crate) struct Configuration {
     initial_cluster: Option<String>,
     /// Absent means on.
     #[serde(rename = "enable-grpc-gateway")]
-    pub(crate) gateway: Option<yaml_serde::Value>,
+    pub(crate) gateway: Option<serde_json::Value>,
     #[serde(rename = "standby-of")]
     pub(crate) source: Option<String>,
     /// The name of the administrator's profile for the member's cluster.
@@ -60,8 +60,14 @@ impl Configuration {
     pub(crate) fn read(member_dir: &Path) -> Result<Configuration> {
         let file = member_dir.join(CONFIGURATION);
         let text = files::read(&file)?;
-        let read: Configuration =
-            yaml_serde::from_str(&text).map_err(|error| Error::damaged(&file, error))?;
+        let parsed = keystead_yaml::from_str_like_etcd(&text);
+        let (options, _) = parsed.map_err(|error| Error::damaged(&file, error))?;
+        if !options.is_object() {
+            // The next error would quote the file, which may have a password.
+            return Err(Error::damaged(&file, "it is not a map of options"));
+        }
+        let read =
+            Configuration::deserialize(options).map_err(|error| Error::damaged(&file, error))?;
         let dropped = OWN_KEYS.into_iter().chain([FORCE_NEW_CLUSTER, "---"]);
         let settings = edited(&text, &Vec::from_iter(dropped.map(|key| (key, None))));
         let site = member_dir.join(SITE);

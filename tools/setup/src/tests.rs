@@ -259,5 +259,6 @@ fn a_new_member_gets_the_edited_settings_and_its_own_addresses() {
         "{text}"
     );
     assert!(!text.contains("m1") && !text.contains("10.0.0.1"), "{text}");
-    yaml_serde::from_str::<yaml_serde::Mapping>(&text).expect("one document without repeated keys");
+    keystead_yaml::from_str::<serde_json::Value>(&text)
+        .expect("one document without repeated keys");
 }

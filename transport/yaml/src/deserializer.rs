@@ -9,7 +9,7 @@ use serde::{Deserializer, forward_to_deserialize_any};
 use serde_json::Number;
 
 use crate::error::UnlocatedError;
-use crate::scan::Scalar;
+use crate::scalar::Scalar;
 use crate::tree::{Content, Node};
 
 impl<'de> Deserializer<'de> for &Node {
@@ -117,7 +117,7 @@ impl<'de> SeqAccess<'de> for Items<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, UnlocatedError> {
-        let read = |item: &Node| seed.deserialize(item).map_err(|it| it.at(item.position));
+        let read = |item: &Node| seed.deserialize(item).map_err(|it| it.at(item.line));
         self.0.next().map(read).transpose()
     }
 }
@@ -144,12 +144,12 @@ impl<'de> MapAccess<'de> for Fields<'_> {
         &mut self,
         seed: S,
     ) -> Result<Option<S::Value>, UnlocatedError> {
-        let Some((key, (position, value))) = self.entries.next() else {
+        let Some((key, (line, value))) = self.entries.next() else {
             return Ok(None);
         };
         self.current = Some((key, value));
         let read = seed.deserialize(StrDeserializer::<UnlocatedError>::new(key));
-        read.map(Some).map_err(|it| it.at(*position))
+        read.map(Some).map_err(|it| it.at(*line))
     }
 
     fn next_value_seed<S: DeserializeSeed<'de>>(
@@ -158,9 +158,9 @@ impl<'de> MapAccess<'de> for Fields<'_> {
     ) -> Result<S::Value, UnlocatedError> {
         let (key, value) = self.current.expect("serde reads a key before its value");
         seed.deserialize(value)
-            .map_err(|mistake| match mistake.position {
+            .map_err(|mistake| match mistake.line {
                 Some(_) => mistake,
-                None => UnlocatedError::new(value.position, format!("{key}: {mistake}")),
+                None => UnlocatedError::new(value.line, format!("{key}: {mistake}")),
             })
     }
 }

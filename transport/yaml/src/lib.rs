@@ -1,24 +1,26 @@
 //! Reads the YAML that people write: the services file, a file to import and a member's configuration.
 //!
-//! The parser is yaml_serde, a port of libyaml like etcd's. On its own it drops tags, ignores the merge key and forgets
-//! how a number was written. This crate adds the missing steps:
+//! The syntax is that of libyaml, as in etcd; stricter parsers refuse files that etcd accepts. This crate gives libyaml's
+//! events their meaning:
 //!
 //! ```text
-//! text ──scan──► the type of each node ──tree──► nodes with their text, maps merged ──deserializer──► the caller's type
+//! text ──parser──► events ──tree──► nodes with their text and line, maps merged ──deserializer──► the caller's type
 //! ```
 
 mod deserializer;
 mod error;
-mod scan;
+mod parser;
+mod scalar;
 mod tree;
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 pub use error::Error;
+use error::UnlocatedError;
 use tree::{Dialect, Document};
 
-/// The warnings of one file. Finding the line of each takes another pass over the text.
+/// The warnings of one file. Aliases can repeat one mistake very often.
 const MAX_WARNINGS: usize = 10;
 
 /// Reads one document of YAML 1.2, with aliases and merge keys.
@@ -33,9 +35,9 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     let Document { root, ignored } = Document::parse(text, Dialect::Standard)?;
     let read = match ignored.into_iter().next() {
         Some(mistake) => Err(mistake),
-        None => T::deserialize(&root).map_err(|mistake| mistake.at(root.position)),
+        None => T::deserialize(&root).map_err(|mistake| mistake.at(root.line)),
     };
-    read.map_err(|mistake| scan::locate(text, mistake))
+    read.map_err(|mistake| mistake.locate(text))
 }
 
 /// Reads a document as etcd reads its configuration file, and returns a warning for each part that etcd ignores.
@@ -44,7 +46,7 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
 /// The text is not YAML, or has a number that is not finite.
 pub fn from_str_like_etcd(text: &str) -> Result<(Value, Vec<Error>), Error> {
     let Document { root, ignored } = Document::parse(text, Dialect::Etcd)?;
-    let locate = |mistake| scan::locate(text, mistake);
+    let locate = |mistake: UnlocatedError| mistake.locate(text);
     let warnings = ignored.into_iter().take(MAX_WARNINGS).map(locate);
     Ok((root.into_json().map_err(locate)?, warnings.collect()))
 }

@@ -1,15 +1,25 @@
-//! The second pass over a document: a tree in which each scalar has both its type and its text, and maps are merged.
+//! A document as a tree in which each scalar has both its type and its text, aliases are expanded and maps are merged.
 
-use std::collections::BTreeMap;
-use std::{fmt, vec};
+use std::collections::{BTreeMap, HashMap};
+use std::mem;
 
-use serde::de::{self, DeserializeSeed, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde::{Deserialize, Deserializer};
+use serde::de::Error as _;
 use serde_json::Value;
 
 use crate::error::{Error, UnlocatedError};
-use crate::scan::{Budget, Scalar, Scan, Type};
+use crate::parser::{Event, Kind, Parser};
+use crate::scalar::Scalar;
 
+/// How deep lists and maps may be nested, as in JSON. It also ends an alias that contains itself.
+const MAX_DEPTH: usize = 128;
+/// What aliases may add to a document. Without a limit, thirty lines could expand to a billion nodes.
+const MAX_ALIAS_BYTES: usize = 16 << 20;
+/// What a node counts for, in addition to its text.
+const NODE_BYTES: usize = 16;
+/// What `!!` stands for.
+const STANDARD_PREFIX: &str = "tag:yaml.org,2002:";
+/// The tags with `!!` that have their meaning here.
+const STANDARD_TAGS: [&str; 8] = ["str", "int", "float", "bool", "null", "seq", "map", "merge"];
 /// The key whose value has further entries for its map.
 const MERGE_KEY: &str = "<<";
 
@@ -30,8 +40,8 @@ pub(crate) struct Document {
 }
 
 pub(crate) struct Node {
-    /// Its index in the [`Scan`].
-    pub position: usize,
+    /// Inside an alias, this is the line in its anchor.
+    pub line: usize,
     pub content: Content,
 }
 
@@ -41,44 +51,85 @@ pub(crate) enum Content {
     Map(Entries),
 }
 
-/// By the text of each key: the key's position, and the value.
+/// By the text of each key: the key's line, and the value.
 pub(crate) type Entries = BTreeMap<String, (usize, Node)>;
 
 impl Document {
     pub(crate) fn parse(text: &str, dialect: Dialect) -> Result<Document, Error> {
-        let failed = |error| Error::of_parser(text, &error);
-        let scan = Scan::of(text).map_err(failed)?;
-        // The text of a tag is left out, because it may be the beginning of a password.
-        let tag = "YAML takes a leading `!` for a tag and drops it; put the value in quotes";
-        let is_empty = matches!(scan.types[..], [] | [Type::Scalar(Scalar::Null)]);
+        Document::build(text, dialect).map_err(|mistake| mistake.locate(text))
+    }
+
+    fn build(text: &str, dialect: Dialect) -> Result<Document, UnlocatedError> {
+        let mut parser = Parser::new(text);
+        let events = first_document(&mut parser)?;
         let mut builder = Builder {
-            types: scan.types.into_iter(),
-            position: 0,
-            budget: scan.budget,
+            events: &events,
+            aliases: resolve_aliases(&events)?,
+            next: 0,
+            budget_bytes: MAX_ALIAS_BYTES + 2 * NODE_BYTES * text.len(),
             dialect,
-            ignored: Vec::from_iter(
-                scan.tagged
-                    .into_iter()
-                    .map(|it| UnlocatedError::new(it, tag)),
-            ),
+            ignored: Vec::new(),
         };
-        let mut documents = yaml_serde::Deserializer::from_str(text);
-        let root = match documents.next().filter(|_| !is_empty) {
-            Some(document) => (&mut builder).deserialize(document).map_err(failed)?,
-            None => Node {
-                position: 0,
-                content: Content::Scalar(Scalar::Null, String::new()),
-            },
-        };
+        let root = builder.node(0)?.unwrap_or(Node {
+            line: 1,
+            content: Content::Scalar(Scalar::Null, String::new()),
+        });
         let mut ignored = builder.ignored;
-        if documents
-            .map(Option::<IgnoredAny>::deserialize)
-            .any(|it| !matches!(it, Ok(None)))
-        {
+        if has_content(&mut parser) {
             let message = "a second document follows after `---`, but only one is read";
-            ignored.push(de::Error::custom(message));
+            ignored.push(UnlocatedError::custom(message));
         }
         Ok(Document { root, ignored })
+    }
+}
+
+/// The events of its nodes. Stops at the depth limit, because each level slows the parser down.
+fn first_document(parser: &mut Parser) -> Result<Vec<Event>, UnlocatedError> {
+    let (mut events, mut depth) = (Vec::new(), 0);
+    loop {
+        let event = parser.next_event()?;
+        match event.kind {
+            Kind::Start => continue,
+            Kind::DocumentEnd | Kind::TextEnd => return Ok(events),
+            Kind::ListStart | Kind::MapStart => depth = deeper(depth, event.line)?,
+            Kind::CollectionEnd => depth -= 1,
+            Kind::Scalar { .. } | Kind::Alias => {}
+        }
+        events.push(event);
+    }
+}
+
+fn deeper(depth: usize, line: usize) -> Result<usize, UnlocatedError> {
+    match depth < MAX_DEPTH {
+        true => Ok(depth + 1),
+        false => Err(UnlocatedError::new(line, "recursion limit exceeded")),
+    }
+}
+
+/// Maps the index of each alias to that of the latest anchor of its name before it.
+fn resolve_aliases(events: &[Event]) -> Result<HashMap<usize, usize>, UnlocatedError> {
+    let (mut anchors, mut aliases) = (HashMap::new(), HashMap::new());
+    for (index, event) in events.iter().enumerate() {
+        let Some(name) = &event.anchor else { continue };
+        let unknown = || UnlocatedError::new(event.line, "unknown anchor");
+        match event.kind {
+            Kind::Alias => aliases.insert(index, *anchors.get(name).ok_or_else(unknown)?),
+            _ => anchors.insert(name, index),
+        };
+    }
+    Ok(aliases)
+}
+
+/// Whether the rest of the text has more than empty documents.
+fn has_content(parser: &mut Parser) -> bool {
+    loop {
+        match parser.next_event().map(|it| it.kind) {
+            Ok(Kind::TextEnd) => return false,
+            Ok(Kind::Start | Kind::DocumentEnd) => {}
+            Ok(Kind::Scalar { text, is_plain })
+                if matches!(Scalar::resolve(&text, is_plain, None), Some(Scalar::Null)) => {}
+            _ => return true,
+        }
     }
 }
 
@@ -90,7 +141,7 @@ impl Node {
             Content::Scalar(Scalar::Bool(value), _) => value.into(),
             Content::Scalar(Scalar::String, text) => text.into(),
             Content::Scalar(Scalar::Number(number), _) => {
-                let not_finite = || UnlocatedError::new(self.position, "the number is not finite");
+                let not_finite = || UnlocatedError::new(self.line, "the number is not finite");
                 number.ok_or_else(not_finite)?.into()
             }
             Content::List(items) => Result::from_iter(items.into_iter().map(Node::into_json))?,
@@ -104,95 +155,120 @@ impl Node {
     }
 }
 
-struct Builder {
-    /// The types of the nodes that are still to come.
-    types: vec::IntoIter<Type>,
-    /// The position of the next node.
-    position: usize,
-    budget: Budget,
+struct Builder<'a> {
+    events: &'a [Event],
+    aliases: HashMap<usize, usize>,
+    /// The index of the next event.
+    next: usize,
+    /// What the expanded document may still take.
+    budget_bytes: usize,
     dialect: Dialect,
     ignored: Vec<UnlocatedError>,
 }
 
-impl<'de> DeserializeSeed<'de> for &mut Builder {
-    type Value = Node;
-
-    fn deserialize<D: Deserializer<'de>>(self, node: D) -> Result<Node, D::Error> {
-        let position = self.position;
-        self.position += 1;
-        let content = match self.types.next().expect("the scan has seen the same nodes") {
-            Type::List => node.deserialize_seq(self)?,
-            Type::Map => node.deserialize_map(self)?,
-            Type::Scalar(scalar) => {
-                let text = String::deserialize(node)?;
-                // The scan has counted the text of strings.
-                if matches!(scalar, Scalar::Number(_)) {
-                    self.budget.spend(text.len())?;
-                }
-                Content::Scalar(scalar, text)
-            }
+impl<'a> Builder<'a> {
+    /// Reads the next node, inside `depth` lists and maps. `None` at the end of the innermost one.
+    fn node(&mut self, depth: usize) -> Result<Option<Node>, UnlocatedError> {
+        let index = self.next;
+        self.next += 1;
+        let Some(event) = self.events.get(index) else {
+            return Ok(None);
         };
-        Ok(Node { position, content })
+        let (line, tag) = (event.line, self.standard_tag(event));
+        let content = match &event.kind {
+            Kind::Alias => {
+                self.next = self.aliases[&index];
+                let node = self.node(depth);
+                self.next = index + 1;
+                return node;
+            }
+            Kind::Scalar { text, is_plain } => {
+                self.charge(text.len(), line)?;
+                let mismatch =
+                    || UnlocatedError::new(line, "the value does not have the type of its tag");
+                let scalar = Scalar::resolve(text, *is_plain, tag).ok_or_else(mismatch)?;
+                Content::Scalar(scalar, text.clone())
+            }
+            Kind::ListStart => self.list(deeper(depth, line)?)?,
+            Kind::MapStart => self.map(deeper(depth, line)?)?,
+            _ => return Ok(None),
+        };
+        self.charge(NODE_BYTES, line)?;
+        Ok(Some(Node { line, content }))
     }
-}
 
-impl<'de> Visitor<'de> for &mut Builder {
-    type Value = Content;
-
-    fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("a list or a map")
+    fn charge(&mut self, bytes: usize, line: usize) -> Result<(), UnlocatedError> {
+        let limit = MAX_ALIAS_BYTES >> 20;
+        let exceeded = || UnlocatedError::new(line, format!("aliases add more than {limit} MiB"));
+        self.budget_bytes = self.budget_bytes.checked_sub(bytes).ok_or_else(exceeded)?;
+        Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Content, A::Error> {
+    /// The name after `!!` in the node's tag. Notes a tag that has no meaning here.
+    fn standard_tag(&mut self, event: &'a Event) -> Option<&'a str> {
+        let (line, name) = (
+            event.line,
+            event.tag.as_ref()?.strip_prefix(STANDARD_PREFIX),
+        );
+        if !name.is_some_and(|it| STANDARD_TAGS.contains(&it)) {
+            // The text of a tag is left out, because it may be the beginning of a password.
+            let message =
+                "YAML takes a leading `!` for a tag and drops it; put the value in quotes";
+            self.ignored.push(UnlocatedError::new(line, message));
+        }
+        name
+    }
+
+    fn list(&mut self, depth: usize) -> Result<Content, UnlocatedError> {
         let mut list = Vec::new();
-        while let Some(item) = items.next_element_seed(&mut *self)? {
+        while let Some(item) = self.node(depth)? {
             list.push(item);
         }
         Ok(Content::List(list))
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Content, A::Error> {
+    fn map(&mut self, depth: usize) -> Result<Content, UnlocatedError> {
         let (mut own, mut merged) = (Entries::new(), Entries::new());
         let mut has_merge_key = false;
-        while let Some(Node { position, content }) = access.next_key_seed(&mut *self)? {
+        while let Some(Node { line, content }) = self.node(depth)? {
             let Content::Scalar(_, key) = content else {
-                return Err(de::Error::custom("a key is a list or a map"));
+                return Err(UnlocatedError::new(line, "a key is a list or a map"));
             };
-            let value = access.next_value_seed(&mut *self)?;
+            let value = self
+                .node(depth)?
+                .expect("the parser gives each key a value");
             let is_duplicate = if key == MERGE_KEY {
-                let entries = entries_to_merge(value)?;
+                let entries = entries_to_merge(value).map_err(|it| it.at(line))?;
                 if self.dialect == Dialect::Etcd {
                     self.drop_overridden(&mut own, &entries);
                 }
                 merged.extend(entries);
-                std::mem::replace(&mut has_merge_key, true)
+                mem::replace(&mut has_merge_key, true)
             } else {
-                own.insert(key.clone(), (position, value)).is_some()
+                own.insert(key.clone(), (line, value)).is_some()
             };
             if is_duplicate {
                 let message = format!("the key `{key}` occurs twice");
                 self.ignored.push(UnlocatedError {
                     duplicate_key: Some(key),
-                    ..UnlocatedError::new(position, message)
+                    ..UnlocatedError::new(line, message)
                 });
             }
         }
         merged.extend(own);
         Ok(Content::Map(merged))
     }
-}
 
-impl Builder {
     fn drop_overridden(&mut self, own: &mut Entries, merged: &Entries) {
-        for (key, (position, _)) in merged.keys().filter_map(|key| own.remove_entry(key)) {
+        for (key, (line, _)) in merged.keys().filter_map(|key| own.remove_entry(key)) {
             let message = format!("as in etcd, the `<<` below overrides `{key}`; put `<<` first");
-            self.ignored.push(UnlocatedError::new(position, message));
+            self.ignored.push(UnlocatedError::new(line, message));
         }
     }
 }
 
 /// The entries of one map or of a list of maps, among which the first takes precedence.
-fn entries_to_merge<E: de::Error>(value: Node) -> Result<Entries, E> {
+fn entries_to_merge(value: Node) -> Result<Entries, UnlocatedError> {
     let maps = match value.content {
         Content::List(maps) => maps,
         _ => vec![value],
@@ -200,7 +276,7 @@ fn entries_to_merge<E: de::Error>(value: Node) -> Result<Entries, E> {
     let mut merged = Entries::new();
     for map in maps.into_iter().rev() {
         let Content::Map(entries) = map.content else {
-            return Err(E::custom(
+            return Err(UnlocatedError::custom(
                 "the value of `<<` is neither a map nor a list of maps",
             ));
         };

@@ -118,6 +118,15 @@ proptest! {
     }
 
     #[test]
+    fn scalars_mean_the_same_as_to_yaml_serde(
+        value in r#"[-+]{0,2}(0[xob]|\.)?[-+]?[0-9_.ef]{1,5}|[0-9]{17,19}|[|>][-+]?(\n  [ab][ab #]{0,3}\n?){1,3}|"(a| |\n|\\t){0,5}"|"#,
+    ) {
+        let text = format!("key: {value}");
+        let read = keystead_yaml::from_str_like_etcd(&text).ok().map(|it| it.0);
+        prop_assert_eq!(read, yaml_serde::from_str::<Value>(&text).ok());
+    }
+
+    #[test]
     fn no_text_causes_a_panic(text in r#"([-:,?#&*!|>'"%a1~ \[\]{}\n]|<<: |!!|---|: |- ){0,24}"#) {
         let _ = keystead_yaml::from_str::<Value>(&text);
         let _ = keystead_yaml::from_str_like_etcd(&text);

@@ -20,6 +20,9 @@ fn what_would_be_dropped_or_respelled_is_refused_with_its_line() {
         ("b: +4930123", "as the number 4930123;"),
         ("b: 0x1F", "as the number 31;"),
         ("b: 123456789012345678901234567890", "for a string"),
+        ("b: !!int c", "the type of its tag"),
+        ("b: c\0d", "character"),
+        ("\0b: c", "character"),
         ("b: .inf", "not finite"),
         ("b: *none", "unknown anchor"),
         ("b: {[c]: d}", "a key is a list or a map"),
@@ -43,6 +46,25 @@ fn a_string_is_the_text_that_the_file_has() {
         read["1.50"],
         ["1.10", "0x1F", "no", "True", "~", "007", "1e3"]
     );
+}
+
+#[test]
+fn an_alias_means_the_latest_anchor_of_its_name() {
+    for (text, expected) in [
+        ("[&a 1, &a 2, *a, &b 3]", json!([1, 2, 2, 3])),
+        ("[&a 1, *a, &a 2, &b 3, *a]", json!([1, 1, 2, 3, 2])),
+        ("[&a 1, &b [*a], &a 2, *b]", json!([1, [1], 2, [1]])),
+        ("[&a [&a 1], *a]", json!([[1], 1])),
+    ] {
+        assert_eq!(from_str(text), Ok(expected), "{text}");
+    }
+}
+
+#[test]
+fn syntax_that_only_libyaml_allows_is_accepted() {
+    for text in ["a: [b, -]", "a: [b, '-']# c", "a: [\n\tb,\n\t'-'\n]"] {
+        assert_eq!(from_str(text), Ok(json!({"a": ["b", "-"]})), "{text}");
+    }
 }
 
 #[test]
@@ -78,11 +100,13 @@ fn nesting_and_aliases_are_limited() {
     let repeated = |text: String| format!("a: &a {text}\nb: [{}]", "*a,".repeat(250));
     for (text, cause) in [
         (nested("[", "]", 129), "recursion limit"),
+        (nested("[", "]", 1_000_000), "recursion limit"),
+        (nested("{a: ", "}", 1_000_000), "recursion limit"),
         (nested("- ", "", 100_000), "recursion limit"),
         ("a: &a [*a]".to_owned(), "recursion limit"),
         (
             format!("a0: &a0 x\n{}", String::from_iter(doublings)),
-            "repetition limit",
+            "aliases add more than 16 MiB",
         ),
         (
             repeated("x".repeat(100_000)),
