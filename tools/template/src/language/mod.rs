@@ -4,6 +4,7 @@
 mod endpoints;
 mod functions;
 mod json;
+mod nesting;
 mod operators;
 mod quoting;
 #[cfg(test)]
@@ -55,25 +56,36 @@ impl Template {
             text: text.replace("\r\n", "\n").into(),
         };
         let environment = environment();
-        let compiled = environment
-            .template_from_named_str(name, &template.text)
-            .map(drop);
-        let prepared = compiled.and_then(|()| operators::prepare(&environment, &template.text));
-        template.text = prepared.map_err(|it| template.error(&it))?.into();
+        if let Some((line, reason)) = nesting::excess(&environment, &template.text) {
+            let place = format!("{name}:{line}");
+            return Err(Error::Template { place, reason });
+        }
+        let prepared = template.with_large_stack(|| {
+            environment.template_from_named_str(name, &template.text)?;
+            operators::prepare(&environment, &template.text)
+        })?;
+        template.text = prepared.into();
         Ok(template)
     }
 
     /// Renders the template. This thread waits for that, and `source` may block.
     pub(crate) fn render(&self, source: &Source) -> Result<String, Error> {
-        let render = || {
+        self.with_large_stack(|| {
             let mut environment = environment();
             functions::add(&mut environment, source);
-            let text = operators::render(&environment, &self.name, &self.text);
-            text.map_err(|it| self.error(&it))
-        };
+            operators::render(&environment, &self.name, &self.text)
+        })
+    }
+
+    fn with_large_stack(
+        &self,
+        work: impl FnOnce() -> Result<String, minijinja::Error> + Send,
+    ) -> Result<String, Error> {
+        // An error holds the template's values, so it must be freed on that stack too.
+        let work = || work().map_err(|it| self.error(&it));
         thread::scope(|scope| {
             let thread = thread::Builder::new().stack_size(STACK_BYTES);
-            let thread = thread.spawn_scoped(scope, render);
+            let thread = thread.spawn_scoped(scope, work);
             let failed = |it| self.error(&mistake(format!("cannot start a thread: {it}")));
             let ended = thread.map_err(failed)?.join();
             ended.unwrap_or_else(|it| resume_unwind(it))
@@ -117,6 +129,7 @@ fn environment() -> Environment<'static> {
     // With this, errors name the value that is undefined.
     environment.set_debug(true);
     text::add(&mut environment);
+    nesting::add(&mut environment);
     operators::add(&mut environment);
     quoting::add(&mut environment);
     environment

@@ -171,6 +171,11 @@ fn a_runaway_template_fails_at_its_limit() {
         doubled("'x' * 100000", "n.it | replace('x', n.it)", "n.it"),
         doubled(large, "[n.it, n.it]", "n.it"),
         doubled(large, "[n.it, n.it]", "n.it | yaml"),
+        doubled(large, "[n.it, n.it]", "n.it | pprint"),
+        doubled(large, "[n.it, n.it]", "debug()"),
+        "{{ [1] | tojson(indent=10**15) }}".to_owned(),
+        "{{ range(9999) | list | tojson(10**7) }}".to_owned(),
+        "{{ 'a' | indent(10**15) }}".to_owned(),
         doubled("\"'\"", "n.it | shell", "n.it"),
     ] {
         let error = render(&text).expect_err(&text).to_string();
@@ -179,4 +184,29 @@ fn a_runaway_template_fails_at_its_limit() {
             "{text}: {error}"
         );
     }
+}
+
+#[test]
+fn deep_syntax_is_rendered_or_refused() {
+    for (start, step, end, allowed) in [
+        ("{{ ", "not ", "1 }}", 1990),
+        ("{{ ", "-", "1 }}", 1990),
+        ("{{ 1", " ~ 1", " }}", 990),
+        ("{{ 1", " | abs", " }}", 990),
+        ("{{ 'a'", "[0]", " }}", 660),
+        ("{{ 'a'", " | replace('a', 'b')", " }}", 330),
+        ("{{ ", "1 if 0 else ", "1 }}", 490),
+        ("{% for ", "(", "a in [] %}{% endfor %}", 0),
+        ("{% if 0 %}", "{% elif 0 %}", "{% endif %}", 10_000),
+    ] {
+        let repeated = |count| render(&format!("\n{start}{}{end}", step.repeat(count)));
+        repeated(allowed).expect(step);
+        let error = repeated(200_000).expect_err(step).to_string();
+        assert!(
+            error.starts_with("t:2: ") && error.contains("has more than"),
+            "{step}: {error}"
+        );
+    }
+    let wide = format!("{{{{ [{}] | length }}}}", "[1, 2], ".repeat(5000));
+    assert_eq!(render(&wide).expect("it is not deep"), "5000");
 }

@@ -15,7 +15,7 @@ const TEXT_FILTERS: [(&str, usize); 11] = [
     ("replace", 3), ("safe", 1), ("string", 1), ("title", 1), ("trim", 1), ("upper", 1),
 ];
 /// As for JSON. A namespace that contains itself has no end.
-const MAX_DEPTH: usize = 128;
+pub(super) const MAX_DEPTH: usize = 128;
 /// The longest escape of one byte: `\u0000`.
 const MAX_ESCAPE_BYTES: usize = 6;
 
@@ -36,13 +36,6 @@ pub(super) fn add(environment: &mut Environment) {
     }
     environment.add_filter("format", format);
     environment.add_filter("join", join);
-    environment.add_filter(
-        "tojson",
-        |state: &mut State, value: Value, rest: Rest<ValueOrKwargs>| {
-            check_data(state, &value)?;
-            builtin(state, "tojson", &[vec![value], rest.into_values()].concat())
-        },
-    );
 }
 
 /// The engine has already refused undefined values, except the empty result of an `if` without `else`.
