@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use keystead_raft::PeerTls;
-use keystead_tls::{Acceptor, Connector, Expiry, Handshakes, Validity};
+use keystead_tls::{Acceptor, Connector, Expiry, Handshakes, ReloadStatus, Validity};
 use tokio::task::spawn_blocking;
 
 /// How often the member looks for certificates that must be renewed.
@@ -47,6 +47,16 @@ impl Certificates {
         all.sort_by(|one, other| other.cmp(one));
         all.dedup_by(|one, other| one.file == other.file && one.subject == other.subject);
         all.reverse();
+        all
+    }
+
+    /// The status of each file of the client and peer ports. A file that one of its users cannot load counts as failed.
+    pub(crate) fn reloads(&self) -> Vec<ReloadStatus> {
+        let accepting = self.acceptors.iter().flat_map(|it| it.reloads());
+        let dialling = self.connector.iter().flat_map(|it| it.reloads());
+        let mut all = Vec::from_iter(accepting.chain(dialling));
+        all.sort_by_key(|it| (it.file.clone(), !it.has_failed));
+        all.dedup_by(|one, other| one.file == other.file);
         all
     }
 

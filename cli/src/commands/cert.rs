@@ -8,10 +8,10 @@ use clap::{Subcommand, ValueEnum};
 use keystead_client::relay::client_among;
 use keystead_client::{Access, Client, ConnectOptions, KeyRange, Permission};
 use keystead_setup::{
-    Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked, RotationStep,
-    certificates,
+    CONFIGURATION, Changed, ClusterDir, Error, Host, Joining, NewSite, NewUser, Renewal, Revoked,
+    RotationStep, certificates,
 };
-use keystead_status::{Member, Report, Role, State, Status, split_brain};
+use keystead_status::{Report, Role, Status, split_brain};
 use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -131,7 +131,7 @@ pub enum Cert {
         /// Keep the key in FOLDER/NAME valid, and revoke only the earlier ones
         #[arg(long, requires = "names")]
         superseded: bool,
-        /// Revoke members even if the remaining running members do not form a quorum
+        /// Revoke members even if the remaining members do not form a quorum
         #[arg(long, requires = "names")]
         force: bool,
     },
@@ -143,7 +143,7 @@ pub enum Cert {
         /// The step to perform
         step: Step,
     },
-    /// Lists the certificates and when they expire
+    /// Lists the certificates, when they expire, and which are revoked
     #[command(after_help = "Example: keystead cert list cluster -w table")]
     List {
         /// The directory created by `keystead init`, a member's directory or a profile
@@ -442,19 +442,35 @@ async fn revoke(
     } = administrator(path, globals).await?;
     options.wait_for_server = false;
     let client = of_all_sites(&folder, &client)?;
-    let (sites, mut clusters) = (folder.sites()?, Vec::new());
-    if sites.len() < 2 {
-        clusters.extend(Report::of(&options).await?.cluster);
-    } else {
-        for site in sites {
-            options.endpoints = folder.endpoints_of(&site)?;
-            clusters.extend(Report::of(&options).await?.cluster);
-        }
+    let (mut sites, mut clusters) = (folder.sites()?, Vec::new());
+    if sites.is_empty() {
+        sites.push(folder.site_of(None)?);
     }
-    if !force && clusters.iter().any(|it| costs_quorum(&it.members, names)) {
-        let message = "the other running members do not form a quorum, so nothing was revoked; start those that are down and \
-                       revoke one member at a time, or add --force";
-        return Err(CommandError::new(Exit::Error, message));
+    let prober = client.with_deadline(options.call.deadline);
+    let mut affected_sites = Vec::new();
+    for name in names
+        .iter()
+        .filter(|it| path.join(it).join(CONFIGURATION).exists())
+    {
+        affected_sites.push(folder.site_of(Some(name))?);
+    }
+    for site in &sites {
+        if sites.len() > 1 {
+            options.endpoints = folder.endpoints_of(site)?;
+        }
+        let cluster = Report::of(&options).await?.cluster;
+        // `--superseded` is checked too, because a member may not have its new key yet.
+        let is_allowed = force
+            || match &cluster {
+                Some(cluster) => cluster.has_quorum_without(names, &prober).await,
+                None => !affected_sites.contains(site),
+            };
+        if !is_allowed {
+            let message = "the other members do not form a quorum, so nothing was revoked; start those that are down, \
+                           give revoked ones their new keys, and revoke one member at a time, or add --force";
+            return Err(CommandError::new(Exit::Error, message));
+        }
+        clusters.extend(cluster);
     }
     let revocations = match names {
         [] => folder.revoke_again(&client).await?,
@@ -487,18 +503,6 @@ async fn revoke(
     };
     let json = json!({ "revoked": Vec::from_iter(revocations.iter().map(|it| &it.name)) });
     printer.text_or_json(&text, &json)
-}
-
-/// Whether cutting off the voters among `names` would stop the cluster. That can happen with `--superseded` too, because
-/// a member may not have its new key yet.
-fn costs_quorum(members: &[Member], names: &[String]) -> bool {
-    let voters = members.iter().filter(|it| !it.is_learner);
-    let (revoked, others): (Vec<_>, Vec<_>) = voters.partition(|it| names.contains(&it.name));
-    let voters = revoked.len() + others.len();
-    let running = others
-        .iter()
-        .filter(|it| matches!(it.state, State::Up | State::Connected));
-    !revoked.is_empty() && voters > 1 && running.count() <= voters / 2
 }
 
 fn rotate(path: &Path, step: Step, printer: &Printer) -> Result<()> {

@@ -3,17 +3,18 @@
 use std::time::SystemTime;
 
 use chrono::{DateTime, SecondsFormat};
-use keystead_server::tls::{Expiry, Validity};
+use keystead_server::tls::Expiry;
+use keystead_setup::ListedCertificate;
 use serde_json::{Value, json};
 
 use super::member_tables::Table;
 
-pub(super) fn rows(certificates: &[Validity]) -> Table {
+pub(super) fn rows(certificates: &[ListedCertificate]) -> Table {
     let rows = certificates.iter().map(|it| {
         vec![
-            it.file.display().to_string(),
-            it.subject.clone(),
-            time(it.end_secs),
+            it.validity.file.display().to_string(),
+            it.validity.subject.clone(),
+            time(it.validity.end_secs),
             state(it).to_owned(),
         ]
     });
@@ -23,21 +24,22 @@ pub(super) fn rows(certificates: &[Validity]) -> Table {
     }
 }
 
-pub(super) fn json(certificates: &[Validity]) -> String {
+pub(super) fn json(certificates: &[ListedCertificate]) -> String {
     let certificates = certificates.iter().map(|it| {
         json!({
-            "file": it.file.display().to_string(),
-            "subject": it.subject,
-            "starts": time(it.start_secs),
-            "ends": time(it.end_secs),
+            "file": it.validity.file.display().to_string(),
+            "subject": it.validity.subject,
+            "starts": time(it.validity.start_secs),
+            "ends": time(it.validity.end_secs),
             "state": state(it),
         })
     });
     certificates.collect::<Value>().to_string()
 }
 
-fn state(certificate: &Validity) -> &'static str {
-    match certificate.expiry(SystemTime::now()) {
+fn state(certificate: &ListedCertificate) -> &'static str {
+    match certificate.validity.expiry(SystemTime::now()) {
+        _ if certificate.is_revoked => "revoked",
         Expiry::Distant => "valid",
         Expiry::Near => "expires soon",
         Expiry::Past => "expired",

@@ -14,7 +14,7 @@ use keystead_proto::replication::{
 };
 use keystead_server::offline::HashKv;
 use keystead_server::snapshot::FileStatus;
-use keystead_server::tls::Validity;
+use keystead_setup::ListedCertificate;
 use keystead_status::Report;
 
 /// A result, with the arguments that its text repeats.
@@ -123,7 +123,7 @@ pub enum Response<'a> {
     /// The result of `backup list` and `backup verify`.
     Backup(&'a Listing),
     /// The result of `cert list`.
-    Certificates(&'a [Validity]),
+    Certificates(&'a [ListedCertificate]),
     /// The result of `history`.
     History(&'a keystead_history::Listing),
     /// The result of `undo` and `import`.

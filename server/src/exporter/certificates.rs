@@ -1,11 +1,12 @@
-//! Metrics for the validity periods of the member's certificates and CA certificates, and for the revocations that it
-//! enforces.
+//! Metrics for the validity periods of the member's certificates and CA certificates, for failed reloads, and for the
+//! revocations that it enforces.
 
 use keystead_metrics::Families;
-use keystead_tls::{Revocations, Validity};
+use keystead_tls::{ReloadStatus, Revocations, Validity};
 
 pub(super) fn collect(
     certificates: &[Validity],
+    reloads: &[ReloadStatus],
     revocations: &Revocations,
     families: &mut Families,
 ) {
@@ -27,6 +28,11 @@ pub(super) fn collect(
         "keystead_certificate_start_timestamp_seconds",
         "Start of the validity period of a certificate or CA certificate that this member uses.",
         series(|it| it.start_secs),
+    );
+    families.gauges(
+        "keystead_certificate_reload_failed",
+        "Whether a changed certificate, its key, a CA file or a revocation list cannot be used (1) or is in use (0).",
+        reloads.iter().map(|it| ([("file", it.file.display().to_string())], f64::from(it.has_failed))),
     );
     families.gauge(
         "keystead_certificate_revocations",

@@ -34,6 +34,7 @@ pub(crate) fn render(member: &LocalMember) -> String {
     network::collect(member, &mut families);
     certificates::collect(
         &member.certificates.in_use(),
+        &member.certificates.reloads(),
         &member.revocations,
         &mut families,
     );

@@ -77,6 +77,18 @@ async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart()
     // A revoked member is cut off, and returns with new keys.
     site.until_served("worker", 2).await;
     site.run("cert revoke cluster m3");
+    let refusal = site
+        .try_run("cert revoke cluster m2 --command-timeout=4s")
+        .expect_err("m3 only responds");
+    assert!(refusal.contains("do not form a quorum"), "{refusal}");
+    for dir in ["cluster", "cluster/m3"] {
+        let listed = site.run(&format!("cert list {dir}"));
+        let revoked = Vec::from_iter(listed.lines().filter(|it| it.ends_with(", revoked")));
+        assert!(
+            matches!(revoked[..], [it] if it.starts_with("cluster/m3/peer.crt")),
+            "{listed}"
+        );
+    }
     let is_refused = async || {
         site.log(3)
             .contains("the certificate of the member m3 is revoked")
@@ -85,6 +97,20 @@ async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart()
     eventually("the others to refuse m3", is_refused).await;
     site.run("cert renew cluster m3 --new-keys");
     site.until_served("worker", 3).await;
+}
+
+#[tokio::test]
+async fn status_reports_a_certificate_that_was_copied_without_its_key() {
+    let site = Deployment::running(1).await;
+    let key = site.path("m1/peer.key");
+    let old = fs::read(&key).expect("a key");
+    site.run("cert renew cluster m1 --new-keys");
+    let new = fs::read(&key).expect("a key");
+    fs::write(&key, old).expect("written");
+    site.until_printed("status", "m1 cannot reload its certificate files")
+        .await;
+    fs::write(&key, new).expect("written");
+    eventually("a healthy status", async || site.try_run("status").ok()).await;
 }
 
 #[tokio::test]

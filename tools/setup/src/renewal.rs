@@ -1,11 +1,11 @@
-//! Lists and renews certificates. Unless new keys are requested, only public files change and must be copied, and
+//! Renews certificates. Unless new keys are requested, only public files change and must be copied, and
 //! old and new files work together in any mixture.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::profile;
-use keystead_tls::{CaKind, Validity};
+use keystead_tls::CaKind;
 
 use crate::ca::{Usage, holder};
 use crate::cluster_dir::{
@@ -47,30 +47,6 @@ pub struct Renewal {
     pub validity: Option<Duration>,
     /// Whether the private keys are replaced too.
     pub new_keys: bool,
-}
-
-/// Returns the certificates of a cluster directory, a member's directory or a profile.
-///
-/// # Errors
-/// There is none, or a file is unreadable or damaged.
-pub fn certificates(dir: &Path) -> Result<Vec<Validity>> {
-    let mut entries = files::entries(dir)?;
-    if dir.join(AUTHORITY).is_dir() {
-        let inner = entries
-            .iter()
-            .filter(|it| it.is_dir())
-            .map(|it| files::entries(it));
-        entries = inner.collect::<Result<Vec<_>>>()?.concat();
-    }
-    entries.retain(|file| file.extension().is_some_and(|it| it == "crt"));
-    let mut all = Vec::new();
-    for file in entries {
-        all.extend(Validity::read(&file).map_err(Error::Certificates)?);
-    }
-    match all.is_empty() {
-        true => Err(Error::NoCertificates(dir.to_owned())),
-        false => Ok(all),
-    }
 }
 
 impl ClusterDir {

@@ -2,10 +2,10 @@
 //!
 //! A restore brings back the revocations that its snapshot had. The copy lets the administrator send the later ones again.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use keystead_client::{Access, Client, KeyRange, Kind, Permission, profile};
-use keystead_tls::{CaKind, Revocation};
+use keystead_tls::{CaKind, Revocation, Revocations};
 
 use crate::ca::holder;
 use crate::cluster_dir::{ClusterDir, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, ROOT};
@@ -196,21 +196,36 @@ impl ClusterDir {
     }
 
     fn recorded(&self) -> Result<Vec<Revocation>> {
-        let file = self.record();
-        if !file.try_exists().map_err(Error::at(&file))? {
-            return Ok(Vec::new());
-        }
-        let text = std::fs::read_to_string(&file).map_err(Error::at(&file))?;
-        let parse = |(number, line): (usize, &str)| {
-            let damaged = || Error::damaged(&file, format!("line {number} is not a revocation"));
-            Revocation::parse(line.as_bytes()).ok_or_else(damaged)
-        };
-        (1..).zip(text.lines()).map(parse).collect()
+        read_record(&self.record())
     }
 
     fn record(&self) -> PathBuf {
         self.path.join(AUTHORITY).join(RECORD)
     }
+}
+
+/// The revocations that are recorded in the cluster directory `dir`, or in the one that contains it.
+pub(crate) fn recorded_for(dir: &Path) -> Result<Revocations> {
+    let revocations = Revocations::default();
+    let authorities = [dir.join(AUTHORITY), dir.join("..").join(AUTHORITY)];
+    // The user of a profile may have no access to the CAs.
+    let mut records = authorities.iter().map(|it| it.join(RECORD));
+    if let Some(record) = records.find(|it| it.exists()) {
+        revocations.replace(read_record(&record)?);
+    }
+    Ok(revocations)
+}
+
+fn read_record(file: &Path) -> Result<Vec<Revocation>> {
+    if !file.try_exists().map_err(Error::at(file))? {
+        return Ok(Vec::new());
+    }
+    let text = std::fs::read_to_string(file).map_err(Error::at(file))?;
+    let parse = |(number, line): (usize, &str)| {
+        let damaged = || Error::damaged(file, format!("line {number} is not a revocation"));
+        Revocation::parse(line.as_bytes()).ok_or_else(damaged)
+    };
+    (1..).zip(text.lines()).map(parse).collect()
 }
 
 async fn stored(client: &Client) -> Result<Vec<Revocation>> {

@@ -102,7 +102,9 @@ fn a_certificate_keeps_its_validity_unless_another_is_given() {
     let dir = cluster();
     let days = |name: &str| {
         let all = certificates(&dir.path().join(name)).expect("certificates");
-        let lives = all.iter().map(|it| it.end_secs.abs_diff(it.start_secs));
+        let lives = all
+            .iter()
+            .map(|it| it.validity.end_secs.abs_diff(it.validity.start_secs));
         lives.min().expect("one") / DAY.as_secs()
     };
     renew(&dir, &["m2"], Some(7 * DAY)).expect("renewed");

@@ -1,5 +1,5 @@
-//! The findings about certificates that have expired or expire soon. It reads the members' metrics and this client's
-//! own files, so of etcd's certificates it knows only those that have made a connection fail.
+//! The findings about certificates that have expired, expire soon or cannot be reloaded. It reads the members' metrics
+//! and this client's own files, so of etcd's certificates it knows only those that have made a connection fail.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,6 +12,7 @@ use crate::formatting::{distinct, duration, list};
 
 const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
+const RELOAD_FAILED: &str = "keystead_certificate_reload_failed";
 
 const RENEW: &str = "keystead cert renew FOLDER   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
@@ -28,12 +29,33 @@ struct Certificate<'a> {
 }
 
 /// One finding for expired certificates, and one for those that expire soon. Each identifies the earliest expiry.
+/// Then one for each member with a failed reload.
 pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     let members = cluster.members.iter();
     let mut due = Vec::from_iter(members.flat_map(|member| due_at(member, now_secs)));
     due.sort_by(|a, b| a.left_secs.total_cmp(&b.left_secs));
     let (ended, ending) = due.split_at(due.partition_point(|it| it.left_secs <= 0.0));
-    [ended, ending].into_iter().filter_map(finding).collect()
+    let expiries = [ended, ending].into_iter().filter_map(finding);
+    expiries
+        .chain(cluster.members.iter().filter_map(failed_reload))
+        .collect()
+}
+
+fn failed_reload(member: &Member) -> Option<Finding> {
+    let samples = member.metrics.as_ref()?.samples(RELOAD_FAILED);
+    let files = Vec::from_iter(
+        samples
+            .filter(|it| it.value > 0.0)
+            .map(|it| it.label("file")),
+    );
+    let sentence = format!(
+        "{} cannot reload its certificate files: {}.",
+        member.name,
+        files.join(", ")
+    );
+    let advice = "The previous ones stay in use, but a restart would fail. Copy each certificate together with its key; \
+                  the member's log has the cause.";
+    (!files.is_empty()).then(|| Finding::new(Severity::Warning, sentence).advise(advice))
 }
 
 /// The finding for this client's own certificate, if that expires soon. An expired one makes connections fail.

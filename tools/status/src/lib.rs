@@ -15,6 +15,7 @@ mod comparison;
 mod finding;
 mod formatting;
 mod metrics;
+mod quorum;
 mod scrape;
 mod status;
 mod verdict;

@@ -13,7 +13,7 @@ use tokio_rustls::rustls::{ServerConfig, ServerConnection};
 
 use crate::crl::{self, Revoked};
 use crate::holder::Holder;
-use crate::reload::Reload;
+use crate::reload::{Reload, ReloadStatus};
 use crate::revocation::Revocations;
 use crate::roots::{self, Roots};
 use crate::settings::{Settings, unusable};
@@ -98,6 +98,14 @@ impl Acceptor {
             all.extend(Validity::of_roots(file, roots));
         }
         all
+    }
+
+    /// Reads changed files, and reports for each file whether that has failed.
+    pub fn reloads(&self) -> Vec<ReloadStatus> {
+        let identity = self.identity.status();
+        let roots = self.roots.as_ref().and_then(Reload::status);
+        let revoked = self.revoked.as_ref().and_then(Reload::status);
+        [identity, roots, revoked].into_iter().flatten().collect()
     }
 
     /// Performs the handshake with a client. `address` is None for a Unix socket.

@@ -17,7 +17,7 @@ use crate::crl::{self, Revoked};
 use crate::files;
 use crate::files::KeyPair;
 use crate::protocol::Protocols;
-use crate::reload::Reload;
+use crate::reload::{Reload, ReloadStatus};
 use crate::roots::{self, Roots};
 use crate::settings::{Allowed, Settings, unusable};
 use crate::validity::Validity;
@@ -122,6 +122,14 @@ impl Connector {
             all.extend(Validity::of_roots(file, roots));
         }
         all
+    }
+
+    /// Reads changed files, and reports for each file whether that has failed.
+    pub fn reloads(&self) -> Vec<ReloadStatus> {
+        let identity = self.0.identity.as_ref().and_then(Reload::status);
+        let roots = self.0.roots.as_ref().and_then(Reload::status);
+        let revoked = self.0.revoked.as_ref().and_then(Reload::status);
+        [identity, roots, revoked].into_iter().flatten().collect()
     }
 
     /// Performs the handshake with the server at `host`.

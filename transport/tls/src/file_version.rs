@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 /// Differs after a file was written or replaced.
 #[derive(PartialEq, Eq)]
-pub(crate) struct FileVersion {
+pub struct FileVersion {
     size: u64,
     modified: Option<SystemTime>,
     identity: Identity,
@@ -14,7 +14,7 @@ pub(crate) struct FileVersion {
 
 impl FileVersion {
     /// Returns None if the file is missing.
-    pub(crate) fn of(file: &Path) -> Option<FileVersion> {
+    pub fn of(file: &Path) -> Option<FileVersion> {
         let found = fs::metadata(file).ok()?;
         Some(FileVersion {
             size: found.len(),

@@ -36,6 +36,8 @@ mod x509;
 pub use acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
 pub use client_stream::ClientStream;
 pub use connector::{Connector, ConnectorSettings, Trust};
+#[doc(hidden)]
+pub use file_version::FileVersion;
 pub use files::KeyPair;
 pub use handshake_error::is_plain_text;
 #[cfg(unix)]
@@ -43,6 +45,7 @@ pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
 pub use holder::{CaKind, CaName, Holder};
 pub use protocol::{CipherSuite, Protocols, Version};
 pub use redact::{REDACTED, redact};
+pub use reload::ReloadStatus;
 pub use revocation::{Revocation, Revocations};
 pub use settings::{Allowed, Settings};
 pub use validity::{Expiry, Validity};

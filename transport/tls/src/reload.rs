@@ -16,6 +16,16 @@ pub(crate) struct Reload<T> {
     last: Mutex<Last<T>>,
 }
 
+/// Whether handshakes use the current contents of a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ReloadStatus {
+    /// A file of CAs, a revocation list, or a certificate, which also stands for its key.
+    pub file: PathBuf,
+    /// Whether the file has become unusable, so that its earlier contents stay in use.
+    pub has_failed: bool,
+}
+
 struct Last<T> {
     seen: Vec<Option<FileVersion>>,
     /// Whether `value` is from the files that were seen. If not, every access tries again: the cause, such as too many
@@ -69,6 +79,16 @@ impl<T> Reload<T> {
         }
         last.value.clone()
     }
+
+    /// The first file, and whether the value is outdated because the current files cannot be used.
+    pub(crate) fn status(&self) -> Option<ReloadStatus> {
+        self.get();
+        let last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        Some(ReloadStatus {
+            file: self.files.first()?.clone(),
+            has_failed: !last.is_current,
+        })
+    }
 }
 
 fn versions(files: &[PathBuf]) -> Vec<Option<FileVersion>> {
@@ -95,10 +115,12 @@ mod tests {
         let first = number.get();
         assert!(Arc::ptr_eq(&first, &number.get()), "read once");
         fs::write(&path, "not a number").expect("written");
+        assert!(number.status().is_some_and(|it| it.has_failed));
         assert_eq!(*number.get(), 1);
         fs::remove_file(&path).expect("removed");
         assert_eq!(*number.get(), 1);
         fs::write(&path, "22").expect("written");
+        assert!(number.status().is_some_and(|it| !it.has_failed));
         assert_eq!(*number.get(), 22);
     }
 }

@@ -1,4 +1,4 @@
-// The part of the verdict about certificate expiry. It reads the members' metrics, so etcd has no such findings.
+// The part of the verdict about certificates. It reads the members' metrics, so etcd has no such findings.
 
 import { duration, list } from "../formats/units.js";
 
@@ -7,12 +7,14 @@ import { duration, list } from "../formats/units.js";
 
 const EXPIRY = "keystead_certificate_expiry_timestamp_seconds";
 const START = "keystead_certificate_start_timestamp_seconds";
+const RELOAD_FAILED = "keystead_certificate_reload_failed";
 
 /** The warning begins this long before the expiry, or a third of the certificate's life if that is shorter. */
 const NOTICE_SECS = 30 * 86400;
 
 /**
  * One finding for those that have expired, and one for those that expire soon. Each identifies the earliest.
+ * Then one for each member with a failed reload.
  * @param {Cluster} cluster
  * @param {number} nowSecs
  * @returns {Generator<Finding>}
@@ -31,6 +33,16 @@ export function* certificates({ members }, nowSecs) {
       sentence: `The certificate ${first.subject} on ${first.member} ${hasExpired ? `expired ${time} ago` : `expires in ${time}`}.`,
       advice: `Renew ${first.file}: new connections cannot use an expired certificate.${more}`,
       commands: ["keystead cert renew FOLDER   # the directory created by keystead init"],
+    };
+  }
+  for (const { name, metrics } of members) {
+    const failed = (metrics?.samples(RELOAD_FAILED) ?? []).filter(({ value }) => value > 0);
+    if (failed.length === 0) continue;
+    yield {
+      tone: "warning",
+      sentence: `${name} cannot reload its certificate files: ${failed.map((it) => it.labels.get("file")).join(", ")}.`,
+      advice:
+        "The previous ones stay in use, but a restart would fail. Copy each certificate together with its key; the member's log has the cause.",
     };
   }
 }
