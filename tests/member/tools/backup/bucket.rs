@@ -32,11 +32,14 @@ pub(super) struct State {
     pub is_locked: bool,
     /// Writes fail until an object of a snapshot is deleted.
     pub is_full: bool,
+    /// What the authorization of each request must contain.
+    pub credential: &'static str,
 }
 
 struct Request {
     method: String,
     target: String,
+    authorization: String,
     is_conditional: bool,
     body: Vec<u8>,
 }
@@ -114,6 +117,7 @@ impl Bucket {
             target: percent_encoding::percent_decode_str(words[1])
                 .decode_utf8_lossy()
                 .into(),
+            authorization: header("authorization: ").unwrap_or_default().to_owned(),
             is_conditional: header("if-none-match").is_some(),
             body,
         })
@@ -132,6 +136,7 @@ impl State {
         let key = key.trim_start_matches('/');
         let error = |status, code| (status, format!("<Error><Code>{code}</Code></Error>").into());
         match request.method.as_str() {
+            _ if !request.authorization.contains(self.credential) => error(400, "ExpiredToken"),
             "PUT" if self.is_locked && !request.is_conditional => error(403, "AccessDenied"),
             "PUT" if self.is_locked && self.objects.contains_key(key) => {
                 error(412, "PreconditionFailed")

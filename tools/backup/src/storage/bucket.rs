@@ -19,6 +19,9 @@ use crate::error::Error;
 
 pub(super) const SCHEMES: [&str; 3] = ["s3", "az", "gs"];
 
+/// Parts of the names of the variables whose values are JSON or PEM.
+const MULTILINE: [&str; 2] = ["SERVICE_ACCOUNT_KEY", "PROXY_CA_CERTIFICATE"];
+
 /// How often a failed request is repeated, before the caller sees the error.
 const RETRIES: usize = 3;
 /// The client repeats no request that has lasted longer. A slow transfer must not use that up.
@@ -153,8 +156,19 @@ fn retry() -> RetryConfig {
     }
 }
 
-/// The variables that a client knows. Unlike the client's own reader, this ignores empty ones, as AWS's tools do.
-/// `NAME_FILE` specifies a file with the value of `NAME`, and takes precedence.
+/// The environment variables with a prefix. Empty ones are ignored, as by AWS's tools. So are line ends after a value,
+/// which `echo KEY | base64` puts into a Kubernetes Secret.
+pub(super) fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> {
+    env::vars_os().filter_map(move |(name, value)| {
+        let (name, value) = (
+            name.to_str()?,
+            value.to_str()?.trim_end_matches(['\r', '\n']),
+        );
+        (name.starts_with(prefix) && !value.is_empty()).then(|| (name.to_owned(), value.to_owned()))
+    })
+}
+
+/// The variables that a client knows. `NAME_FILE` specifies a file with the value of `NAME`, and takes precedence.
 struct Settings<Key>(Vec<Setting<Key>>);
 
 struct Setting<Key> {
@@ -167,11 +181,7 @@ impl<Key: FromStr + PartialEq> Settings<Key> {
     fn of(prefix: &str) -> Result<Self, Error> {
         let key_of = |variable: &str| variable.to_ascii_lowercase().parse().ok();
         let (mut settings, mut from_files) = (Vec::new(), Vec::new());
-        let variables = env::vars_os()
-            .filter_map(|(name, value)| name.into_string().ok().zip(value.into_string().ok()));
-        for (variable, value) in
-            variables.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty())
-        {
+        for (variable, value) in variables(prefix) {
             if let Some(key) = key_of(&variable) {
                 settings.push(Setting {
                     variable,
@@ -191,7 +201,18 @@ impl<Key: FromStr + PartialEq> Settings<Key> {
             }
         }
         settings.extend(from_files);
-        Ok(Settings(settings))
+        // The client panics if it cannot put a value into a header.
+        let is_invalid = |it: &&Setting<Key>| {
+            it.value.contains(char::is_control)
+                && !MULTILINE.iter().any(|name| it.variable.contains(name))
+        };
+        match settings.iter().find(is_invalid) {
+            Some(invalid) => Err(Error::Setting {
+                variable: invalid.variable.clone(),
+                reason: "its value contains a line break or another control character".to_owned(),
+            }),
+            None => Ok(Settings(settings)),
+        }
     }
 
     fn get(&self, key: &Key) -> Option<&Setting<Key>> {

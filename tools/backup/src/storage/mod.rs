@@ -2,6 +2,7 @@
 
 mod bucket;
 mod directory;
+mod reopening;
 mod transport;
 
 use std::fmt;
@@ -16,16 +17,23 @@ use object_store::{ObjectStore, ObjectStoreExt, PutMode};
 use crate::error::{Error, Problem};
 pub(crate) use bucket::is_refusal;
 use directory::Directory;
+use reopening::ReopeningBucket;
 
 /// A directory, or a prefix in a bucket of S3, Azure or Google Cloud Storage. Cheap to clone.
 #[derive(Clone)]
 pub struct Storage {
     url: String,
-    objects: Arc<dyn ObjectStore>,
+    objects: Objects,
     directory: Option<Directory>,
     /// Whether the bucket's policy allows only writes with the condition that the object is new. Other buckets get no
     /// condition, because some servers do not implement it.
     needs_condition: Arc<AtomicBool>,
+}
+
+#[derive(Clone)]
+enum Objects {
+    Directory(Arc<dyn ObjectStore>),
+    Bucket(Arc<ReopeningBucket>),
 }
 
 impl Storage {
@@ -39,8 +47,8 @@ impl Storage {
     pub fn open(url: &str, instance_credentials: bool) -> Result<Storage, Error> {
         let directory = Directory::named_by(url)?;
         let objects = match &directory {
-            Some(directory) => directory.open()?,
-            None => bucket::open(url, instance_credentials)?,
+            Some(directory) => Objects::Directory(directory.open()?),
+            None => Objects::Bucket(Arc::new(ReopeningBucket::open(url, instance_credentials)?)),
         };
         Ok(Storage {
             url: url.to_owned(),
@@ -61,6 +69,13 @@ impl Storage {
         Storage::open(url, instance_credentials)
     }
 
+    fn objects(&self) -> Arc<dyn ObjectStore> {
+        match &self.objects {
+            Objects::Directory(objects) => objects.clone(),
+            Objects::Bucket(bucket) => bucket.objects(),
+        }
+    }
+
     pub(crate) fn is_directory(&self) -> bool {
         self.directory.is_some()
     }
@@ -74,13 +89,11 @@ impl Storage {
         let name = ObjectPath::from(name);
         if let Some(directory) = &self.directory {
             directory.prepare(name.as_ref()).await?;
-            self.objects.put(&name, bytes.into()).await?;
+            self.objects().put(&name, bytes.into()).await?;
             return Ok(());
         }
-        let put = |mode: PutMode| {
-            self.objects
-                .put_opts(&name, bytes.clone().into(), mode.into())
-        };
+        let objects = self.objects();
+        let put = |mode: PutMode| objects.put_opts(&name, bytes.clone().into(), mode.into());
         let needs_condition = self.needs_condition.load(Ordering::Relaxed);
         let mut stored = match needs_condition {
             true => put(PutMode::Create).await,
@@ -94,7 +107,7 @@ impl Storage {
         }
         match stored {
             Err(AlreadyExists { .. } | PermissionDenied { .. } | Precondition { .. })
-                if self.objects.head(&name).await.is_ok() =>
+                if objects.head(&name).await.is_ok() =>
             {
                 Ok(())
             }
@@ -104,7 +117,7 @@ impl Storage {
 
     /// Reads an object. If there is none, the error is [`Problem::Missing`].
     pub(crate) async fn get(&self, name: &str) -> Result<Bytes, Error> {
-        match self.objects.get(&name.into()).await {
+        match self.objects().get(&name.into()).await {
             Ok(found) => Ok(found.bytes().await?),
             Err(object_store::Error::NotFound { .. }) => Err(Problem::Missing(name.into()).into()),
             Err(error) => Err(error.into()),
@@ -117,7 +130,7 @@ impl Storage {
             return directory.dirs(dir).await;
         }
         let dir = ObjectPath::from(dir);
-        let found = self.objects.list_with_delimiter(Some(&dir)).await?;
+        let found = self.objects().list_with_delimiter(Some(&dir)).await?;
         let names = found
             .common_prefixes
             .iter()
@@ -135,8 +148,8 @@ impl Storage {
     ) -> Result<(), Error> {
         let dir = ObjectPath::from(dir);
         let mut found = match after.map(|name| dir.clone().join(name)) {
-            Some(offset) => self.objects.list_with_offset(Some(&dir), &offset),
-            None => self.objects.list(Some(&dir)),
+            Some(offset) => self.objects().list_with_offset(Some(&dir), &offset),
+            None => self.objects().list(Some(&dir)),
         };
         while let Some(object) = found.try_next().await? {
             each(object.location.filename().unwrap_or_default(), object.size);
@@ -147,7 +160,7 @@ impl Storage {
     /// Deletes objects. Another recorder may have been faster.
     pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
         let names = stream::iter(names).map(|name| Ok(ObjectPath::from(name)));
-        let mut deleted = self.objects.delete_stream(names.boxed());
+        let mut deleted = self.objects().delete_stream(names.boxed());
         while let Some(result) = deleted.next().await {
             match result {
                 Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
