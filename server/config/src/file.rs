@@ -226,8 +226,8 @@ fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(),
         .filter(|_| name != VERSION && name != CONFIG_FILE);
     let (kind, text) = match flag.map(|(_, flag)| flag.kind()) {
         Some(Kind::Ignored) | None => {
-            // A missing space makes the value a part of the key.
-            let key = key.split([':', '=']).next().unwrap_or_default();
+            // A missing space or colon makes the value a part of the key.
+            let key = key.split([':', '=', ' ']).next().unwrap_or_default();
             if concerns_security(key) && !value.is_null() && value != "" && key != UNUSED_BY_ETCD {
                 flags
                     .ignored_security
@@ -324,6 +324,12 @@ fn expected_type(kind: Kind) -> &'static str {
 }
 
 fn wrong_type(key: &str, value: &Value, expected: &str) -> ConfigError {
+    // Wrong indentation can put a password below any key.
+    let value = match value {
+        Value::Object(_) => "{...}".to_owned(),
+        Value::Array(_) => "[...]".to_owned(),
+        scalar => scalar.to_string(),
+    };
     ConfigError::Invalid(format!(
         "{key}: {value} has the wrong type; expected {expected}"
     ))

@@ -3,6 +3,7 @@
 mod access;
 mod caller;
 mod certificates;
+mod damaged_secrets;
 mod members;
 mod methods;
 mod secrets;

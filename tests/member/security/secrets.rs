@@ -35,7 +35,7 @@ fn failure(line: &str, file: &str) -> String {
 }
 
 /// Refuses each request as S3 does a wrong signature: it quotes the headers. Returns the URL. It ends with the process.
-fn echoing_storage() -> String {
+pub(super) fn echoing_storage() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));
     std::thread::spawn(move || {
@@ -117,6 +117,8 @@ async fn no_error_quotes_a_secret() {
         "standby-password: *PLANTED",
         "standby-pasword: PLANTED\nname: []",
         "{standby-password:PLANTED, name: []}",
+        "{standby-password PLANTED, name: []}",
+        "name:\n  standby-password: PLANTED",
         "discovery-config: {client: {auth: 'root:PLANTED'}}",
         "client-transport-security: {key-file: [\"-----BEGIN PRIVATE KEY-----PLANTED\"]}",
     ];
@@ -128,6 +130,19 @@ async fn no_error_quotes_a_secret() {
             .filter(|(_, text)| text.contains(PLANTED)),
     );
     assert!(leaks.is_empty(), "{leaks:#?}");
+
+    for check in [
+        "headers: 'Authorization: Bearer PLANTED'",
+        "headers: {Authorization:Bearer PLANTED}",
+        "headers: {Authorization: \"Bearer\\nPLANTED\"}",
+        "Authorization:Bearer PLANTED",
+    ] {
+        let file = format!(
+            "services: [{{name: a, address: 'a:1', checks: [{{url: '{storage}', {check}}}]}}]"
+        );
+        let text = failure("keystead|register|--file=file|--validate", &file);
+        assert!(!text.contains(PLANTED), "{text}");
+    }
 
     let from_file =
         format!("{s3}|AWS_SECRET_ACCESS_KEY_FILE=file|keystead|backup|list|s3://bucket");

@@ -84,7 +84,8 @@ impl CertificateAuthority {
     /// Reads the authority that has this key. The file may hold further certificates.
     pub(crate) fn read(certificate_file: &Path, key_file: &Path) -> Result<CertificateAuthority> {
         let key = KeyPair::from_pem(&files::read(key_file)?);
-        let key = key.map_err(|error| Error::damaged(key_file, error))?;
+        // The parser's error quotes the file.
+        let key = key.map_err(|_| Error::damaged(key_file, "it is not a private key in PEM"))?;
         let (mut own, mut others) = (None, Vec::new());
         for certificate in blocks(&files::read(certificate_file)?) {
             let name = with_parsed(certificate_file, &certificate, |parsed| {

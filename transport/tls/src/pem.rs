@@ -4,6 +4,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
 pub(crate) struct Block {
+    /// In a file that has lost its line breaks, this contains the data. No error may quote it.
     pub(crate) label: String,
     pub(crate) is_encrypted: bool,
     line: usize,
@@ -39,7 +40,10 @@ pub(crate) fn blocks(file: &[u8]) -> Vec<Block> {
 
 impl Block {
     pub(crate) fn decode(&self) -> Result<Vec<u8>, String> {
-        let damaged = |how| format!("the {} in line {} {how}", self.label, self.line);
+        let damaged = |how| format!("the PEM block in line {} {how}", self.line);
+        if self.label.contains("-----") {
+            return Err(damaged("has lost its line breaks"));
+        }
         if !self.is_complete {
             return Err(damaged("is cut off: its END line is missing"));
         }
