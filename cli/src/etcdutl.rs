@@ -80,7 +80,7 @@ enum Snapshot {
     #[command(
         after_help = "Example: etcdutl snapshot restore backup.db --data-dir m1.etcd && etcd --data-dir m1.etcd"
     )]
-    Restore(Restore),
+    Restore(Box<Restore>),
 }
 
 fn definition() -> clap::Command {

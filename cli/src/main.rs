@@ -8,6 +8,7 @@ mod command_groups;
 mod command_line;
 mod commands;
 mod context;
+mod data_owner;
 mod error_output;
 mod etcdutl;
 mod etcdutl_texts;

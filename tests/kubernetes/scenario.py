@@ -209,7 +209,7 @@ def restore(source: Release) -> None:
     wait_until(f"the backup is past revision {revision}", backup_has_revision)
     run(f"helm uninstall {source.name} --wait")
 
-    arguments = f"--revision={revision},--bump-revision=1000000000,--mark-compacted"
+    arguments = f"--revision={revision},--bump-to-revision={int(time.time())}0000"
     release = Release("keystead-restored", f"--set restore.url={BACKUP_URL} --set restore.args={{{arguments}}}")
     release.assert_has(writes)
 

@@ -173,7 +173,7 @@ impl Restore {
             anstream::eprintln!("Saved {keys} keys at revision {revision} to {file}");
             return Ok(());
         }
-        let bump_revision = self.member.bump()?;
+        let bump = self.member.bump()?;
         let Some(config) = self.member.config(program)? else {
             return Ok(());
         };
@@ -203,7 +203,7 @@ impl Restore {
         let what = snapshot::Restore {
             file,
             skip_hash_check: false,
-            bump_revision,
+            bump,
             keep_leases: self.member.keep_leases,
         };
         self.member.restore(program, config, what).await

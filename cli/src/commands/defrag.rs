@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::data_owner::OwnerGuard;
 use crate::global_options::GlobalOptions;
 use crate::go_format::size;
 use crate::terminal::{escape, report};
@@ -69,6 +70,7 @@ impl Defrag {
 
 /// Defragments a data directory, and returns its new size in bytes. As in etcdutl, the standard output stays empty.
 pub fn of_stopped_member(dir: &Path) -> Result<u64> {
+    let _owner = OwnerGuard::new(dir, None);
     let name = dir.display().to_string();
     let spinner = spinner(&name);
     let done = offline::defragment(dir);

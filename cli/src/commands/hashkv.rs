@@ -7,6 +7,7 @@ use clap::Args;
 use keystead_server::offline;
 
 use crate::command_error::Result;
+use crate::data_owner::OwnerGuard;
 use crate::output::Printer;
 use crate::output::response::Response;
 use crate::progress_bar::with_bar;
@@ -26,6 +27,8 @@ pub struct Hashkv {
 impl Hashkv {
     pub async fn run(self, printer: Printer) -> Result<()> {
         let Hashkv { path, rev } = self;
+        let member = offline::member_at(&path).unwrap_or_default();
+        let _owner = member.map(|dir| OwnerGuard::new(dir, None));
         let hash = with_bar(move |progress| offline::hash_kv(&path, rev, progress)).await?;
         printer.print(&Response::FileHash(&hash))
     }

@@ -8,6 +8,7 @@ use keystead_server::Config;
 use keystead_server::offline::{self, OfflineError};
 
 use crate::command_error::{CommandError, Exit, Result};
+use crate::data_owner::OwnerGuard;
 use crate::terminal::report;
 
 /// Makes a stopped member a cluster of its own after a permanent quorum loss
@@ -40,6 +41,7 @@ impl Recover {
                 ..Config::default()
             },
         };
+        let _owner = OwnerGuard::new(&config.data_dir, config.wal_dir.as_deref());
         let recovery =
             offline::prepare_recovery(&config).map_err(|error| failed(explain(&error)))?;
         report("The recovery keeps every write that this member has, and discards:");

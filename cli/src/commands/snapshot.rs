@@ -9,11 +9,12 @@ use std::time::Duration;
 use clap::{Args, Subcommand};
 use keystead_config::{parse_urls, read_config_file};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
-use keystead_server::snapshot::{Progress, RestoreError, Restored};
+use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
 use keystead_server::{BootstrapError, Config, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::data_owner::NewOwner;
 use crate::etcdutl_texts::{digest_error, log_restore};
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
@@ -38,7 +39,7 @@ pub enum Snapshot {
         args: Vec<String>,
     },
     Status(Status),
-    Restore(Restore),
+    Restore(Box<Restore>),
 }
 
 /// Shows hash, revision, number of keys, size and version of a snapshot file
@@ -106,6 +107,9 @@ pub struct NewMember {
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
+    /// Continue at this revision, and compact all earlier ones. Give all members one result of `date +%s0000`, so that fencing tokens rise with every restore
+    #[arg(long, value_name = "N", conflicts_with = "bump_revision", value_parser = clap::value_parser!(i64).range(2..1 << 62))]
+    bump_to_revision: Option<i64>,
     /// Let clients continue to renew their leases. Only safe if nothing was written after the restored state
     #[arg(long)]
     pub(super) keep_leases: bool,
@@ -205,7 +209,7 @@ impl Restore {
                 "snapshot restore requires exactly one argument",
             ));
         };
-        let bump_revision = self.member.bump()?;
+        let bump = self.member.bump()?;
         if self.initial_memory_map_size != 0 {
             anstream::eprintln!(
                 "Warning: --initial-memory-map-size is ignored: the store sets the size itself"
@@ -214,7 +218,7 @@ impl Restore {
         let what = snapshot::Restore {
             file: snapshot_file(file)?,
             skip_hash_check: self.skip_hash_check,
-            bump_revision,
+            bump,
             keep_leases: self.member.keep_leases,
         };
         match self.member.config(program)? {
@@ -242,14 +246,20 @@ fn restore_as_etcdutl(
 }
 
 impl NewMember {
-    /// How much to increase the revision.
-    pub fn bump(&self) -> Result<u64> {
+    /// How to increase the revision.
+    pub fn bump(&self) -> Result<Bump> {
+        if let Some(revision) = self.bump_to_revision {
+            return Ok(Bump::To(revision));
+        }
         if self.mark_compacted != (self.bump_revision > 0) {
             return Err(CommandError::arguments(
                 "--bump-revision and --mark-compacted can only be used together",
             ));
         }
-        Ok(self.bump_revision)
+        Ok(match self.bump_revision {
+            0 => Bump::None,
+            count => Bump::By(count),
+        })
     }
 
     /// Restores the member with a progress bar, and says how to start it.
@@ -269,13 +279,27 @@ impl NewMember {
             None => format!("--name {} --data-dir {dir}", config.name),
         };
         let members = snapshot::initial_members(&config).map_or(Vec::new(), |(_, members)| members);
+        let (owner, is_bumped) = (NewOwner::of(&config.data_dir), what.bump != Bump::None);
         let restored = match program {
             "etcdutl" => {
                 with_bar(move |progress| restore_as_etcdutl(&config, &what, progress)).await?
             }
             _ => with_bar(move |progress| snapshot::restore(&config, &what, progress)).await?,
         };
-        let Restored { keys, revision } = restored;
+        if let Some(owner) = owner {
+            owner.apply();
+        }
+        let Restored {
+            keys,
+            revision,
+            highest_revision,
+        } = restored;
+        if is_bumped && revision <= highest_revision {
+            anstream::eprintln!(
+                "Warning: the backup has revisions up to {highest_revision}, so fencing tokens will go back. To prevent \
+                 that, restore with --bump-to-revision instead"
+            );
+        }
         anstream::eprintln!(
             "Restored {keys} keys at revision {revision} to {dir}. Start the member with `{server} {flags}`"
         );

@@ -261,6 +261,7 @@ impl Replay {
         out: &mut impl io::Write,
     ) -> Result<Restored, ReplayError> {
         self.settle()?;
+        let highest_revision = origin.highest_revision;
         let snapshot = Snapshot::take(
             &self.store,
             1,
@@ -272,7 +273,11 @@ impl Replay {
         )?;
         snapshot.write(io::BufWriter::with_capacity(WRITE_BYTES, out))?;
         let (revision, keys) = (self.revision, self.keys);
-        Ok(Restored { revision, keys })
+        Ok(Restored {
+            revision,
+            keys,
+            highest_revision,
+        })
     }
 }
 

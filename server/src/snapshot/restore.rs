@@ -48,12 +48,24 @@ pub struct Restore {
     pub file: PathBuf,
     /// Whether to accept a file without a digest, or with a wrong one.
     pub skip_hash_check: bool,
-    /// How much to increase the revision. All revisions before the new one are then compacted, so that clients do not take
+    /// How to increase the revision. All revisions before the new one are then compacted, so that clients do not take
     /// new revisions for those that the lost cluster has given them.
-    pub bump_revision: u64,
+    pub bump: Bump,
     /// Whether the leases can be renewed. That is safe only if no write was made after the snapshot: the holder of a lease
     /// may rely on a key that the file lacks, such as that of a lock.
     pub keep_leases: bool,
+}
+
+/// The increase of the revision in a restore.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Bump {
+    /// The revision and the history stay.
+    #[default]
+    None,
+    /// By this much, as in etcdutl. Two restores of one state then use the same revisions.
+    By(u64),
+    /// To this revision, which must be above all that the file and its backup have.
+    To(i64),
 }
 
 /// What a restored member has.
@@ -63,6 +75,8 @@ pub struct Restored {
     pub revision: i64,
     /// The number of keys that exist at that revision.
     pub keys: u64,
+    /// The highest revision of the file, or of the backup that it comes from.
+    pub highest_revision: i64,
 }
 
 /// Why nothing was restored. No member starts on the data directory.
@@ -86,6 +100,11 @@ pub enum RestoreError {
     /// The revision would be too large.
     #[error("--bump-revision is too large: the last revision is {0}")]
     Revision(i64),
+    /// The requested revision has been used.
+    #[error(
+        "--bump-to-revision is too low: the cluster has reached revision {0}; choose one above that and all lost writes"
+    )]
+    UsedRevision(i64),
 }
 
 /// Restores the member that `config` describes, as if it started a new cluster. Blocks.
@@ -180,19 +199,31 @@ pub(super) fn build(
     let keys = replaced.live_keys();
     let mut store = NewStore::begin(dir, options)?;
     // A bump compacts all rows, whether this restore makes it or etcdutl has made it.
-    let compacted = match what.bump_revision {
-        0 => compacted(&facts),
+    let compacted = match what.bump {
+        Bump::None => compacted(&facts),
         _ => i64::MAX,
     };
     let (last, rows_crc) = copy_rows(&source.buckets, replaced, &mut store, compacted, &what.file)?;
     let mut cut = cut(&facts, last, &founding);
     let parent = facts.origin.as_ref().map(|it| (&it.timeline, it.revision));
     let further = facts.tables.restore_entries(what.keep_leases, parent);
-    store.rows(last_row(&mut cut, last, what.bump_revision)?)?;
+    let in_backup = facts.origin.as_ref().map_or(0, |it| it.highest_revision);
+    let highest_revision = cut.revision.max(in_backup);
+    let bump = match what.bump {
+        Bump::None => 0,
+        Bump::By(count) => count,
+        Bump::To(revision) if revision > highest_revision => revision.abs_diff(cut.revision),
+        Bump::To(_) => return Err(RestoreError::UsedRevision(highest_revision)),
+    };
+    store.rows(last_row(&mut cut, last, bump)?)?;
     // The alarms of a promotion have stopped an etcd, and say nothing about its data.
     facts.tables.alarms.retain(|it| !is_fence(it.member_id));
     let revision = cut.revision;
-    let restored = Restored { revision, keys };
+    let restored = Restored {
+        revision,
+        keys,
+        highest_revision,
+    };
     facts.tables.members.clear();
     let incarnation = incarnation(
         revision,

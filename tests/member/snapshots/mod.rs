@@ -4,6 +4,7 @@ mod cluster;
 mod damage;
 mod etcd;
 mod etcdutl;
+mod owner;
 mod runbooks;
 
 use std::ffi::OsStr;

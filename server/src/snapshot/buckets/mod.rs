@@ -82,6 +82,9 @@ pub struct Origin {
     /// The last revision that the file has in common with that timeline.
     #[prost(int64, tag = "2")]
     pub revision: i64,
+    /// The highest revision in any chain of the backup.
+    #[prost(int64, tag = "3")]
+    pub highest_revision: i64,
 }
 
 /// The message leasepb.Lease in etcd's `lease/leasepb/lease.proto`.

@@ -120,6 +120,35 @@ async fn a_source_that_is_restored_twice_gets_two_chains() {
 }
 
 #[tokio::test]
+async fn revisions_rise_when_one_state_is_restored_again() {
+    const FIRST: i64 = 17_673_662_450_000;
+    let (place, mut source) = (Place::new(), Server::keystead().await);
+    write(&source, "a").await;
+    place.recording(&source, &[]).await.stop().await;
+    for revision in [FIRST, FIRST + 10_000] {
+        let flags = ["--revision=2", &format!("--bump-to-revision={revision}")];
+        source.kill();
+        source.wipe();
+        assert!(place.restore_to(&source, &flags).status.success());
+        source.restart().await;
+        let recorder = place.recording(&source, &[]).await;
+        assert_eq!(recorder.stores(&source, "b").await, revision + 1);
+        recorder.stop().await;
+
+        source.kill();
+        source.wipe();
+        let refused = errors(&place.restore_to(&source, &flags));
+        assert_says(&refused, &format!("has reached revision {}", revision + 1));
+        let flags = ["--revision=2", "--bump-revision=1000", "--mark-compacted"];
+        assert_says(
+            &errors(&place.restore_to(&source, &flags)),
+            "fencing tokens will go back",
+        );
+    }
+    place.verify();
+}
+
+#[tokio::test]
 async fn a_cluster_and_an_etcd_start_from_a_backup() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;

@@ -68,7 +68,13 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let unwritable = |error| Error::Output(path.clone(), error);
     // Fails before the long work.
     draft(path).map_err(unwritable)?;
-    let chains = chains_for(storage, target, request.chain).await?;
+    let chains = chains(storage).await?;
+    let ends = Listing::of(&chains)
+        .spans
+        .into_iter()
+        .map(|it| it.last.revision);
+    let highest_revision = ends.max().unwrap_or(0);
+    let chains = select(chains, target, request.chain)?;
     let choice = target.choose(&chains)?;
     let mut reading = Reading::new(storage, &request.identities, choice.chain, &request.scratch);
     let replayer = replay(&mut reading, &choice, target).await?;
@@ -76,6 +82,7 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let origin = Origin {
         timeline: choice.chain.timeline(),
         revision: replayer.replay.revision(),
+        highest_revision,
     };
     let saved = save(replayer.replay, origin, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
@@ -104,7 +111,14 @@ pub(super) async fn chains_for(
     target: Target,
     only: Option<ChainId>,
 ) -> Result<Vec<Chain>, Error> {
-    let mut chains = chains(storage).await?;
+    select(chains(storage).await?, target, only)
+}
+
+fn select(
+    mut chains: Vec<Chain>,
+    target: Target,
+    only: Option<ChainId>,
+) -> Result<Vec<Chain>, Error> {
     if let Some(id) = only {
         chains.retain(|chain| chain.dir.chain == id);
         if chains.is_empty() {

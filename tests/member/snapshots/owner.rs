@@ -1,0 +1,49 @@
+//! Offline commands that root runs leave a member's files to the user of its service.
+
+use std::fs;
+use std::os::unix::fs::{MetadataExt as _, chown, symlink};
+use std::process::Command;
+
+use keystead_tests::{Deployment, output_of, skip};
+
+const SERVICE: u32 = 65534;
+
+#[tokio::test]
+async fn offline_commands_keep_the_owner_of_the_directory() {
+    let outside = tempfile::tempdir().expect("a directory");
+    if chown(&outside, Some(SERVICE), None).is_err() {
+        return skip("the kernel does not permit changing the owner of a file");
+    }
+    let mut site = Deployment::running(2).await;
+    site.run("snapshot save saved.db");
+    (1..=2).for_each(|number| site.kill(number));
+    let (dir, owner) = (site.path("m1"), format!("{SERVICE}:{SERVICE}"));
+    output_of(Command::new("chown").args(["-R", &owner]).arg(&dir));
+    let keeps_owner = |words: &str| {
+        site.run(words);
+        let roots = output_of(
+            Command::new("find")
+                .arg(&dir)
+                .args(["-user", "0", "-o", "-group", "0"]),
+        );
+        assert!(
+            roots.status.success() && roots.stdout.is_empty(),
+            "{words}: {roots:?}"
+        );
+    };
+    keeps_owner("defrag --data-dir cluster/m1/data");
+    keeps_owner("hashkv cluster/m1/data");
+    keeps_owner("recover --config-file cluster/m1/keystead.yaml --yes");
+    fs::remove_dir_all(dir.join("data")).expect("removed");
+    keeps_owner("snapshot restore saved.db --config-file cluster/m1/keystead.yaml");
+    keeps_owner("snapshot restore saved.db --data-dir cluster/m1/new/data");
+
+    let linked = ["authority/ca.key", "authority/peer-ca.key"].map(|it| site.path(it));
+    symlink(&linked[0], dir.join("data/member/symbolic")).expect("a link");
+    fs::hard_link(&linked[1], dir.join("data/member/hard")).expect("a link");
+    site.run("hashkv cluster/m1/data");
+    assert_eq!(
+        linked.map(|it| it.metadata().expect("a file").uid()),
+        [0, 0]
+    );
+}
