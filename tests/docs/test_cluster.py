@@ -68,6 +68,8 @@ def test_a_standby_takes_over_and_the_former_primary_follows_it(site: Site) -> N
     page = sections("standby.md")
     site.follow(SECTIONS["Set up a secure cluster"])
     site.run("keystead cert user cluster worker --prefix app/")
+    create_user, agent = re.findall(r"^ +(keystead .*)", sections("backup.md")["Back up continuously"], re.MULTILINE)
+    site.run(create_user)
     start, check = page["Start a standby"].split("3. Restart the primary's members")
     site.follow(start)
     for n in "123":
@@ -75,10 +77,13 @@ def test_a_standby_takes_over_and_the_former_primary_follows_it(site: Site) -> N
     wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
     wait_until(lambda: all(map(follows, HOSTS[-3:])))
     site.follow(check)
+    site.background(agent.replace("s3://backups/production", "backup") + " 2> log")
+    wait_until(lambda: "to revision 2 " in site.run("keystead backup list backup"))
 
     site.follow(page["Switch over"])
     wait_until(lambda: all(map(follows, HOSTS[:3])))
     assert site.run("keystead --profile cluster/worker put app/key value") == "OK\n"
+    wait_until(lambda: "to revision 3 " in site.run("keystead backup list backup"))
     wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
 
 
