@@ -104,6 +104,17 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
+    /// Gives members new addresses, to restore or recover the cluster on other hosts. Does not need a running member
+    #[command(
+        after_help = "Example: keystead cert relocate cluster m1=10.0.0.11 m2=10.0.0.12 m3=10.0.0.13"
+    )]
+    Relocate {
+        /// The directory created by `keystead init`
+        folder: PathBuf,
+        /// Each member that moves and its new host, as NAME=HOST[:PORT]
+        #[arg(value_name = "HOST", value_delimiter = ',', required = true)]
+        hosts: Vec<Host>,
+    },
     /// Renews the certificates in the directory. Copy them to the hosts afterwards; no restart is needed
     // These abbreviations are older than `revoke` and `rotate-ca`.
     #[command(after_help = "Example: keystead cert renew cluster", aliases = ["r", "re"])]
@@ -231,6 +242,7 @@ impl Cert {
                 let json = json!({ "profile": profile.to_string_lossy() });
                 printer.text_or_json(&text, &json)
             }
+            Cert::Relocate { folder, hosts } => relocate(&folder, &hosts, &printer),
             Cert::Renew {
                 folder,
                 names,
@@ -392,6 +404,19 @@ async fn change_site(
     let updated = changed.updated.iter().map(|it| it.to_string_lossy());
     let json = json!({ "added": Vec::from_iter(added), "updated": Vec::from_iter(updated) });
     printer.text_or_json(&format!("{done}\n{}", next_steps(path, &changed)), &json)
+}
+
+fn relocate(path: &Path, hosts: &[Host], printer: &Printer) -> Result<()> {
+    let changed = Changed {
+        added: Vec::new(),
+        updated: ClusterDir::open(path)?.relocate(hosts)?,
+    };
+    let text = format!(
+        "Wrote the new addresses. The cluster uses them once it is restored or recovered there.\n{}",
+        next_steps(path, &changed)
+    );
+    let updated = changed.updated.iter().map(|it| it.to_string_lossy());
+    printer.text_or_json(&text, &json!({ "updated": Vec::from_iter(updated) }))
 }
 
 /// What to copy and to start after a change of the members.

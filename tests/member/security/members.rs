@@ -65,3 +65,20 @@ async fn a_member_that_was_restored_without_its_configuration_gets_its_address_b
     site.start(2);
     site.until_served("admin", 2).await;
 }
+
+#[tokio::test]
+async fn a_member_that_was_recovered_at_a_new_address_can_be_joined() {
+    let mut site = Deployment::running(2).await;
+    (1..=2).for_each(|number| site.kill(number));
+    site.run(&format!("cert relocate cluster m1={}", site.host(4)));
+    site.run("recover --config-file cluster/m1/keystead.yaml --yes");
+    site.start(1);
+    site.until_served("admin", 4).await;
+    site.run(&format!(
+        "cert member cluster {} --replace m2",
+        site.host(3)
+    ));
+    assert!(site.run("member list").contains(&site.peer_url(4)));
+    site.start(3);
+    site.until_served("admin", 3).await;
+}

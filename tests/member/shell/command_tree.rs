@@ -59,6 +59,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (Nothing, "snapshot restore saved --data-dir restored"), (Log, "backup run another"), (Json, "backup list backup"),
     (Json, "backup verify backup"), (Nothing, "backup restore backup --data-dir replayed"), (Failure, "recover --data-dir replayed"),
     (Json, "init cluster 127.0.0.1:1"), (Json, "cert list cluster"), (Json, "cert renew cluster"),
+    (Json, "cert relocate cluster m1=localhost:4379"),
     (Json, "cert rotate-ca cluster prepare"), (Failure, "cert admin cluster"), (Failure, "cert revoke none ann"),
     (Failure, "cert user none ann"), (Failure, "cert member none 127.0.0.1"), (Failure, "cert standby none dr 127.0.0.1"),
     (EtcdctlJson, "alarm list"), (EtcdctlJson, "alarm disarm"), (EtcdctlText, "defrag"), (EtcdctlText, "compaction 2"),

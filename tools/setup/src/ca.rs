@@ -178,13 +178,14 @@ impl CertificateAuthority {
         })
     }
 
-    /// Signs the certificate in `file` again, for the same name and hosts. Without `validity`, it keeps its own. With
-    /// `new_generation` it gets a new key, which is returned with it. Otherwise it keeps its key and its generation, so a
-    /// revoked certificate stays revoked.
+    /// Signs the certificate in `file` again, for the same name, and for its hosts and `more_hosts`. Without `validity`, it
+    /// keeps its own. With `new_generation` it gets a new key, which is returned with it. Otherwise it keeps its key and its
+    /// generation, so a revoked certificate stays revoked.
     pub(crate) fn reissue(
         &self,
         file: &Path,
         usage: Usage,
+        more_hosts: Vec<String>,
         validity: Option<Duration>,
         new_generation: Option<u64>,
     ) -> Result<(String, Option<String>)> {
@@ -200,12 +201,18 @@ impl CertificateAuthority {
                 generation: new_generation.unwrap_or(holder.generation),
             };
             let validity = validity.unwrap_or_else(|| validity_of(old));
+            let mut hosts = hosts(old);
+            for host in more_hosts {
+                if !hosts.contains(&host) {
+                    hosts.push(host);
+                }
+            }
             if new_generation.is_some() {
-                let issued = self.issue(subject, hosts(old), usage, validity)?;
+                let issued = self.issue(subject, hosts, usage, validity)?;
                 return Ok((issued.certificate, Some(issued.key)));
             }
             let key = SubjectPublicKeyInfo::from_der(old.public_key().raw)?;
-            let params = params(subject, hosts(old), validity)?;
+            let params = params(subject, hosts, validity)?;
             Ok((self.sign(params, usage, &key)?, None))
         })
     }

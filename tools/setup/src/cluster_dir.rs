@@ -193,17 +193,12 @@ impl ClusterDir {
     ) -> Result<Contents> {
         let NewMember { name, host, .. } = member;
         let subject = Subject::new(name, generation);
-        // A peer port checks the address that a member connects from, which on loopback is not the one it listens on.
-        let peer_hosts = match host.is_loopback() {
-            true => host.with_loopback(),
-            false => vec![host.address.clone()],
-        };
         let server = self
             .clients
             .issue(subject, host.with_loopback(), Usage::Server, validity)?;
         let peer = self
             .peers
-            .issue(subject, peer_hosts, Usage::Peer, validity)?;
+            .issue(subject, host.peer_names(), Usage::Peer, validity)?;
         let bundle = |authority: &CertificateAuthority, file: &str| match model {
             Some(model) => authority.bundle_keeping(&model.join(file)),
             None => Ok(authority.bundle()),

@@ -20,7 +20,7 @@ const FORCE_NEW_CLUSTER: &str = "force-new-cluster";
 /// The settings of a new cluster.
 pub(crate) const SETTINGS: &str = include_str!("settings.yaml");
 
-/// The keys that differ between members, in the order of the file.
+/// The keys that differ between members.
 const OWN_KEYS: [&str; 9] = [
     "name",
     "advertise-client-urls",
@@ -87,9 +87,14 @@ impl Configuration {
 
     /// Whether a member with another name than `name` has taken over this member's peer URL.
     pub(crate) fn has_lost_address(&self, name: &str) -> bool {
+        self.initial_members()
+            .any(|(other, url)| url == self.peer_url && other != name)
+    }
+
+    /// The names and peer URLs in `initial-cluster`.
+    pub(crate) fn initial_members(&self) -> impl Iterator<Item = (&str, &str)> {
         let entries = self.initial_cluster.iter().flat_map(|it| it.split(','));
-        let mut entries = entries.filter_map(|it| it.trim().split_once('='));
-        entries.any(|(other, url)| url == self.peer_url && other != name)
+        entries.filter_map(|it| it.trim().split_once('='))
     }
 }
 
@@ -118,21 +123,23 @@ impl InitialCluster {
 
 /// Writes the text of a member's file.
 pub(crate) fn text(name: &str, host: &Host, cluster: &InitialCluster) -> String {
+    let mut entries = vec![("name", Some(name.to_owned()))];
+    entries.extend(address_entries(host));
+    entries.extend(cluster.entries());
+    edited("", &entries) + &cluster.settings
+}
+
+/// The entries that follow from a member's address.
+pub(crate) fn address_entries(host: &Host) -> [Entry; 6] {
     let [clients, peers, metrics] = host.listen_urls();
-    let values = [
-        name.to_owned(),
-        host.client_url(),
-        host.peer_url(),
-        clients,
-        peers,
-        metrics,
-        host.client_url(),
-    ];
-    let values = values.into_iter();
-    let values = values.chain(cluster.entries().into_iter().filter_map(|(_, value)| value));
-    let lines = OWN_KEYS.iter().zip(values);
-    let lines = lines.map(|(key, value)| line(key, &value));
-    lines.chain([cluster.settings.clone()]).collect()
+    [
+        ("advertise-client-urls", Some(host.client_url())),
+        ("initial-advertise-peer-urls", Some(host.peer_url())),
+        ("listen-client-urls", Some(clients)),
+        ("listen-peer-urls", Some(peers)),
+        ("listen-metrics-urls", Some(metrics)),
+        ("cors", Some(host.client_url())),
+    ]
 }
 
 /// Changes entries of a member's file, and keeps all else. Returns whether the file has changed.

@@ -60,6 +60,16 @@ pub enum Error {
     /// The member to replace is neither in the cluster nor in the cluster directory.
     #[error("there is no member {0}; `keystead member list` shows all")]
     NoMember(String),
+    /// A new address does not specify a member of the cluster directory.
+    #[error(
+        "specify the member that moves to {host} as NAME={host}, with one of these names: {names}"
+    )]
+    NoMemberToMove {
+        /// The new address.
+        host: String,
+        /// The names of all members.
+        names: String,
+    },
     /// A member has the new one's peer URL.
     #[error("the member {member} has the address {url}; if it is dead, add `--replace {member}`")]
     AddressTaken {

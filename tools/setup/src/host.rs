@@ -95,6 +95,25 @@ impl Host {
         all.map(str::to_owned).collect()
     }
 
+    /// The names in its peer certificate. A peer port checks the address that a member connects from, which on loopback is
+    /// not the one that it listens on.
+    pub(crate) fn peer_names(&self) -> Vec<String> {
+        match self.is_loopback() {
+            true => self.with_loopback(),
+            false => vec![self.address.clone()],
+        }
+    }
+
+    /// Checks that members on the two hosts can run at the same time, and reach each other.
+    pub(crate) fn check_alongside(&self, other: &Host) -> Result<()> {
+        match (self.is_loopback(), other.is_loopback()) {
+            _ if self.shares_a_port_with(other) => Err(Error::SamePort(other.bracketed())),
+            (true, false) => Err(Error::Loopback(self.bracketed())),
+            (false, true) => Err(Error::Loopback(other.bracketed())),
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) fn shares_a_port_with(&self, other: &Host) -> bool {
         let is_same = self.address == other.address
             || [self, other]

@@ -25,6 +25,7 @@ mod files;
 mod host;
 mod listing;
 mod membership;
+mod relocation;
 mod renewal;
 mod revocation;
 mod rotation;

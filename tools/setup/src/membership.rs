@@ -198,17 +198,27 @@ impl Known {
     }
 }
 
-/// A restore without the member's configuration gives it the default peer URL, at which no new member could reach it.
-/// Gives such a member its configured address back.
+/// Gives a member its configured peer URL if no new member could reach it at the listed one. That is the case after a restore
+/// without its configuration, which assigns the default URL, and after a recovery at a new address.
 async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()> {
+    let is_alone = members.iter().filter(|it| it.listed.is_some()).count() == 1;
     for member in members {
-        if let (Some(listed), Some((_, configured))) = (&mut member.listed, &member.dir)
-            && configured.peer_url.starts_with("https://")
+        let (Some(listed), Some((_, configured))) = (&mut member.listed, &member.dir) else {
+            continue;
+        };
+        let has_default = configured.peer_url.starts_with("https://")
             && listed
                 .peer_urls
                 .iter()
-                .all(|url| url.starts_with("http://"))
-        {
+                .all(|url| url.starts_with("http://"));
+        // A member publishes its client URLs at each start, so they show that it runs with this configuration.
+        let has_moved = is_alone
+            && listed.client_urls.contains(&configured.client_url)
+            && !listed
+                .peer_urls
+                .iter()
+                .any(|url| configured.peer_url.split(',').any(|it| it.trim() == url));
+        if has_default || has_moved {
             listed.peer_urls = vec![configured.peer_url.clone()];
             client
                 .update_member(listed.id, listed.peer_urls.clone())

@@ -11,9 +11,10 @@ use crate::ca::{Usage, holder};
 use crate::cluster_dir::{
     CLIENT_CA, ClusterDir, PEER_CA, PEER_CERTIFICATE, REPLICATION_CERTIFICATE, SERVER_CERTIFICATE,
 };
+use crate::configuration::Configuration;
 use crate::error::{Error, Result};
 use crate::files;
-use crate::host::AUTHORITY;
+use crate::host::{AUTHORITY, Host};
 
 /// The certificates that a directory may have: the file, its usage, its issuer, and the file of the issuer's bundle.
 pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 4] = [
@@ -97,7 +98,9 @@ impl ClusterDir {
             let old = holder(&file)?;
             let next = || self.next_generation(&old.name, [old.generation]);
             let generation = renewal.new_keys.then(next).transpose()?;
-            let (certificate, key) = issuer.reissue(&file, usage, renewal.validity, generation)?;
+            let hosts = advertised_hosts(dir, usage);
+            let (certificate, key) =
+                issuer.reissue(&file, usage, hosts, renewal.validity, generation)?;
             renewed.extend(key.map(|key| (file.with_extension("key"), key)));
             renewed.push((file, certificate));
             let bundle = dir.join(bundle);
@@ -108,4 +111,17 @@ impl ClusterDir {
             false => Ok(renewed),
         }
     }
+}
+
+/// The hosts for which a certificate in `dir` must be valid, according to the member's configuration.
+fn advertised_hosts(dir: &Path, usage: Usage) -> Vec<String> {
+    let (urls, names): (_, fn(&Host) -> Vec<String>) = match (usage, Configuration::read(dir)) {
+        (Usage::Server, Ok(it)) => (it.client_url, Host::with_loopback),
+        (Usage::Peer, Ok(it)) => (it.peer_url, Host::peer_names),
+        // A missing or rewritten configuration must not prevent a renewal. The certificate keeps its hosts.
+        (Usage::User, _) | (_, Err(_)) => return Vec::new(),
+    };
+    // The other URLs are those of Unix sockets or without TLS.
+    let hosts = urls.split(',').filter_map(|url| url.parse().ok());
+    hosts.flat_map(|host| names(&host)).collect()
 }

@@ -173,15 +173,8 @@ fn site_name(name: &str) -> Result<&str> {
 /// Checks that a new member can run alongside the members of the other sites, and reach them.
 fn check_place(new: &NewMember, others: &Members) -> Result<()> {
     for (_, other) in others {
-        let Ok(host) = other.client_url.parse::<Host>() else {
-            continue;
-        };
-        if host.shares_a_port_with(&new.host) {
-            return Err(Error::SamePort(host.bracketed()));
-        }
-        if host.is_loopback() != new.host.is_loopback() {
-            let local = if host.is_loopback() { &host } else { &new.host };
-            return Err(Error::Loopback(local.bracketed()));
+        if let Ok(host) = other.client_url.parse() {
+            new.host.check_alongside(&host)?;
         }
     }
     match new.name == new.site {

@@ -67,6 +67,46 @@ fn keys_are_private_and_each_is_in_one_directory_only() {
     }
 }
 
+fn relocate(dir: &TempDir, hosts: &str) -> Result<Vec<PathBuf>> {
+    let hosts = hosts.split(' ').map(str::parse);
+    ClusterDir::open(dir.path())?.relocate(&hosts.collect::<Result<Vec<Host>>>()?)
+}
+
+#[test]
+fn a_relocation_replaces_an_address_everywhere_and_keeps_all_keys_and_users() {
+    let dir = cluster();
+    let before = contents(&dir);
+    for refused in [
+        "new",
+        "m9=new",
+        "m1=a m1=b",
+        "m1=a m2=a",
+        "m1=db2.example.com",
+        "m1=localhost",
+    ] {
+        relocate(&dir, refused).expect_err(refused);
+        assert_eq!(contents(&dir), before, "{refused}");
+    }
+    for changed in [3, 2] {
+        let moved = relocate(&dir, "m1=db2.example.com m2=[fd00::2]:4000");
+        assert_eq!(moved.expect("valid addresses").len(), changed);
+    }
+    let after = contents(&dir);
+    for (file, text) in &after {
+        assert!(!text.contains("10.0.0.1"), "{file:?}");
+        if text.contains("PRIVATE KEY") || file.ends_with("client.crt") {
+            assert_eq!(*text, before[file], "{file:?}");
+        }
+    }
+    let listed =
+        "m1=https://db2.example.com:2380,m2=https://[fd00::2]:4001,m3=https://[fd00::3]:2380";
+    assert!(after[&dir.path().join("m3").join(CONFIGURATION)].contains(listed));
+    assert_eq!(
+        after[&dir.path().join("admin/endpoints")],
+        "https://[fd00::3]:2379\nhttps://db2.example.com:2379\nhttps://[fd00::2]:4000\n"
+    );
+}
+
 #[test]
 fn nothing_is_overwritten_and_a_refusal_writes_nothing() {
     let dir = cluster();
