@@ -95,6 +95,8 @@ pub enum Failpoint {
     AcceptOtherHistory,
     /// `--force-new-cluster` acts at every start.
     ForceAgain,
+    /// A member obeys a removal by another incarnation of its cluster.
+    ObeyAnyRemoval,
     /// A member that was restored alone starts although its configuration lists a cluster.
     AcceptLoneRestore,
     /// An empty member in the start mode `auto` takes a peer that does not respond for an empty one.
@@ -232,6 +234,7 @@ impl Failpoint {
         Failpoint::AcceptOlderCopy,
         Failpoint::AcceptOtherHistory,
         Failpoint::ForceAgain,
+        Failpoint::ObeyAnyRemoval,
         Failpoint::AcceptLoneRestore,
         Failpoint::BootstrapWithoutPeers,
         Failpoint::CountFrozenTime,
@@ -323,6 +326,7 @@ impl Failpoint {
             Failpoint::AcceptOlderCopy => "accept_older_copy",
             Failpoint::AcceptOtherHistory => "accept_other_history",
             Failpoint::ForceAgain => "force_again",
+            Failpoint::ObeyAnyRemoval => "obey_any_removal",
             Failpoint::AcceptLoneRestore => "accept_lone_restore",
             Failpoint::BootstrapWithoutPeers => "bootstrap_without_peers",
             Failpoint::CountFrozenTime => "count_frozen_time",

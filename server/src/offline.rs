@@ -8,6 +8,7 @@ use std::os::unix::fs::symlink;
 use std::path::{self, Path, PathBuf};
 use std::{fs, io};
 
+use keystead_bootstrap::{BootstrapError, other_listed_members};
 use keystead_mvcc::{FlushError, OpenError, Opened, Options, ReadError, Store};
 use keystead_raft as raft;
 use keystead_state::Limits;
@@ -15,7 +16,7 @@ use keystead_storage::data_dir::{DataDir, DataDirError, Identity, Marker};
 use keystead_tls::Revocations;
 
 pub use keystead_mvcc::{Defragmented, HashKv};
-pub use keystead_raft::{Recovery, RecoveryError};
+pub use keystead_raft::{PeerState, Recovery, RecoveryError};
 
 use crate::config::Config;
 use crate::lifecycle::peer_tls;
@@ -59,6 +60,9 @@ pub enum OfflineError {
     /// The member cannot be recovered.
     #[error(transparent)]
     Recovery(#[from] RecoveryError),
+    /// The configured list of members is invalid.
+    #[error(transparent)]
+    InitialCluster(#[from] BootstrapError),
     /// No member has started on the restored directory.
     #[error(
         "data directory {0} has only just been restored, so there is nothing to recover: start its members, or restore again"
@@ -160,13 +164,15 @@ pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
     }
     drop(lock(dir, identity)?);
     let placed = raft::Config::at(dir, identity, Limits::default());
-    Ok(Recovery::prepare(raft::Config {
+    let consensus = raft::Config {
         wal_dir: config.wal_dir.clone(),
         tls: peer_tls::load(config, &Revocations::default()).map_err(OfflineError::Tls)?,
         // The member's quota may be unknown, so the size of its data stands in for it.
         map_bytes: Options::map_for_quota(Some(size_bytes(dir))),
         ..placed
-    })?)
+    };
+    let configured = other_listed_members(&config.bootstrap())?;
+    Ok(Recovery::prepare(consensus, configured)?)
 }
 
 /// Runs `work` on the store while the data directory is locked.

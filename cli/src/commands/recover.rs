@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Args;
 use keystead_config::read_config_file;
 use keystead_server::Config;
-use keystead_server::offline::{self, OfflineError};
+use keystead_server::offline::{self, OfflineError, PeerState};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::data_owner::OwnerGuard;
@@ -45,11 +45,14 @@ impl Recover {
         let recovery =
             offline::prepare_recovery(&config).map_err(|error| failed(explain(&error)))?;
         report("The recovery keeps every write that this member has, and discards:");
-        for (member, is_running) in &recovery.dropped {
+        for (member, state) in &recovery.dropped {
             let (id, name, urls) = (member.id, &member.name, member.peer_urls.join(","));
-            let loss = match is_running {
-                true => "it is running, and has no newer writes",
-                false => "it cannot be reached; writes that only it has are lost",
+            let loss = match state {
+                PeerState::Running(_) => "it is running, and has no newer writes",
+                PeerState::WithoutData => "it is running without data of this cluster",
+                PeerState::Unreachable(error) => {
+                    &format!("it cannot be reached; writes that only it has are lost ({error})")
+                }
             };
             report(&format!("  member {id:x} ({name}, {urls}): {loss}"));
         }

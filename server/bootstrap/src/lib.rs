@@ -18,5 +18,7 @@ pub use config::{
 pub use discovery::{DiscoveryError, RegistryError};
 pub use identify::{PeerPorts, identify};
 pub use ids::added_member_id;
-pub use plan::{Bootstrap, BootstrapError, check_restored, permanent_peer_urls, plan};
+pub use plan::{
+    Bootstrap, BootstrapError, check_restored, other_listed_members, permanent_peer_urls, plan,
+};
 pub use self_signed::SelfSigned;

@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 
 use keystead_proto::etcdserverpb::Member;
+use keystead_raft::advice::{ADD_MEMBER, REPLACE_MEMBER};
 use keystead_raft::{Format, Identity, NewerFormat, Roster};
 use tokio::sync::watch;
 
@@ -43,21 +44,19 @@ pub enum BootstrapError {
     Unmatched(Vec<String>),
     /// The member has run in this cluster before and its data directory is lost.
     #[error(
-        "member {0:x} has already been bootstrapped: if it lost its data directory, remove it and add it again with \
-         --initial-cluster-state=existing"
+        "member {0:x} has already been bootstrapped: if it has lost its data, {REPLACE_MEMBER}"
     )]
     Bootstrapped(u64),
     /// The member was removed from the cluster that it would bootstrap.
     #[error(
-        "member {0:x} is no longer in the cluster that the other members run: add it with `keystead member add`, and start \
-         it with --initial-cluster-state=existing"
+        "member {0:x} is no longer in the cluster that the other members run: {REPLACE_MEMBER}"
     )]
     NotListed(u64),
     /// Another initial member has a cluster with this id.
     #[error(
         "cluster ID mismatch: a member in --initial-cluster already runs cluster {0:x}, so this member would begin a second \
-         one. To join that cluster, run `keystead member add` and start with --initial-cluster-state=existing, or use \
-         --initial-cluster-state=auto on all members. For a new cluster, give all members the same --initial-cluster"
+         one. To add it to that cluster, use --initial-cluster-state=auto on all members, or {ADD_MEMBER}. \
+         For a new cluster, give all members the same --initial-cluster"
     )]
     OtherCluster(u64),
     /// The data were restored as a cluster of one, and `--initial-cluster` lists this many members.
@@ -213,6 +212,18 @@ pub fn permanent_peer_urls(config: &Config) -> Result<Option<Vec<String>>, Boots
         return Ok(None);
     }
     Ok(Some(listed(config)?.into_values().flatten().collect()))
+}
+
+/// The peer URLs of the other members in `--initial-cluster`, by name.
+///
+/// # Errors
+/// The list is invalid.
+pub fn other_listed_members(
+    config: &Config,
+) -> Result<BTreeMap<String, Vec<String>>, BootstrapError> {
+    let mut named = listed(config)?;
+    named.remove(&config.name);
+    Ok(named)
 }
 
 /// Checks the first start on restored data, whose ids are `restored`, against the configured members.

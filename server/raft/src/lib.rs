@@ -28,6 +28,7 @@ macro_rules! failpoint {
     };
 }
 
+pub mod advice;
 mod applying;
 mod callbacks;
 mod checks;
@@ -69,6 +70,6 @@ pub use proposing::priority::Priority;
 pub use serving::PeerListener;
 pub use starting::auto::{EmptyMember, Start};
 pub use starting::open::StartError;
-pub use starting::recovery::{Recovery, RecoveryError};
+pub use starting::recovery::{PeerState, Recovery, RecoveryError};
 pub use starting::restored::first_applied_state;
 pub use status::{Counters, QueueDepth, Status, Unit};

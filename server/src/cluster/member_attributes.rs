@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::RecordKind;
+use keystead_raft::advice::REPLACE_MEMBER;
 use keystead_state::Refusal;
 use prost::Message;
 use tokio::time::{sleep, timeout};
@@ -24,8 +25,7 @@ const NO_LEADER: &str = "no leader yet; check that a majority of the cluster's m
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the data directory belongs to member {owner_id:x} ({owner}), but --name and --initial-advertise-peer-urls are those of \
-     member {id:x} ({name}): were volumes swapped or cloned? Give {name} its own volume back, or else replace it: run \
-     `keystead member remove {id:x}` and `keystead member add`, and start it with an empty data directory"
+     member {id:x} ({name}): were volumes swapped or cloned? Give {name} its own volume back, or else {REPLACE_MEMBER}"
 )]
 pub struct OtherMembersData {
     owner_id: u64,

@@ -13,6 +13,7 @@ use futures::FutureExt as _;
 use keystead_bootstrap::{
     Bootstrap, BootstrapError, DiscoveryError, PeerPorts, identify, permanent_peer_urls,
 };
+use keystead_raft::advice::REPLACE_MEMBER;
 use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
 use keystead_storage::data_dir::{DataDirError, has_set_aside};
@@ -114,8 +115,8 @@ pub enum StartError {
     Interrupted,
     /// Another member reports that this one was removed from the cluster.
     #[error(
-        "the member has been permanently removed from the cluster: its data directory must not be used again; add the \
-         member again with an empty data directory"
+        "the member has been permanently removed from the cluster: its data directory must not be used again. To add \
+         it again, {REPLACE_MEMBER}"
     )]
     Removed,
     /// The data directory belongs to another member of the cluster.

@@ -5,9 +5,11 @@ use std::net::SocketAddr;
 
 use http::Request;
 use keystead_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
-use keystead_tests::{Cluster, Kind, Unary, eventually, free_address, http};
+use keystead_tests::{Cluster, Kind, Unary, eventually, free_address, http, skip_unless_long};
 use tokio::net::TcpStream;
 
+use super::histories::{read, recover, run};
+use super::volumes::stops;
 use super::{TIMING, get, put_eventually};
 
 /// Waits until the first member lists this many voters and no learner, and returns their ids.
@@ -100,4 +102,61 @@ async fn members_with_one_configuration_bootstrap_and_replace_themselves() {
     );
     assert!(std::path::Path::new(&kept).exists());
     cluster.assert_equal().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dropped_member_keeps_its_data_instead_of_joining_the_recovered_one() {
+    let flags = [&TIMING[..], &["--initial-cluster-state", "auto"]].concat();
+    let cluster = Cluster::start_direct(Kind::Keystead, 2, &flags).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    (0..2).for_each(|member| cluster.member(member).kill());
+    assert!(recover(cluster.member(0), &["--yes"]).0);
+    cluster.member(0).restart().await;
+    stops(cluster.member(1), "has left it out").await;
+    cluster.member(0).kill();
+    stops(cluster.member(1), "was stopped for that reason").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_lists_only_itself_joins_the_cluster_that_dials_it() {
+    // On a loaded machine, the leader may not dial within the time for which the member listens.
+    if skip_unless_long() {
+        return;
+    }
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 1, 1, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let listed = cluster.member(0).flag("--initial-cluster").to_owned();
+    cluster.member(1).set_flag("--initial-cluster", &listed);
+    for member in 0..2 {
+        cluster
+            .member(member)
+            .set_flag("--initial-cluster-state", "auto");
+        cluster.member(member).launch();
+    }
+    voters(&cluster, 2).await;
+    put_eventually(&cluster, 1, "k", "kept").await;
+
+    let endpoint = cluster.member(1).address().to_string();
+    let first = cluster.member(0);
+    let remove = ["--endpoints", &endpoint, "member", "remove", "m0"];
+    eventually("the removal", async || {
+        run(&remove);
+        first.ended()
+    })
+    .await;
+    first.kill();
+    first.wipe();
+    let url = first.flag("--initial-advertise-peer-urls");
+    let add = [
+        "--endpoints",
+        &endpoint,
+        "member",
+        "add",
+        "m0",
+        "--peer-urls",
+        url,
+    ];
+    eventually("the addition", async || run(&add).0.then_some(())).await;
+    first.restart().await;
+    assert_eq!(read(&cluster, 0).await.as_deref(), Some("kept"));
 }

@@ -12,13 +12,13 @@ use super::{TIMING, get, put_eventually};
 const OTHER_HISTORY: &str = "has another history than";
 
 /// Runs `keystead`. Returns whether it succeeded, and its stderr.
-fn run(arguments: &[&str]) -> (bool, String) {
+pub(super) fn run(arguments: &[&str]) -> (bool, String) {
     let output = output_of(Command::new(keystead()).args(arguments).env_clear());
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
     (output.status.success(), stderr)
 }
 
-fn recover(server: &Server, flags: &[&str]) -> (bool, String) {
+pub(super) fn recover(server: &Server, flags: &[&str]) -> (bool, String) {
     run(&[&["recover", "--data-dir", server.flag("--data-dir")], flags].concat())
 }
 
@@ -60,7 +60,7 @@ fn restore(server: &mut Server, file: &str) {
     );
 }
 
-async fn read(cluster: &Cluster, member: usize) -> Option<String> {
+pub(super) async fn read(cluster: &Cluster, member: usize) -> Option<String> {
     eventually("a read", async || {
         get(cluster.channel(member), "k", false).await.ok()
     })
@@ -92,8 +92,7 @@ async fn add(cluster: &mut Cluster, member: usize) {
 }
 
 async fn one_founder_and_a_spare(flags: &[&str]) -> Cluster {
-    let cluster =
-        Cluster::prepare_with_spares(Kind::Keystead, 1, 1, &[&TIMING, flags].concat()).await;
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 1, 1, &[&TIMING, flags].concat()).await;
     let mut cluster = cluster.expect("only etcd may be missing");
     cluster.member(0).restart().await;
     put_eventually(&cluster, 0, "k", "old").await;
@@ -249,4 +248,43 @@ async fn a_history_that_an_older_copy_began_is_not_mixed_with_the_original_one()
             .then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_accepts_connections_and_does_not_respond_prevents_a_recovery() {
+    let mut cluster = direct_cluster().await;
+    cluster.member(2).pause();
+    (0..2).for_each(|member| cluster.member(member).kill());
+    let (recovered, said) = recover(cluster.member(0), &["--yes"]);
+    assert!(!recovered && said.contains("cannot be checked"), "{said}");
+    cluster.member(2).kill();
+    assert!(recover(cluster.member(0), &["--yes"]).0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_commands_that_an_emptied_member_advises_replace_it() {
+    let mut cluster = direct_cluster().await;
+    put_eventually(&cluster, 2, "k", "kept").await;
+    cluster.assert_equal().await;
+    let endpoint = cluster.member(0).address().to_string();
+    let emptied = cluster.member(2);
+    emptied.kill();
+    emptied.wipe();
+    stops(emptied, "replace the member").await;
+    let log = emptied.log();
+    for advised in log
+        .split('`')
+        .filter_map(|it| it.strip_prefix("keystead member "))
+    {
+        let mut arguments = vec!["--endpoints", &endpoint, "member"];
+        arguments.extend(advised.split(' ').map(|word| match word {
+            "NAME" => emptied.flag("--name"),
+            "URL" => emptied.flag("--initial-advertise-peer-urls"),
+            word => word,
+        }));
+        eventually(advised, async || run(&arguments).0.then_some(())).await;
+    }
+    emptied.set_flag("--initial-cluster-state", "existing");
+    emptied.restart().await;
+    assert_eq!(read(&cluster, 2).await.as_deref(), Some("kept"));
 }

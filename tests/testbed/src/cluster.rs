@@ -71,6 +71,16 @@ impl Cluster {
         Cluster::configure(kind, founders, spares, Route::Relayed, arguments).await
     }
 
+    /// Like [`Cluster::prepare_with_spares`], without relays, so the peer URL of a stopped member refuses connections.
+    pub async fn prepare_direct(
+        kind: Kind,
+        founders: usize,
+        spares: usize,
+        arguments: &[&str],
+    ) -> Option<Cluster> {
+        Cluster::configure(kind, founders, spares, Route::Direct, arguments).await
+    }
+
     async fn configure(
         kind: Kind,
         founders: usize,

@@ -147,7 +147,7 @@ fn alarms(cluster: &Cluster) -> Vec<Finding> {
     if !names.is_empty() {
         let sentence = format!("The data of {names} is corrupt (alarm CORRUPT), so writes fail.");
         let advice =
-            "Remove the member, add it again with an empty directory, and then disarm the alarm.";
+            "Replace the member with one that has an empty directory, and then disarm the alarm.";
         found.push(Finding::new(Bad, sentence).advise(advice).run(DISARM));
     }
     if alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {

@@ -10,6 +10,7 @@ use keystead_mvcc::{HashKv, ReadError};
 use keystead_state::Reader;
 use tokio::runtime::Builder;
 
+use crate::advice::REPLACE_MEMBER;
 use crate::checks::peer_hashes::{HashAnswer, ask_for_hashes};
 use crate::config::Config;
 
@@ -25,9 +26,7 @@ pub enum CheckError {
         error: ReadError,
     },
     /// Another member's data differ.
-    #[error(
-        "{0:x} found data inconsistency with peers: remove the member, and add it again with an empty data directory"
-    )]
+    #[error("{0:x} found data inconsistency with peers: {REPLACE_MEMBER}")]
     Inconsistent(u64),
     /// The system refused a resource.
     #[error("could not ask the other members for their hashes: {0}")]

@@ -15,6 +15,7 @@ use std::time::Duration;
 use keystead_storage::activity::Activity;
 use keystead_storage::{Position, position_after};
 use openraft::{Instant as _, RaftMetrics, ServerState};
+use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -50,6 +51,8 @@ pub(crate) struct MemberState {
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
     heard_leader: AtomicU64,
+    /// When this member last stopped leading.
+    led_until: Mutex<Option<Instant>>,
     /// The peer URLs of all members.
     pub(crate) addresses: PeerUrls,
     /// Notified when an entry was applied. One task waits for it.
@@ -81,6 +84,7 @@ impl MemberState {
             tails: Tails::default(),
             begun: Instant::now(),
             heard_leader: AtomicU64::new(0),
+            led_until: Mutex::default(),
             addresses: PeerUrls::default(),
             applied_more: Notify::new(),
             term_applied: Notify::new(),
@@ -127,7 +131,9 @@ impl MemberState {
     }
 
     pub(crate) fn set_leading(&self, leading: bool) {
-        self.leading.store(leading, Ordering::Release);
+        if self.leading.swap(leading, Ordering::AcqRel) && !leading {
+            *self.led_until.lock() = Some(Instant::now());
+        }
     }
 
     /// Records the membership in force. In Raft a membership is in force as soon as it is in the log.
@@ -189,6 +195,15 @@ impl MemberState {
     /// Whether this member leads, or has heard from its leader within the election `timeout`.
     pub(crate) fn has_leader(&self, timeout: Duration) -> bool {
         self.leading.load(Ordering::Acquire) || self.leader_silence().is_some_and(|it| it < timeout)
+    }
+
+    /// Whether this member has led, or has heard from a leader, within `period`.
+    pub(crate) fn had_leader_within(&self, period: Duration) -> bool {
+        self.has_leader(period)
+            || self
+                .led_until
+                .lock()
+                .is_some_and(|it| it.elapsed() < period)
     }
 
     /// Whether this member leads, and a quorum acknowledged that less than an election `timeout` ago.

@@ -7,6 +7,7 @@ use keystead_storage::halt::halt;
 
 use super::member_list::ask_each;
 use super::{DIAL_TIMEOUT, Peers};
+use crate::advice::ADD_MEMBER;
 
 /// Exits the process if another one responds as this member.
 pub(crate) async fn run(peers: Peers) {
@@ -25,7 +26,7 @@ pub(crate) async fn run(peers: Peers) {
         }) {
             halt(&format!(
                 "member {me:x} already runs at {url}, so this process has a clone of its data directory. To add a member, \
-                 run `keystead member add` and start it with an empty data directory"
+                 {ADD_MEMBER}"
             ));
         }
     }

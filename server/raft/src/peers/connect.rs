@@ -144,16 +144,17 @@ async fn compare_histories(
     welcome: &Welcome,
 ) -> Result<(), HandshakeError> {
     let histories = &shared.histories;
-    match welcome.claim {
-        _ if welcome.removed => Ok(()),
+    let compared = match welcome.claim {
+        claim if welcome.removed => histories.check_removal(target, claim),
         None if !welcome.refusal.is_empty() => Ok(()),
         Some(claim) if welcome.refusal.starts_with(OTHER_CLUSTER) => {
             histories.resolve(histories.meet_other_cluster(target, claim));
             Ok(())
         }
-        claim => histories.meet(target, claim).await.map_err(|conflict| {
-            histories.resolve(conflict);
-            HandshakeError::Refused(Conflict::REFUSAL.to_owned())
-        }),
-    }
+        claim => histories.meet(target, claim).await,
+    };
+    compared.map_err(|conflict| {
+        histories.resolve(conflict);
+        HandshakeError::Refused(Conflict::REFUSAL.to_owned())
+    })
 }

@@ -56,6 +56,41 @@ pub(super) async fn connect_or(
     }
 }
 
+/// The error that shows that nothing accepts connections at a peer URL within `limit`. `None` if something does, and after
+/// a failure on this host, such as a lack of file descriptors.
+pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Error> {
+    use io::ErrorKind::{
+        AddrNotAvailable, ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound,
+        TimedOut,
+    };
+    let dialling = async {
+        match url.split_once("://") {
+            Some(("unix" | "unixs", path)) => UnixStream::connect(path).await.map(drop),
+            Some((_, authority)) => {
+                // The name of a lost container or pod no longer resolves.
+                let addresses = resolve(authority, None)
+                    .await
+                    .map_err(|error| io::Error::new(NotFound, error))?;
+                connect_tcp(&addresses, None).await.map(drop)
+            }
+            None => Err(io::ErrorKind::Unsupported.into()),
+        }
+    };
+    let dialled = timeout(limit, dialling).await;
+    let error = dialled.unwrap_or_else(|_| Err(TimedOut.into())).err();
+    error.filter(|it| {
+        matches!(
+            it.kind(),
+            AddrNotAvailable
+                | ConnectionRefused
+                | HostUnreachable
+                | NetworkUnreachable
+                | NotFound
+                | TimedOut
+        )
+    })
+}
+
 async fn resolve(authority: &str, fallback: Option<SocketAddr>) -> io::Result<Vec<SocketAddr>> {
     let lookup = lookup_host(authority);
     let Some(fallback) = fallback else {

@@ -19,11 +19,19 @@ use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 
 use super::history_rules::{self as rules, Cause};
+use crate::advice::{KEEP_THIS_HISTORY, REPLACE_MEMBER};
 use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::log_storage::{self, LogReader};
 use crate::member_state::MemberState;
 use crate::types::type_config::{LogId, TypeConfig};
+
+/// For this many election timeouts after it has lost its leader, a member may be part of a majority that is electing the
+/// next one. That allows for several split votes.
+const ELECTION_GRACE_TIMEOUTS: u32 = 10;
+/// How many dropped members must report a leader before a recovered member gives way. A single one may be a former leader
+/// that was frozen, and has not noticed the quorum loss yet.
+const MIN_WITNESSES: usize = 2;
 
 /// What this member knows about its own history and that of the others.
 pub(crate) struct Histories {
@@ -38,6 +46,8 @@ pub(crate) struct Histories {
     observer: Arc<dyn Observer>,
     /// The members whose release knows incarnations, by their last handshake.
     upgraded: Mutex<BTreeSet<u64>>,
+    /// The members that this one has removed, and whose last handshake reported a leader in another history.
+    witnesses: Mutex<BTreeSet<u64>>,
 }
 
 /// Another member has another history, so no message may pass between the two.
@@ -72,6 +82,7 @@ impl Histories {
             member_state,
             observer,
             upgraded: Mutex::default(),
+            witnesses: Mutex::default(),
         }
     }
 
@@ -138,20 +149,51 @@ impl Histories {
         if can_adopt && is_blank && theirs.relation() == Relation::Listed {
             own.set(rules::incarnation(theirs)).await;
         }
-        let mine = self.claim(peer);
-        if rules::conflict(mine, theirs) && !failpoint!(AcceptOtherHistory) {
-            return Err(Conflict {
-                peer,
-                had_leader: mine.has_leader,
-                cause: rules::cause_to_stop(mine, theirs),
-            });
-        }
+        self.compare(peer, theirs)?;
         if can_adopt {
             own.set(rules::incarnation(theirs)).await;
         } else if lacks_incarnations {
             own.set(Incarnation::default()).await;
         }
         Ok(())
+    }
+
+    /// Like [`meet`](Self::meet), if one of the two members has removed the other. Nothing is adopted.
+    ///
+    /// # Errors
+    /// The histories differ, so the removal does not count.
+    pub(crate) fn check_removal(&self, peer: u64, theirs: Option<Claim>) -> Result<(), Conflict> {
+        match theirs {
+            Some(theirs) if !failpoint!(ObeyAnyRemoval) => self.compare(peer, theirs),
+            _ => Ok(()),
+        }
+    }
+
+    fn compare(&self, peer: u64, theirs: Claim) -> Result<(), Conflict> {
+        let mine = self.claim(peer);
+        if !rules::conflict(mine, theirs) || failpoint!(AcceptOtherHistory) {
+            return Ok(());
+        }
+        let cause = rules::cause_to_stop(mine, theirs);
+        let mut witnesses = self.witnesses.lock();
+        witnesses.remove(&peer);
+        let is_certain = match cause {
+            // Once the recovered cluster has grown, stopping one of its members would not end the split brain.
+            Some(Cause::NeedlessRecovery) => {
+                witnesses.insert(peer);
+                witnesses.len() >= MIN_WITNESSES && self.member_state.is_lone_voter()
+            }
+            Some(Cause::Dropped | Cause::OtherIncarnation) if !mine.has_leader => {
+                let grace = ELECTION_GRACE_TIMEOUTS * self.election_timeout;
+                !self.member_state.had_leader_within(grace)
+            }
+            _ => true,
+        };
+        Err(Conflict {
+            peer,
+            had_leader: mine.has_leader,
+            cause: cause.filter(|_| is_certain),
+        })
     }
 
     /// The conflict with a `peer` of another cluster id, if one of the two lists the other with its right member id.
@@ -211,22 +253,23 @@ impl Histories {
             tracing::error!(reason, "this member must join its cluster again");
             return self.observer.removed();
         }
-        // After a restart, it would serve its clients again until it meets that member.
-        if conflict.had_leader
+        // As in etcd, it exits like a removed member. In the start mode `auto`, that would set its data aside, although they
+        // may have writes that the recovered member lacks.
+        if cause == Cause::Dropped && !self.rejoins {
+            tracing::warn!("{reason}. Its data are unchanged. {KEEP_THIS_HISTORY}");
+            return self.observer.removed();
+        }
+        // After a restart, it could serve its clients again until it meets that member.
+        if (conflict.had_leader || cause == Cause::Dropped)
             && let Err(error) = Marker::Diverged.set(&self.data_dir)
         {
             tracing::warn!(%error, "could not record that this member must not serve again");
         }
         halt(&format!(
-            "{reason}. Its data are unchanged. {DIVERGED_ADVICE}"
+            "{reason}. Its data are unchanged. {KEEP_THIS_HISTORY}. To keep those of the others, {REPLACE_MEMBER}"
         ));
     }
 }
-
-/// How an operator ends a conflict of histories.
-pub(crate) const DIVERGED_ADVICE: &str = "To keep the other members' data, move this member's data directory away and \
-    replace the member with `keystead cert member --replace`, or with `keystead member remove` and `keystead member add`. To \
-    keep this member's data instead, stop all other members and run `keystead recover` here";
 
 impl Cause {
     fn text(self) -> &'static str {
@@ -239,6 +282,10 @@ impl Cause {
             }
             Self::OtherIncarnation => {
                 "that member's cluster has a leader, and one of the two was emptied, restored or recovered without the other"
+            }
+            Self::Dropped => "a forced recovery of its cluster has left it out",
+            Self::NeedlessRecovery => {
+                "it was recovered as a cluster of its own, but the other members still have a quorum"
             }
             Self::LostWrites => {
                 "that member leads without writes that this one has applied, so a member that voted for it runs on an older \

@@ -3,6 +3,9 @@
 //!
 //! A cluster that has a leader is never stopped by one that has none, with one exception: a member that was bootstrapped
 //! a second time always gives way to the cluster that it belonged to.
+//!
+//! A removal counts only within one history. Between two histories it is a conflict like any other, because member ids are
+//! derived from addresses, and because a forced recovery removes members without their majority.
 
 use keystead_proto::peer::{Claim, Relation};
 use keystead_storage::data_dir::Incarnation;
@@ -16,6 +19,10 @@ pub(super) enum Cause {
     OlderCopy,
     /// The other member's cluster has a leader and another incarnation.
     OtherIncarnation,
+    /// It has no leader, and a forced recovery of its cluster has left it out.
+    Dropped,
+    /// A forced recovery has left out members that still have a leader.
+    NeedlessRecovery,
     /// The leader of its own incarnation lacks entries that it has applied.
     LostWrites,
     /// It was restored as a cluster of its own, and the others as a cluster that includes it.
@@ -34,21 +41,28 @@ pub(super) fn conflict(mine: Claim, theirs: Claim) -> bool {
 }
 
 /// Whether `other` cannot be the member that `one` knows by its id. A member publishes its client URLs only after its
-/// incarnation has an id, so one that is provisional again has lost that state.
+/// incarnation has an id, so one that is provisional again has lost that state. A restore may assign a removed id again.
 fn disowns(one: Claim, other: Claim) -> bool {
-    one.relation() == Relation::Stranger
-        || one.relation() == Relation::Started && incarnation(other).is_provisional()
+    let is_provisional = incarnation(other).is_provisional();
+    match one.relation() {
+        Relation::Stranger => true,
+        Relation::Started => is_provisional,
+        Relation::Removed => is_provisional && other.origin != Incarnation::EMPTY,
+        Relation::Listed | Relation::Unknown => false,
+    }
 }
 
 /// Why the member that claims `mine` must stop in a [`conflict`]. `None` if it only refuses the other one.
 pub(super) fn cause_to_stop(mine: Claim, theirs: Claim) -> Option<Cause> {
-    // A member that a forced recovery has dropped exits like any removed member.
-    if mine.relation() == Relation::Removed || theirs.relation() == Relation::Removed {
-        return None;
-    }
     // Such a claim may have been overtaken by the log, in which that member has published its URLs since.
     if incarnation(theirs).is_provisional() {
         return None;
+    }
+    if mine.relation() == Relation::Removed {
+        return (theirs.has_leader && lists(theirs)).then_some(Cause::NeedlessRecovery);
+    }
+    if theirs.relation() == Relation::Removed && mine.id != 0 && theirs.origin == mine.id {
+        return (!mine.has_leader).then_some(Cause::Dropped);
     }
     if mine.id != 0 && mine.id == theirs.id {
         return (mine.relation() == Relation::Stranger).then_some(Cause::OlderCopy);
@@ -125,6 +139,9 @@ mod tests {
             ((0, 0, LEADER, Started), (EMPTY, 7, LEADER, Started)),
             // A member that is behind does not know the leader yet.
             ((EMPTY, 7, NO_LEADER, Unknown), (EMPTY, 7, LEADER, Started)),
+            // Its own cluster has removed it.
+            ((EMPTY, 7, LEADER, Started), (EMPTY, 7, LEADER, Removed)),
+            ((EMPTY, 0, NO_LEADER, Listed), (EMPTY, 7, LEADER, Removed)),
         ];
         for (one, other) in pairs {
             assert!(!conflict(claim(one), claim(other)), "{one:?} {other:?}");
@@ -151,7 +168,14 @@ mod tests {
             // Neither is known to be wrong yet.
             ((EMPTY, 7, NO_LEADER, Started), (RESTORED, 0, NO_LEADER, Listed), None),
             ((RESTORED, 0, NO_LEADER, Listed), (RESTORED + 1, 0, NO_LEADER, Listed), None),
-            ((EMPTY, 7, LEADER, Started), (9, 8, LEADER, Removed), None),
+            // A member of incarnation 7 was recovered, with and without a need.
+            ((EMPTY, 7, NO_LEADER, Started), (7, 8, LEADER, Removed), Some(Dropped)),
+            ((7, 8, LEADER, Removed), (EMPTY, 7, LEADER, Started), Some(NeedlessRecovery)),
+            // A restored member has an id that the old cluster once removed.
+            ((RESTORED, 0, NO_LEADER, Listed), (EMPTY, 7, NO_LEADER, Removed), None),
+            ((RESTORED, 0, NO_LEADER, Listed), (RESTORED, 7, NO_LEADER, Removed), None),
+            ((RESTORED, 8, NO_LEADER, Started), (EMPTY, 7, NO_LEADER, Removed), None),
+            ((RESTORED, 0, NO_LEADER, Listed), (EMPTY, 7, LEADER, Removed), Some(OtherIncarnation)),
         ];
         for (one, other, cause) in pairs {
             let (one, other) = (claim(one), claim(other));

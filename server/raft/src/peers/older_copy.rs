@@ -18,6 +18,7 @@ use keystead_storage::halt::halt;
 use keystead_storage::{Position, position_after};
 use parking_lot::Mutex;
 
+use crate::advice::REPLACE_MEMBER;
 use crate::log_storage::{self, LogReader};
 use crate::member_state::MemberState;
 use crate::types::type_config::LogId;
@@ -99,8 +100,7 @@ impl OlderCopyCheck {
         let me = self.me;
         halt(&format!(
             "member {me:x} runs on an older copy of its data: {evidence}. Its volume was restored, cloned or emptied, or has \
-             lost synced writes, so it may have forgotten a vote. Start it on its current data, or else replace it: run \
-             `keystead member remove {me:x}` and `keystead member add`, and start it with an empty data directory"
+             lost synced writes, so it may have forgotten a vote. Start it on its current data, or else {REPLACE_MEMBER}"
         ))
     }
 }

@@ -1,15 +1,16 @@
 //! Serves the peer port of a member that has no data yet and is still looking for its cluster.
 //!
 //! It responds to inquiries with an empty member list, so that other empty members know that it has no cluster. It refuses
-//! all other connections, and notes if one comes from a cluster in which this member has run before.
+//! all other connections, and notes what they reveal about an established cluster.
 
 use std::io;
 use std::sync::Arc;
 
-use keystead_proto::peer::{Hello, Line, Relation, Roster, Welcome};
+use keystead_proto::peer::{Claim, Hello, Line, Relation, Roster, Welcome};
+use keystead_storage::data_dir::Incarnation;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::listener::{HANDSHAKE_TIMEOUT, PeerListener, Port};
 use crate::config::PeerTls;
@@ -27,10 +28,21 @@ pub(crate) struct BootstrapListener {
     responder: Arc<Responder>,
 }
 
+/// What the callers have revealed.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Contacts {
+    /// The id under which an established cluster has dialled this member.
+    pub(crate) listed_as: Option<u64>,
+    /// The id under which the leader of this member's cluster waits for a member that has never run.
+    pub(crate) awaited_as: Option<u64>,
+    /// When a TLS handshake was last refused, by either side. Such a caller may have a cluster.
+    pub(crate) last_tls_refusal: Option<Instant>,
+}
+
 struct Responder {
     cluster_id: u64,
     tls: Option<PeerTls>,
-    former_id: Mutex<Option<u64>>,
+    contacts: Mutex<Contacts>,
 }
 
 impl BootstrapListener {
@@ -43,7 +55,7 @@ impl BootstrapListener {
         let responder = Arc::new(Responder {
             cluster_id,
             tls: tls.cloned(),
-            former_id: Mutex::default(),
+            contacts: Mutex::default(),
         });
         let mut ports = JoinSet::new();
         for listener in listeners {
@@ -53,9 +65,8 @@ impl BootstrapListener {
         Ok(Self { ports, responder })
     }
 
-    /// The id under which a cluster in which this member has run before has dialled it.
-    pub(crate) fn former_id(&self) -> Option<u64> {
-        *self.responder.former_id.lock()
+    pub(crate) fn contacts(&self) -> Contacts {
+        *self.responder.contacts.lock()
     }
 
     /// Returns when the ports are free for consensus. Callers wait in the sockets' backlogs meanwhile.
@@ -82,18 +93,24 @@ impl Responder {
     }
 
     async fn respond(self: Arc<Self>, accepted: Accepted) -> io::Result<()> {
-        let opened = accepted.open(self.tls.as_ref()).await?;
+        let opened = accepted
+            .open(self.tls.as_ref())
+            .await
+            .inspect_err(|error| {
+                // The other kinds come from callers that only test the port.
+                if matches!(
+                    error.kind(),
+                    io::ErrorKind::InvalidData | io::ErrorKind::Other
+                ) {
+                    self.contacts.lock().last_tls_refusal = Some(Instant::now());
+                }
+            })?;
         let OpenConnection {
             mut frames,
             mut writer,
         } = OpenConnection::over(opened.socket);
         let hello: Hello = frames.next().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
-        if hello
-            .claim
-            .is_some_and(|it| it.relation() == Relation::Started)
-        {
-            *self.former_id.lock() = Some(hello.to);
-        }
+        self.contacts.lock().note(&hello, self.cluster_id);
         let response = match hello.line() {
             Line::Inquiry => Welcome {
                 roster: Some(Roster {
@@ -107,5 +124,64 @@ impl Responder {
             )),
         };
         send(&mut writer, &response).await
+    }
+}
+
+impl Contacts {
+    fn note(&mut self, hello: &Hello, cluster_id: u64) {
+        let is_bootstrapping = |it: Claim| (it.origin, it.id) == (Incarnation::EMPTY, 0);
+        if hello.line() == Line::Inquiry || hello.claim.is_some_and(is_bootstrapping) {
+            return;
+        }
+        self.listed_as = Some(hello.to);
+        // Only a leader sends the log.
+        if hello.line() == Line::Log && hello.cluster_id == cluster_id {
+            let is_unpublished = hello
+                .claim
+                .is_some_and(|it| it.relation() == Relation::Listed);
+            self.awaited_as = (is_unpublished && hello.seen.is_none()).then_some(hello.to);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_established_cluster_is_noted_and_only_its_leader_can_offer_an_unused_id() {
+        use Relation::{Listed, Started};
+        const EMPTY: u64 = Incarnation::EMPTY;
+        for (line, cluster_id, claim, expected) in [
+            (Line::Inquiry, 0, None, (None, None)),
+            (Line::Calls, 1, Some((EMPTY, 0, Listed)), (None, None)),
+            (Line::Calls, 1, None, (Some(9), None)),
+            (Line::Calls, 1, Some((50, 0, Listed)), (Some(9), None)),
+            (Line::Calls, 1, Some((EMPTY, 7, Listed)), (Some(9), None)),
+            (Line::Log, 1, Some((EMPTY, 7, Started)), (Some(9), None)),
+            (Line::Log, 2, Some((EMPTY, 7, Listed)), (Some(9), None)),
+            (Line::Log, 1, Some((EMPTY, 7, Listed)), (Some(9), Some(9))),
+        ] {
+            let claim = claim.map(|(origin, id, relation)| Claim {
+                origin,
+                id,
+                relation: relation.into(),
+                ..Claim::default()
+            });
+            let hello = Hello {
+                line: line.into(),
+                cluster_id,
+                to: 9,
+                claim,
+                ..Hello::default()
+            };
+            let mut contacts = Contacts::default();
+            contacts.note(&hello, 1);
+            assert_eq!(
+                (contacts.listed_as, contacts.awaited_as),
+                expected,
+                "{hello:?}"
+            );
+        }
     }
 }

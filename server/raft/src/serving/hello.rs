@@ -48,17 +48,20 @@ impl PeerServer {
     async fn meet(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
         let (agreement, histories) = (&self.shared.agreement, &self.shared.histories);
         let removed = self.context.reader.was_removed(hello.from);
-        // A request for a hash has no claim, and is no Raft message.
-        let conflict = match removed || hello.line() == Line::Hash {
-            true => None,
-            false => histories.meet(hello.from, hello.claim).await.err(),
+        let conflict = match hello.line() {
+            // A request for a hash has no claim, and is no Raft message.
+            Line::Hash => None,
+            _ if removed => histories.check_removal(hello.from, hello.claim).err(),
+            _ => histories.meet(hello.from, hello.claim).await.err(),
         };
+        // An earlier release obeys a removal without comparing the histories.
+        let has_own_leader = conflict.is_some() && hello.claim.is_some_and(|it| it.has_leader);
         let met = match conflict {
             Some(_) => Err(Conflict::REFUSAL.to_owned()),
             None => agreement.meet(hello.from, Format::numbered(hello.newest_format)),
         };
         let response = Welcome {
-            removed,
+            removed: removed && !has_own_leader,
             cluster_format: agreement.in_use().number(),
             seen: self.shared.older_copy_check.seen(hello.from),
             claim: Some(histories.claim(hello.from)),

@@ -125,9 +125,11 @@ async fn open(server: Arc<PeerServer>, accepted: Accepted) -> io::Result<OpenCon
     };
     tracing::warn!(error = refusal, "rejected connection on peer endpoint");
     if let Some(hello) = connection.frames.next::<Hello>().await? {
+        let removed = hello.cluster_id == server.shared.me.cluster_id
+            && server.context.reader.was_removed(hello.from);
         let refused = Welcome {
-            removed: hello.cluster_id == server.shared.me.cluster_id
-                && server.context.reader.was_removed(hello.from),
+            removed,
+            claim: removed.then(|| server.shared.histories.claim(hello.from)),
             ..handshake::welcome(Some(refusal))
         };
         send(&mut connection.writer, &refused).await?;

@@ -1,8 +1,8 @@
 //! The start mode `auto`: a member without data finds out whether to bootstrap a cluster or to join one.
 //!
 //! In each round it asks all members that it knows of, and the leader among them admits it (`membership/automatic.rs`). It
-//! bootstraps only if every initial member responds and none has a cluster. In all other cases it waits. It writes nothing
-//! until it has decided.
+//! bootstraps only if every initial member responds, none has a cluster, and no cluster dials it. In all other cases it
+//! waits. It writes nothing until it has decided.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,7 +17,7 @@ use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::member_list::{Roster, ask_each};
 use crate::serving::PeerListener;
-use crate::serving::bootstrap_listener::BootstrapListener;
+use crate::serving::bootstrap_listener::{BootstrapListener, Contacts};
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
@@ -81,15 +81,13 @@ impl EmptyMember<'_> {
             // The leader need not be an initial member.
             let members = rosters.iter().flatten().flat_map(|it| &it.members);
             learned = members.flat_map(|it| it.peer_urls.clone()).collect();
-            match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
-                Ok(Start::Bootstrap(_))
-                    if self.was_removed || bootstrap_listener.former_id().is_some() =>
-                {
-                    waiting(UNLISTED_CLUSTER)
-                }
-                Ok(Start::Bootstrap(_)) if opened.elapsed() < QUIET_PERIOD => {
-                    waiting("listening for members of an existing cluster");
-                }
+            let decision = match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
+                Ok(Start::Bootstrap(identity)) => self
+                    .check_bootstrap(identity, bootstrap_listener.contacts(), opened)
+                    .map_err(str::to_owned),
+                decision => decision,
+            };
+            match decision {
                 Ok(start) => {
                     bootstrap_listener.close().await;
                     return Ok(start);
@@ -100,7 +98,7 @@ impl EmptyMember<'_> {
         }
     }
 
-    /// Listens briefly for a cluster in which this member has run before. Returns the id that it had there.
+    /// Listens briefly for an established cluster that lists this member. Returns the id that it has there.
     ///
     /// # Errors
     /// The peer ports cannot be served.
@@ -108,9 +106,36 @@ impl EmptyMember<'_> {
         let bootstrap_listener =
             BootstrapListener::open(self.listeners, self.tls, self.cluster_id).await?;
         sleep(SHORT_QUIET_PERIOD).await;
-        let former_id = bootstrap_listener.former_id();
+        let former_id = bootstrap_listener.contacts().listed_as;
         bootstrap_listener.close().await;
         Ok(former_id)
+    }
+
+    /// Checks for a cluster that no initial member has, with the `contacts` since the ports were `opened`. The error is the
+    /// reason to wait.
+    fn check_bootstrap(
+        &self,
+        identity: Identity,
+        contacts: Contacts,
+        opened: Instant,
+    ) -> Result<Start, &'static str> {
+        let is_recent = |at: Instant| at.elapsed() < QUIET_PERIOD;
+        if let Some(member_id) = contacts.awaited_as {
+            Ok(Start::Join(Identity {
+                member_id,
+                ..identity
+            }))
+        } else if self.was_removed || contacts.listed_as.is_some() {
+            Err(UNLISTED_CLUSTER)
+        } else if contacts.last_tls_refusal.is_some_and(is_recent) {
+            Err(
+                "a caller on the peer port may have a cluster, and fails the TLS handshake: check the certificates",
+            )
+        } else if is_recent(opened) {
+            Err("listening for members of an existing cluster")
+        } else {
+            Ok(Start::Bootstrap(identity))
+        }
     }
 
     /// Decides from the response at each peer URL. The error is the reason to wait.

@@ -3,7 +3,8 @@
 //!
 //! Before anything reads the log, it gets one more entry, whose membership contains only this member. All earlier entries
 //! are kept, committed or not, because they may have been acknowledged to a client. The member begins a new incarnation, so
-//! the others, which lack that entry, can never take part in its cluster.
+//! the others, which lack that entry, can never take part in its cluster. Its origin is the id of the former incarnation,
+//! by which they can tell a recovery of their own cluster from an unrelated one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -60,32 +61,50 @@ pub(crate) async fn force(
     applied_state: Option<&AppliedState>,
 ) -> Result<(), ForceError> {
     let dir = &config.data_dir;
-    if wal.last().is_some() || applied_state.is_some() {
-        remove_others(wal, recovered, applied_state, config.identity.member_id).await?;
-        let (origin, id) = (random_id(), random_id());
-        Incarnation { origin, id }.write(dir)?;
+    if let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) {
+        let member_id = config.identity.member_id;
+        let me = membership.get_node(&member_id).cloned();
+        let me = me.ok_or(ForceError::NoMember(member_id))?;
+        let others = membership.nodes().count() - 1;
+        let former = Incarnation::read(dir)?;
+        let origin = match former.id {
+            0 => random_id(),
+            // A repeated recovery leaves out the same members as the first.
+            _ if others == 0
+                && former.origin != Incarnation::EMPTY
+                && Marker::Forced.is_set(dir)? =>
+            {
+                former.origin
+            }
+            id => id,
+        };
+        // This comes first, because the others would obey a removal by their own incarnation.
+        Incarnation {
+            origin,
+            id: random_id(),
+        }
+        .write(dir)?;
+        if others > 0 {
+            remove_others(wal, recovered, last, member_id, me).await?;
+            tracing::warn!(
+                others,
+                "forced a new cluster with this member only; never start the other members again"
+            );
+        }
     }
     Marker::Diverged.clear(dir)?;
     Marker::Removed.clear(dir)?;
     Ok(Marker::Forced.set(dir)?)
 }
 
-/// Removes all members but `member_id`, unless it is the only one already.
+/// Appends a membership of only `member_id` after the `last` entry.
 async fn remove_others(
     wal: &Wal,
     recovered: &mut Recovered,
-    applied_state: Option<&AppliedState>,
+    last: EntryId,
     member_id: u64,
+    me: MemberInfo,
 ) -> Result<(), ForceError> {
-    let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) else {
-        return Ok(());
-    };
-    let me = membership.get_node(&member_id).cloned();
-    let me = me.ok_or(ForceError::NoMember(member_id))?;
-    let others = membership.nodes().count() - 1;
-    if others == 0 {
-        return Ok(());
-    }
     let vote = recovered
         .vote
         .clone()
@@ -103,10 +122,6 @@ async fn remove_others(
     let payload = alone(member_id, me);
     written(|done| wal.append(vec![wal::Entry { id, payload }], done)).await?;
     recovered.vote = Some(vote);
-    tracing::warn!(
-        others,
-        "forced a new cluster with this member only; never start the other members again"
-    );
     Ok(())
 }
 

@@ -16,10 +16,10 @@ use keystead_storage::wal::{self, EntryId, Files, Recovered, Wal};
 use keystead_storage::{Position, position_after};
 use tokio::sync::oneshot;
 
+use crate::advice::{KEEP_THIS_HISTORY, REPLACE_MEMBER};
 use crate::checks::initial::CheckError;
 use crate::config::Config;
 use crate::log_storage;
-use crate::peers::histories::DIVERGED_ADVICE;
 use crate::starting::force_new_cluster::{self, ForceError};
 use crate::types::encoding::{AppliedState, DecodeError};
 use crate::types::type_config::LogId;
@@ -41,7 +41,7 @@ pub enum StartError {
     State(#[from] keystead_state::OpenError),
     /// The store and the log do not match. Starting would lose acknowledged writes.
     #[error(
-        "the store and the log do not match: {0}; restore the member from a backup, or remove it and add it again"
+        "the store and the log do not match: {0}. If this is the only member, restore a backup. If not, {REPLACE_MEMBER}"
     )]
     Mismatch(String),
     /// This release cannot read something that is stored.
@@ -50,10 +50,10 @@ pub enum StartError {
     /// The stored data failed the comparison with the other members.
     #[error(transparent)]
     Check(#[from] CheckError),
-    /// The member has served another history than the cluster that lists it.
+    /// The member was stopped because the rest of its cluster has another history.
     #[error(
-        "this member has another history than the cluster that lists it, and was stopped for that reason. {}",
-        DIVERGED_ADVICE
+        "this member has another history than the rest of its cluster, and was stopped for that reason. \
+         {KEEP_THIS_HISTORY}. To keep those of the others, {REPLACE_MEMBER}"
     )]
     Diverged,
     /// A new cluster could not be forced.

@@ -1,9 +1,11 @@
 //! `keystead recover`: makes a stopped member a cluster of its own, after its cluster has lost the quorum for good.
 //!
-//! It first asks the other members, and refuses if the cluster still has a leader or one of them has more of the log.
+//! It first asks the other members, and refuses if the cluster still has a quorum or one of them has more of the log.
+//! Whatever accepts a connection at a member's address is alive, so the recovery also refuses if it gets no state from there.
 
-use std::net::{TcpStream, ToSocketAddrs as _};
+use std::collections::BTreeMap;
 
+use futures::future::join_all;
 use keystead_proto::etcdserverpb::Member;
 use keystead_storage::blocking::drive;
 use keystead_storage::data_dir::Marker;
@@ -13,15 +15,27 @@ use super::force_new_cluster::{force, in_force};
 use super::open::{self, Parts, StartError};
 use crate::config::Config;
 use crate::peers::DIAL_TIMEOUT;
+use crate::peers::dial::why_unreachable;
 use crate::peers::member_list::{Roster, ask_each};
-use crate::types::member_info::published_members;
+use crate::types::member_info::{is_quorum, published_members};
 
 /// A recovery that has been checked and has changed nothing yet. It keeps the data directory locked.
 pub struct Recovery {
     config: Config,
     parts: Parts,
-    /// The members that the recovery removes, each with whether it is running.
-    pub dropped: Vec<(Member, bool)>,
+    /// The members that the recovery removes.
+    pub dropped: Vec<(Member, PeerState)>,
+}
+
+/// What a recovery has found at the addresses of another member.
+#[derive(Debug)]
+pub enum PeerState {
+    /// A member of this cluster responds.
+    Running(Roster),
+    /// The process that responds has no data of this cluster.
+    WithoutData,
+    /// Nothing accepts a connection. The text is the error.
+    Unreachable(String),
 }
 
 /// Why a member cannot be recovered.
@@ -39,12 +53,24 @@ pub enum RecoveryError {
          cannot start"
     )]
     HasQuorum(String),
-    /// The member at this peer URL runs with TLS, and there is no certificate with which to ask it.
+    /// The other members that are running can elect a leader.
     #[error(
-        "the member at {0} is running, and its state cannot be checked without certificates: use --config-file, or stop \
-         that member"
+        "the cluster has not lost its quorum: a majority of its members is running. If they elect no leader, their logs \
+         have the reason; to recover anyway, stop them one at a time until they are no majority"
     )]
-    Unchecked(String),
+    MajorityRuns,
+    /// A peer URL accepts connections, but does not report a state.
+    #[error(
+        "the member at {url} may be running, and its state cannot be checked: {reason}. It may have a quorum or newer \
+         writes. If the members use TLS, pass --config-file, and renew expired certificates with `keystead cert renew \
+         FOLDER`. If that member is to be dropped, stop whatever listens at its address"
+    )]
+    Unchecked {
+        /// The peer URL.
+        url: String,
+        /// Why there is no state.
+        reason: String,
+    },
     /// The member at this peer URL has a newer log.
     #[error("the member at {0} has newer writes than this one: stop it, and recover it instead")]
     Behind(String),
@@ -53,13 +79,21 @@ pub enum RecoveryError {
 impl Recovery {
     /// Opens the data of a stopped member, and asks the other members for their state. Blocks.
     ///
+    /// `configured` has the peer URLs of the other members in the configuration, by name. They are asked too, because the
+    /// stored members may have moved or have been replaced.
+    ///
     /// # Errors
     /// See [`RecoveryError`].
-    pub fn prepare(config: Config) -> Result<Self, RecoveryError> {
+    pub fn prepare(
+        config: Config,
+        mut configured: BTreeMap<String, Vec<String>>,
+    ) -> Result<Self, RecoveryError> {
         let parts = drive(open::open(&config, None))?;
         let membership =
             in_force(&parts.wal, parts.applied_state.as_ref()).map_err(StartError::from)?;
-        let mut others = membership.map_or(Vec::new(), |it| published_members(&it, &parts.reader));
+        let mut others = membership
+            .as_ref()
+            .map_or(Vec::new(), |it| published_members(it, &parts.reader));
         others.retain(|member| member.id != config.identity.member_id);
         let has_diverged = Marker::Diverged
             .is_set(&config.data_dir)
@@ -68,24 +102,39 @@ impl Recovery {
             return Err(RecoveryError::Alone);
         }
         let last = parts.wal.last().map_or((0, 0), |it| (it.term, it.index));
-        let mut urls = others.iter().flat_map(|it| &it.peer_urls);
-        if let Some(url) = urls.find(|url| config.tls.is_none() && listens_with_tls(url)) {
-            return Err(RecoveryError::Unchecked(url.clone()));
+        for member in &mut others {
+            let mut urls = configured.remove(&member.name).unwrap_or_default();
+            urls.retain(|url| !member.peer_urls.contains(url));
+            member.peer_urls.extend(urls);
         }
-        let running = running_members(&config, &others)?;
+        let peers = Vec::from_iter(
+            others
+                .iter()
+                .map(|it| &it.peer_urls)
+                .chain(configured.values()),
+        );
+        let states = states_of(&config, &peers)?;
+        let running =
+            Vec::from_iter(
+                peers
+                    .iter()
+                    .zip(&states)
+                    .filter_map(|(urls, state)| match state {
+                        PeerState::Running(roster) => Some((urls.join(","), roster)),
+                        _ => None,
+                    }),
+            );
         if let Some((url, _)) = running.iter().find(|(_, it)| it.has_leader) {
             return Err(RecoveryError::HasQuorum(url.clone()));
+        }
+        let ids = Vec::from_iter(running.iter().map(|(_, it)| it.member_id));
+        if membership.is_some_and(|it| is_quorum(it.get_joint_config(), &ids)) {
+            return Err(RecoveryError::MajorityRuns);
         }
         if let Some((url, _)) = running.iter().find(|(_, it)| it.last > last) {
             return Err(RecoveryError::Behind(url.clone()));
         }
-        let with_state = |member: Member| {
-            let is_running = running
-                .iter()
-                .any(|(url, _)| member.peer_urls.contains(url));
-            (member, is_running)
-        };
-        let dropped = others.into_iter().map(with_state).collect();
+        let dropped = others.into_iter().zip(states).collect();
         Ok(Self {
             config,
             parts,
@@ -109,27 +158,41 @@ impl Recovery {
     }
 }
 
-fn listens_with_tls(url: &str) -> bool {
-    let authority = url.strip_prefix("https://");
-    let addresses = authority.and_then(|it| it.to_socket_addrs().ok());
-    addresses
-        .is_some_and(|mut all| all.any(|it| TcpStream::connect_timeout(&it, DIAL_TIMEOUT).is_ok()))
-}
-
-/// The peer URLs at which a member of this cluster responds, with the responses.
-fn running_members(
-    config: &Config,
-    others: &[Member],
-) -> Result<Vec<(String, Roster)>, StartError> {
-    let urls = Vec::from_iter(others.iter().flat_map(|it| it.peer_urls.clone()));
+/// Asks all `peers` at once, each at all of its URLs.
+fn states_of(config: &Config, peers: &[&Vec<String>]) -> Result<Vec<PeerState>, RecoveryError> {
     let runtime = Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(StartError::Thread)?;
-    let rosters = runtime.block_on(ask_each(&urls, config.tls.as_ref(), None, DIAL_TIMEOUT));
+    let states = runtime.block_on(join_all(peers.iter().map(|urls| state_of(config, urls))));
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
-    let responses = urls.into_iter().zip(rosters);
-    let responses = responses.filter_map(|(url, roster)| Some((url, roster.ok()?)));
-    let is_member =
-        |it: &Roster| it.cluster_id == config.identity.cluster_id && !it.members.is_empty();
-    Ok(responses.filter(|(_, it)| is_member(it)).collect())
+    states.into_iter().collect()
+}
+
+async fn state_of(config: &Config, urls: &[String]) -> Result<PeerState, RecoveryError> {
+    let responses = ask_each(urls, config.tls.as_ref(), None, DIAL_TIMEOUT).await;
+    let (mut rosters, mut errors) = (Vec::new(), Vec::new());
+    for (url, response) in urls.iter().cloned().zip(responses) {
+        match response {
+            Ok(it) if it.cluster_id != config.identity.cluster_id || it.members.is_empty() => {}
+            Ok(it) if it.member_id == 0 => {
+                let reason = "it runs an earlier release".to_owned();
+                return Err(RecoveryError::Unchecked { url, reason });
+            }
+            Ok(roster) => rosters.push(roster),
+            Err(reason) => match why_unreachable(&url, DIAL_TIMEOUT).await {
+                Some(error) => errors.push(error.to_string()),
+                None => return Err(RecoveryError::Unchecked { url, reason }),
+            },
+        }
+    }
+    Ok(
+        match rosters
+            .into_iter()
+            .max_by_key(|it| (it.has_leader, it.last))
+        {
+            Some(roster) => PeerState::Running(roster),
+            None if errors.is_empty() => PeerState::WithoutData,
+            None => PeerState::Unreachable(errors.join("; ")),
+        },
+    )
 }

@@ -13,7 +13,8 @@ use super::names::{INCARNATION, INCARNATION_DRAFT, MEMBER};
 /// that does not know it yet: it has just been added, or an earlier release wrote its data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Incarnation {
-    /// What the first members began with: [`Self::EMPTY`], a digest of restored data, or else a random number.
+    /// What the first members began with: [`Self::EMPTY`], a digest of restored data, the id of the incarnation that
+    /// was recovered, or else a random number.
     pub origin: u64,
     /// The random number that the first leader chose, or 0 until then. The incarnation never changes once it has one,
     /// except by a forced recovery.

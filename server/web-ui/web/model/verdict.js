@@ -182,7 +182,7 @@ function* alarms({ members, status }) {
     yield {
       tone: "bad",
       sentence: `The data of ${list(corrupt.map(({ member }) => nameOf(members, member)))} is corrupt (alarm CORRUPT), so writes fail.`,
-      advice: "Remove the member, add it again with an empty directory, and then disarm the alarm.",
+      advice: "Replace the member with one that has an empty directory, and then disarm the alarm.",
       commands: ["keystead alarm disarm"],
     };
   }
