@@ -53,6 +53,15 @@ def test_a_cluster_without_a_quorum_is_recovered_from_its_last_member(cluster: S
     check_the_result(cluster, {"m1", "m4", "m5"})
 
 
+def test_a_lost_cluster_is_restored_at_new_addresses(cluster: Site) -> None:
+    cluster.background(f"{ADMIN} backup run backup 2> log")
+    wait_for_success(cluster, "keystead backup verify backup")
+    cluster.lose(*HOSTS[:3])
+    cluster.follow(SECTIONS["New addresses"])
+    cluster.follow(SECTIONS["All members are lost"].replace("10.0.0.", "10.0.0.1"))
+    check_the_result(cluster, {"m1", "m2", "m3"})
+
+
 def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
     standbys = HOSTS[-3:]
     cluster.run(f"keystead cert standby cluster dr {' '.join(standbys)}")
