@@ -5,6 +5,7 @@ import shutil
 import subprocess
 import time
 from math import inf
+from pathlib import Path
 
 from cluster import Cluster
 from ledger import NO_LAG, BrokenRule, Ledger, Write
@@ -86,11 +87,7 @@ class BackupAgent:
                 raise BrokenRule(NO_LAG, f"the state of {' '.join(self._oldest)} is gone: {restore.stderr}")
 
     def restore(self, *flags: str) -> subprocess.CompletedProcess[str]:
-        """Restores the newest state. Of several histories, it chooses the newest, which the refusal lists first."""
-        command = keystead("backup", "restore", self.place, *flags)
-        restore = run(command)
-        choice = re.search(r"--chain (\w+)  ends with", restore.stderr)
-        return run([*command, "--chain", choice[1]]) if choice else restore
+        return restore_newest(self.place, *flags)
 
     def _restore(self) -> Write | str:
         """Returns the restored write, or the error."""
@@ -109,3 +106,11 @@ class BackupAgent:
             chain, revision = re.findall(r"chain (\w+) up to revision (\d+)", restore.stderr)[0]
             self._oldest = ["--chain", chain, "--revision", revision]
         return self._ledger.identify(state, "the backup", NO_LAG)
+
+
+def restore_newest(place: Path, *flags: object) -> subprocess.CompletedProcess[str]:
+    """Restores the newest state. Of several histories, it chooses the newest, which the refusal lists first."""
+    command = keystead("backup", "restore", place, *flags)
+    restore = run(command)
+    choice = re.search(r"--chain (\w+)  ends with", restore.stderr)
+    return run([*command, "--chain", choice[1]]) if choice else restore

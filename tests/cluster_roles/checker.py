@@ -42,7 +42,7 @@ class Run:
 def main() -> None:
     options = parse_options()
     if not FAKETIME:
-        skip("jumps of the clock: libfaketime is missing")
+        skip("jumps of the clock and expired certificates: libfaketime is missing")
     if not HAS_ETCD:
         skip("etcd as a source: tests/oracle/build has not built it")
     runs = chosen_runs(options)

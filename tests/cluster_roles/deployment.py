@@ -2,17 +2,19 @@
 
 import contextlib
 import json
+import re
 import shutil
 import signal
 import ssl
 import subprocess
+import tempfile
 from http import HTTPStatus
 from http.client import HTTPException, HTTPSConnection
 from pathlib import Path
 
 from gateway import Json
 from ledger import PREFIX, PROGRESS, BrokenRule
-from programs import Machine, keystead, run
+from programs import FAKETIME, Machine, keystead, run
 from testbed import free_port
 
 USER = "app"
@@ -31,6 +33,8 @@ class Deployment:
     def __init__(self, machine: Machine) -> None:
         self.directory = machine.directory / "cluster"
         self.profile = self.directory / USER
+        # Whether the members have the start mode `auto`.
+        self.is_auto = False
 
     def as_admin(self, *arguments: object) -> list[str]:
         return keystead(*TIMEOUTS, "--profile", self.directory / "admin", *arguments)
@@ -44,6 +48,17 @@ class Deployment:
 
     def password(self) -> str:
         return (self.profile / "password").read_text().strip()
+
+    def renew(self, volume: Path, expired: bool) -> None:
+        """Renews the certificates on a volume, whose member may have left the directory."""
+        with tempfile.TemporaryDirectory(dir=self.directory.parent) as name:
+            copy = Path(name)
+            shutil.copytree(self.directory / "authority", copy / "authority")
+            shutil.copytree(volume, copy / "member", ignore=shutil.ignore_patterns("data"))
+            clock = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-400d"] if expired else []
+            run([*clock, *keystead("cert", "renew", copy)]).check_returncode()
+            for file in ("server.crt", "peer.crt"):
+                (copy / "member" / file).replace(volume / file)
 
     def provision(self, endpoint: str) -> None:
         """Creates the application's user in a cluster that lacks it, as a provisioning script would."""
@@ -61,12 +76,10 @@ class Host:
 
     def __init__(self, name: str, machine: Machine, deployment: Deployment) -> None:
         self.name = name
+        self.ip = "127.0.0.1"
         # For clients, peers and metrics.
         first_port = free_port(3)
         self.ports = range(first_port, first_port + 3)
-        self.address = f"127.0.0.1:{self.ports[0]}"
-        self.endpoint = f"https://{self.address}"
-        self.peer_url = f"https://127.0.0.1:{self.ports[1]}"
         self.directory = machine.directory / name
         self.config = self.directory / "keystead.yaml"
         self.data = self.directory / "data"
@@ -75,6 +88,8 @@ class Host:
         self.is_frozen = False
         # It was killed, and has not served a read since.
         self.has_crashed = False
+        # What it logged when it last exited by itself.
+        self.last_error = ""
         self._machine = machine
         self._deployment = deployment
         self._process: subprocess.Popen[str] | None = None
@@ -87,6 +102,18 @@ class Host:
     @property
     def runs(self) -> bool:
         return self._process is not None
+
+    @property
+    def address(self) -> str:
+        return f"{self.ip}:{self.ports[0]}"
+
+    @property
+    def endpoint(self) -> str:
+        return f"https://{self.address}"
+
+    @property
+    def peer_url(self) -> str:
+        return f"https://{self.ip}:{self.ports[1]}"
 
     def install(self, origin: Path) -> None:
         """Replaces the whole volume with a copy of a directory."""
@@ -101,11 +128,17 @@ class Host:
         shutil.copytree(self.directory, target)
         self.freeze(self.is_frozen)
 
+    def move(self, ip: str) -> None:
+        self.kill()
+        self.ip, self._connection = ip, None
+
     def wipe(self) -> None:
         self.kill()
         shutil.rmtree(self.data, ignore_errors=True)
 
     def start(self) -> None:
+        if self._deployment.is_auto:
+            self.config.write_text(re.sub("(?m)^(initial-cluster-state:).*", r"\1 auto", self.config.read_text()))
         self._process = self._machine.serve(self.name, keystead("serve", "--config-file", self.config))
 
     def freeze(self, is_frozen: bool) -> None:
@@ -130,7 +163,8 @@ class Host:
         if code < 0 or any("panicked" in line for line in lines):
             raise BrokenRule(PROGRESS, f"{self} has crashed: {[line for line in lines if 'panicked' in line] or code}")
         causes = [line for line in lines[-10:] if '"level":"error"' in line or "removed" in line]
-        return f"exit {code}: {(causes or lines)[-1]}"
+        self.last_error = (causes or lines)[-1]
+        return f"exit {code}: {self.last_error}"
 
     def call(self, method: str, **request: object) -> Json | None:
         """Calls the JSON gateway as the application. Returns `None` if the call has failed."""

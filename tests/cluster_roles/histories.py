@@ -10,7 +10,7 @@ from itertools import combinations
 
 from deployment import USER, Deployment, Host
 from gateway import Json, prefixed, state_of, transaction
-from ledger import NO_LOSS, NO_SPLIT, ONE_HISTORY, PREFIX, BrokenRule, Write
+from ledger import MAJORITY, NO_LOSS, NO_SPLIT, ONE_HISTORY, PREFIX, BrokenRule, Write
 from observer import Observer
 from programs import Machine
 
@@ -58,6 +58,8 @@ class Histories(Observer):
         self.volumes = {host: Volume(first, self.ledger.empty) for host in [*self.hosts, self.spare]}
         # The hosts that have responded to the last read.
         self.serving: set[Host] = set()
+        # A healthy majority that the operator leaves alone until the next repair is complete.
+        self.protected: set[Host] = set()
         self._written_in = {self.ledger.empty: first}
 
     def new_volume(self, head: Write) -> Volume:
@@ -80,6 +82,8 @@ class Histories(Observer):
     def _read(self, host: Host) -> Write | None:
         if reason := host.exit_reason():
             self.note(f"    {host} has stopped with {reason}")
+            if host in self.protected:
+                raise BrokenRule(MAJORITY, f"{host} has stopped with {reason}")
             self.counts["members that stopped themselves"] += 1
             self.volumes[host].is_removed |= "permanently removed" in reason
             # On a loaded machine, a new member may give up joining. A service manager would start it again.
@@ -118,6 +122,8 @@ class Histories(Observer):
         """Raft cannot keep a write if the volumes that stored it have lost it. `check` then demands an alert."""
         volume = self.volumes[host]
         loss = f"{volume.history.tip} was acknowledged, but {host} serves {head} without it"
+        if host in self.protected:
+            raise BrokenRule(MAJORITY, loss)
         is_known = any(it.history.is_accident and it.history.tip is head for it in self.volumes.values())
         has_joined_accident = self._written_in[head].is_accident and self._written_in[head].tip is head
         is_explained = any(one.runs and it.has_forgotten for one, it in self.volumes.items())
@@ -141,6 +147,13 @@ class Histories(Observer):
         heads = {host: head for host in self.hosts if (head := self._read(host))}
         pairs = combinations(heads.items(), 2)
         return [(one, other) for (one, a), (other, b) in pairs if not a.includes(b) and not b.includes(a)]
+
+    def majority(self) -> set[Host]:
+        """The hosts that serve one history as members of one cluster, if there are at least two."""
+        statuses = {host: it for host in self.hosts if host in self.serving and (it := host.call("maintenance/status"))}
+        splits = self.splits()
+        pairs = [pair for pair in combinations(statuses, 2) if pair not in splits]
+        return {host for one, other in pairs if are_colleagues(statuses[one], statuses[other]) for host in (one, other)}
 
     def _diverged_members(self) -> str | None:
         for one, other in self.splits():

@@ -19,6 +19,8 @@ NO_LAG = "no lag means that the newest state can be restored"
 ONE_HISTORY = "members that form one cluster have one history"
 NO_SPLIT = "the endpoints of one profile never serve two histories without an error or an alert"
 NO_LOSS = "no acknowledged write is discarded, except by a command that says so and runs once"
+MAJORITY = "a healthy majority keeps running, with all its writes, whatever is done to the other member"
+BACKED_UP = "a repaired cluster is backed up again"
 PROGRESS = "what should work does work"
 
 

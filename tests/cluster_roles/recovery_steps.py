@@ -3,22 +3,29 @@
 A step's first word names a method of `RecoverySteps`, and the others are its arguments.
 """
 
+import re
+import shutil
 import signal
 import subprocess
 from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path
 
 from deployment import FORCE, SETTINGS, USER, Host
 from gateway import Json
 from histories import Histories, Volume
-from ledger import PREFIX, PROGRESS, BrokenRule, Write
+from ledger import MAJORITY, NO_LOSS, PREFIX, PROGRESS, BrokenRule, Write
 from programs import TIMEOUT_SECS, keystead, run
+from recovery_backup import RecoveryBackup
 
 BUMP = ["--bump-revision=1000000000", "--mark-compacted"]
 # How long the operator waits for members before it treats them as lost. If that is too short, it only repairs more.
 DIAGNOSIS_SECS = 5
 # Each round of a repair recovers the cluster or replaces one member.
 REPAIR_ROUNDS = 12
+REPLACE = "cert member FOLDER HOST --replace NAME"
+# A file that marks a volume whose certificates have expired, also in its copies.
+EXPIRED = "expired"
 
 
 class RecoverySteps:
@@ -28,6 +35,9 @@ class RecoverySteps:
         self.copies: dict[Host, Volume] = {}
         self._deployment = world.deployment
         self._volumes = world.volumes
+        self._backup = RecoveryBackup(world)
+        # The write that the cluster must have after the next repair.
+        self._kept = world.ledger.empty
 
     def take(self, step: str) -> None:
         """`kill a b` stands for `kill a, kill b`, but no read comes between the two."""
@@ -42,7 +52,8 @@ class RecoverySteps:
 
     # Procedures
 
-    def init(self) -> None:
+    def init(self, mode: str = "") -> None:
+        self._deployment.is_auto = mode == "auto"
         hosts, directory = self.world.hosts, self._deployment.directory
         self._must(run(keystead("init", directory, *(host.address for host in hosts))))
         for number, host in enumerate(hosts, start=1):
@@ -54,6 +65,10 @@ class RecoverySteps:
         user = ["cert", "user", directory, USER, "--prefix", PREFIX, "--gateway"]
         self._must(run(self._deployment.as_admin(f"--command-timeout={TIMEOUT_SECS}s", *user)))
         self.world.expect(lambda: all(self._volumes[host].head.parent for host in hosts), "the cluster does not start")
+
+    def backup(self) -> None:
+        """Starts the backup agent if necessary, and checks that it stores new writes."""
+        self._backup.check()
 
     def save(self, host: Host) -> None:
         file, head = self.world.machine.directory / f"snapshot-{len(self.snapshots)}.db", self._volumes[host].head
@@ -67,14 +82,48 @@ class RecoverySteps:
         target = ["--data-dir", host.data] if how == "alone" else ["--config-file", host.config]
         self._must(run(keystead("snapshot", "restore", file, *target, *BUMP)))
         self._volumes[host] = replace(self.world.new_volume(head), is_restored_alone=how == "alone")
+        self._backup.may_be_unrelated |= not self.world.protected
         self.world.counts["restores"] += 1
+
+    def rebuild(self, where: str = "") -> None:
+        """Loses all hosts of a healthy cluster, and restores its backup, perhaps `elsewhere`."""
+        file = self.world.machine.directory / f"snapshot-{len(self.snapshots)}.db"
+        head = self._volumes[self.world.hosts[0]].head
+        self.backup()
+        self.take("move a b c" if where == "elsewhere" else "kill a b c")
+        self._must(self._backup.extract(file))
+        self.snapshots.append((file, head))
+        self._restore_all()
+        self._backup.may_be_unrelated = False
+
+    def move(self, host: Host) -> None:
+        """Attaches the volume to a host with a new address, and copies the changed files to all hosts."""
+        directory = self._deployment.directory
+        host.move(str(ip_address(host.ip) + 1))
+        self._must(run(keystead("cert", "relocate", directory, f"{host.member}={host.address}")))
+        for each in self.world.hosts:
+            shutil.copytree(directory / each.member, each.directory, dirs_exist_ok=True)
+        self.world.counts["new addresses"] += 1
+
+    def renew(self, host: Host) -> None:
+        if (host.directory / EXPIRED).exists():
+            self._deployment.renew(host.directory, expired=False)
+            (host.directory / EXPIRED).unlink()
 
     def recover(self, host: Host) -> bool:
         self.stop(host)
         # Without reads in the meantime, so that `others` is what the command has seen.
-        command = run(keystead("recover", "--config-file", host.config, "--yes"))
+        recover = keystead("recover", "--config-file", host.config, "--yes")
+        command = run(recover)
+        if "to recover anyway, stop" in command.stderr and not self.world.protected:
+            self.world.record(command)
+            self.stop(next(other for other in self.world.hosts if other is not host))
+            command = run(recover)
         if not self.world.record(command):
             return False
+        # A reverted or restored volume may belong to a cluster with another id, of which the majority has no data.
+        if self.world.protected and "without data of this cluster" not in command.stderr:
+            raise BrokenRule(MAJORITY, f"{host} was recovered although the others have a quorum")
         head = self._volumes[host].head
         for other in self.world.hosts:
             theirs = self._volumes[other].head
@@ -89,40 +138,56 @@ class RecoverySteps:
         self.stop(host)
         host.config.write_text(host.config.read_text().replace(FORCE, "") + FORCE)
 
-    def replace(self, host: Host, old: str = "") -> None:
+    def replace(self, host: Host, old: str = "", command: str = REPLACE) -> None:
         """Puts a new member on the host, in the place of its own or the `old` one."""
         host.kill()
         directory, before = self._deployment.directory, self._deployment.members()
-        if self._operate(
-            self._deployment.as_admin("cert", "member", directory, host.address, "--replace", old or host.member)
-        ):
+        values = {"FOLDER": directory, "HOST": host.address, "NAME": old or host.member}
+        if self._operate(self._deployment.as_admin(*(values.get(word, word) for word in command.split()))):
             (host.member,) = self._deployment.members() - before
             self.reinstall(host)
             self._volumes[host] = self.world.new_volume(self.world.ledger.empty)
             self.world.counts["replacements"] += 1
             self.start(host)
 
+    def obey(self, host: Host) -> None:
+        """Runs the command that the member has advised for this kind of cluster when it exited."""
+        advice = re.search(r"`keystead init`, run `keystead (.*?)`", host.last_error)
+        if not advice:
+            raise BrokenRule(PROGRESS, f"{host} advises no command: {host.last_error}")
+        self.replace(host, command=advice[1])
+
     def reinstall(self, host: Host) -> None:
         """Copies the member's directory to an empty volume."""
         host.install(self._deployment.directory / host.member)
-        self.wipe(host)
+        self.world.forget(host, Volume(self._volumes[host].history, self.world.ledger.empty))
 
     def repair(self) -> None:
-        """Follows the guide until three members serve one history, and `keystead status` agrees."""
-        hosts = self.world.hosts
-        self.world.spare.kill()
+        """Follows the guide until three members serve one history, `keystead status` agrees, and the backup continues.
+
+        A majority that serves at any time of the repair is protected from then on, so the result has all its writes.
+        """
+        world, hosts = self.world, self.world.hosts
+        world.spare.kill()
         for host in hosts:
             host.freeze(False)
+            self.renew(host)
             self.start(host)
         for _ in range(REPAIR_ROUNDS):
-            self.world.wait(lambda: all(host in self.world.serving or not host.runs for host in hosts), DIAGNOSIS_SECS)
-            self.world.look()
+            world.wait(lambda: all(host in world.serving or not host.runs for host in hosts), DIAGNOSIS_SECS)
+            world.look()
             self.check()
-            for _, other in self.world.splits():
-                self.take(f"stop {other}")
-            serving = [host for host in hosts if host in self.world.serving]
-            if serving == hosts and self.world.record(self._deployment.status("admin")):
-                self.world.counts["repairs"] += 1
+            world.protected = world.protected or world.majority()
+            for one, other in world.splits():
+                self.take(f"stop {one if other in world.protected else other}")
+            world.expect(lambda: world.protected <= world.serving, "the majority does not serve")
+            serving = [host for host in hosts if host in world.serving]
+            if serving == hosts and world.record(self._deployment.status("admin")):
+                if not self._volumes[hosts[0]].head.includes(self._kept):
+                    raise BrokenRule(NO_LOSS, f"the repaired cluster lacks {self._kept}")
+                self.backup()
+                world.protected, self._kept = set(), world.ledger.empty
+                world.counts["repairs"] += 1
                 return
             if not serving:
                 self._regain_quorum()
@@ -135,6 +200,9 @@ class RecoverySteps:
     def start(self, host: Host) -> None:
         if host.runs:
             return
+        if self._deployment.is_auto and self._volumes[host].is_removed:
+            # The member sets its data aside, and joins again.
+            self._volumes[host] = self.world.new_volume(self.world.ledger.empty)
         volume = self._volumes[host]
         if FORCE in host.config.read_text() and not volume.was_forced:
             forced = self.world.new_volume(volume.head)
@@ -154,7 +222,15 @@ class RecoverySteps:
     def thaw(self, host: Host) -> None:
         host.freeze(False)
 
+    def expire(self, host: Host) -> None:
+        """Stops the member, and lets its certificates expire."""
+        self.stop(host)
+        self._deployment.renew(host.directory, expired=True)
+        (host.directory / EXPIRED).touch()
+        self.world.counts["expired certificates"] += 1
+
     def wipe(self, host: Host) -> None:
+        self._backup.may_be_unrelated |= not self.world.protected
         host.wipe()
         self.world.forget(host, Volume(self._volumes[host].history, self.world.ledger.empty))
 
@@ -164,13 +240,14 @@ class RecoverySteps:
 
     def revert(self, host: Host) -> None:
         """Takes the volume back to its last copy, as the restore of a virtual machine does."""
+        self._backup.may_be_unrelated |= not self.world.protected
         host.install(self._copy_of(host))
         self.world.forget(host, self.copies[host])
 
     def clone(self, host: Host) -> None:
         """Starts a copy of the volume at the spare address."""
         spare = self.world.spare
-        spare.kill()
+        spare.move(host.ip)
         host.copy_to(spare.directory)
         config = spare.config.read_text()
         for old, new in zip(host.ports, spare.ports, strict=True):
@@ -180,6 +257,13 @@ class RecoverySteps:
         self.start(spare)
 
     # Waiting and checking
+
+    def keep(self) -> None:
+        """Demands that the next repair keeps all writes that were acknowledged so far."""
+        self._kept = max((self._volumes[host].head for host in self.world.hosts), key=lambda it: it.number)
+
+    def protect(self, host: Host) -> None:
+        self.world.protected.add(host)
 
     def pause(self, secs: str) -> None:
         self.world.wait(lambda: False, float(secs))
@@ -207,8 +291,11 @@ class RecoverySteps:
                 self.take(f"until {host} either")
                 return
         if not self.world.wait(lambda: self.world.serving, DIAGNOSIS_SECS):
-            for step in ("reinstall a b c", "restore a b c", "start a b c", "until a b c serves"):
-                self.take(step)
+            self._restore_all()
+
+    def _restore_all(self) -> None:
+        for step in ("reinstall a b c", "restore a b c", "start a b c", "until a b c serves"):
+            self.take(step)
 
     def _replace_one(self, lost: list[Host], survivor: Host) -> None:
         members: list[Json] = (survivor.call("cluster/member/list") or {}).get("members", [])
