@@ -10,6 +10,7 @@ mod keys;
 mod password;
 mod simple;
 mod tokens;
+mod verified;
 
 pub use algorithm::Algorithm;
 pub(crate) use caller::Caller;

@@ -8,6 +8,8 @@ use std::thread;
 use tokio::sync::{Semaphore, TryAcquireError};
 use tokio::task::spawn_blocking;
 
+use super::verified::VerifiedPasswords;
+
 /// The lowest cost of bcrypt.
 pub const MIN_BCRYPT_COST: u32 = 4;
 /// The highest cost of bcrypt.
@@ -29,6 +31,7 @@ pub(crate) struct Passwords {
     admission: Arc<Semaphore>,
     /// One permit for each operation that runs.
     workers: Arc<Semaphore>,
+    verified: Arc<VerifiedPasswords>,
 }
 
 /// Why a password was neither hashed nor verified.
@@ -51,6 +54,7 @@ impl Passwords {
             cost,
             admission: Arc::new(Semaphore::new(MAX_WAITING + at_once)),
             workers: Arc::new(Semaphore::new(at_once)),
+            verified: Arc::new(VerifiedPasswords::new()),
         }
     }
 
@@ -68,14 +72,19 @@ impl Passwords {
     }
 
     /// Returns true if the hash belongs to this password. Returns false for an invalid hash.
+    ///
+    /// A remembered password also waits for a worker. Otherwise the lack of a quick response would
+    /// reveal a wrong guess, which its sender could cancel before it costs a comparison.
     pub(crate) async fn verify(
         &self,
         password: String,
         hash: Vec<u8>,
     ) -> Result<bool, PasswordError> {
+        let verified = self.verified.clone();
         self.run(move || {
             let hash = str::from_utf8(&hash).unwrap_or_default();
-            bcrypt::verify(password, hash).unwrap_or(false)
+            let compare = || bcrypt::verify(&password, hash).unwrap_or(false);
+            verified.verify(&password, hash, compare)
         })
         .await
     }
@@ -148,6 +157,19 @@ mod tests {
         assert_eq!(refused, Err(PasswordError::Busy));
         drop(others);
         assert!(passwords.hash("secret".to_owned()).await.is_ok());
+    }
+
+    #[tokio::test]
+    async fn a_remembered_password_waits_for_a_worker_like_a_guess() {
+        let passwords = Passwords::new(MIN_BCRYPT_COST);
+        // bcrypt would reject this hash.
+        passwords.verified.verify("secret", "hash", || true);
+        let verify = || passwords.verify("secret".to_owned(), b"hash".to_vec());
+        let all = passwords.workers.available_permits() as u32;
+        let busy = passwords.workers.acquire_many(all).await;
+        assert_eq!(futures::FutureExt::now_or_never(verify()), None);
+        drop(busy);
+        assert_eq!(verify().await, Ok(true));
     }
 
     #[tokio::test]

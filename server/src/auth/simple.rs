@@ -3,9 +3,6 @@
 //!
 //! Every member learns a token when it applies the login. It forgets the token when it has not been
 //! used for the TTL. As in etcd, each member measures that with its own clock.
-//!
-//! The TTL also limits the number of tokens. Each one needs a login, of which [`super::Passwords`]
-//! runs only a few at a time, and disappears one TTL after its last use.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,6 +15,8 @@ use parking_lot::RwLock;
 /// How many random letters a token has.
 const LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
+/// About 15 MB. Repeated logins are cheap, so the TTL alone would allow millions of tokens.
+const MAX_TOKENS: usize = 100_000;
 
 /// The tokens that this member knows. Any thread may use it.
 pub(crate) struct SimpleTokens {
@@ -58,13 +57,20 @@ impl SimpleTokens {
         letters
     }
 
-    /// Registers a token for a user.
+    /// Registers a token for a user. A full table first drops its least recently used half.
     pub(crate) fn assign(&self, token: &str, user: &str) {
         let token_of = Token {
             user: user.into(),
             end_ms: AtomicU64::new(self.end_ms()),
         };
-        self.tokens.write().insert(token.into(), token_of);
+        let mut tokens = self.tokens.write();
+        if tokens.len() >= MAX_TOKENS {
+            let end_ms = |token: &Token| token.end_ms.load(Ordering::Relaxed);
+            let mut ends_ms = Vec::from_iter(tokens.values().map(end_ms));
+            let median_ms = *ends_ms.select_nth_unstable(MAX_TOKENS / 2).1;
+            tokens.retain(|_, token| end_ms(token) > median_ms);
+        }
+        tokens.insert(token.into(), token_of);
     }
 
     /// Returns the user of a token and renews the token for a whole TTL.
@@ -172,6 +178,20 @@ mod tests {
         later(&mut tokens, 80);
         tokens.sweep();
         assert_eq!(tokens.tokens.read().len(), 0);
+    }
+
+    #[test]
+    fn a_full_table_keeps_the_tokens_that_are_in_use() {
+        let mut tokens = SimpleTokens::new(Duration::from_secs(300));
+        for position in 0..MAX_TOKENS {
+            tokens.assign(&format!("a.{position}"), "alice");
+        }
+        tokens.begin -= Duration::from_secs(1);
+        assert!(tokens.user_of("a.0").is_some());
+        tokens.assign("b.0", "bob");
+        assert!(tokens.tokens.read().len() <= MAX_TOKENS / 2);
+        let known = ["a.0", "a.1", "b.0"].map(|token| tokens.user_of(token).is_some());
+        assert_eq!(known, [true, false, true]);
     }
 
     #[test]

@@ -211,3 +211,25 @@ async fn no_call_fails_when_a_role_changes() {
     })
     .await;
 }
+
+#[tokio::test]
+async fn a_password_that_has_worked_is_refused_after_a_change_or_a_deletion() {
+    on_each_with(&["--bcrypt-cost", "4"], async |server| {
+        add_users(server).await;
+        let enabled = client(server).enable_auth().await;
+        enabled.expect("the user root exists");
+        let address = server.address();
+        let root = as_user(address, "root", "rootpw");
+        let refusal = async |password| {
+            let read = alice(address, password).get("a/k").await;
+            read.err().map(|error| error.kind)
+        };
+        assert_eq!(refusal("alicepw").await, None);
+        root.change_password("alice", "new").await.expect("changed");
+        assert_eq!(refusal("alicepw").await, Some(Kind::Unauthenticated));
+        assert_eq!(refusal("new").await, None);
+        root.delete_user("alice").await.expect("deleted");
+        assert_eq!(refusal("new").await, Some(Kind::Unauthenticated));
+    })
+    .await;
+}
