@@ -10,6 +10,7 @@
 //! # }
 //! ```
 
+mod keepalive;
 mod reclaimable_body;
 
 use std::collections::HashMap;
@@ -22,6 +23,7 @@ use std::time::Duration;
 
 use http::request::Parts;
 use http::{Request, Response};
+use http_body_util::BodyExt;
 use keystead_client::mutex::Mutex;
 use keystead_client::{Endpoint, Pick, Resolver};
 use tokio::sync::Notify;
@@ -29,6 +31,7 @@ use tonic::body::Body;
 use tonic::{Status, TimeoutExpired, transport};
 use tower::{Service, ServiceExt};
 
+use keepalive::Keepalive;
 use reclaimable_body::BodySlot;
 
 /// The most endpoints that one call tries. Each can take the time limit for a connection.
@@ -51,6 +54,7 @@ struct Shared {
     resolver: Resolver,
     pick: Pick,
     configure: Box<Configure>,
+    has_keepalives: bool,
     connections: Mutex<Connections>,
 }
 
@@ -64,6 +68,7 @@ struct Connections {
 #[derive(Clone)]
 struct Connection {
     channel: transport::Channel,
+    keepalive: Option<Keepalive>,
     /// Wakes the calls that wait for this connection when it has failed. tonic would dial again for each in turn.
     failed: Arc<Notify>,
 }
@@ -76,8 +81,12 @@ struct FailedAttempt {
 
 impl BalancedChannel {
     /// Picks endpoints by their weights, and connects to their addresses, `HOST:PORT`, without TLS.
+    ///
+    /// Keepalives fail the calls to a backend that has been frozen for 15 s. While calls are running, the backend also
+    /// receives a `grpc.health.v1.Health/Check` every 20 s, which it need not implement. Without that call, most gRPC
+    /// servers would reject the pings.
     pub fn new(resolver: Resolver) -> BalancedChannel {
-        BalancedChannel::with(resolver, Pick::Weighted, |endpoint| {
+        BalancedChannel::with_keepalives(resolver, Pick::Weighted, |endpoint| {
             let target = transport::Endpoint::from_shared(format!("http://{}", endpoint.address))?;
             Ok(target.connect_timeout(CONNECT_TIMEOUT))
         })
@@ -85,6 +94,19 @@ impl BalancedChannel {
 
     /// Like [`BalancedChannel::new`], with another way to pick. `configure` returns tonic's options for the connection
     /// to an endpoint, such as its URL, TLS and time limits.
+    pub fn with_keepalives(
+        resolver: Resolver,
+        pick: Pick,
+        configure: impl Fn(&Endpoint) -> Result<transport::Endpoint, transport::Error>
+        + Send
+        + Sync
+        + 'static,
+    ) -> BalancedChannel {
+        BalancedChannel::create(resolver, pick, Box::new(configure), true)
+    }
+
+    /// Like [`BalancedChannel::with_keepalives`], but leaves keepalives to `configure`. tonic has none by default, so
+    /// calls to a frozen backend wait until their deadline.
     pub fn with(
         resolver: Resolver,
         pick: Pick,
@@ -93,10 +115,20 @@ impl BalancedChannel {
         + Sync
         + 'static,
     ) -> BalancedChannel {
+        BalancedChannel::create(resolver, pick, Box::new(configure), false)
+    }
+
+    fn create(
+        resolver: Resolver,
+        pick: Pick,
+        configure: Box<Configure>,
+        has_keepalives: bool,
+    ) -> BalancedChannel {
         BalancedChannel(Arc::new(Shared {
             resolver,
             pick,
-            configure: Box::new(configure),
+            configure,
+            has_keepalives,
             connections: Mutex::default(),
         }))
     }
@@ -151,7 +183,11 @@ impl Shared {
     ) -> Result<Response<Body>, Box<FailedAttempt>> {
         let address = &endpoint.address;
         let fail = |status, unsent| Err(Box::new(FailedAttempt { status, unsent }));
-        let Connection { channel, failed } = match self.connection(endpoint) {
+        let Connection {
+            channel,
+            keepalive,
+            failed,
+        } = match self.connection(endpoint) {
             Ok(connection) => connection,
             Err(error) => {
                 self.resolver.report_failure(address);
@@ -161,6 +197,7 @@ impl Shared {
                 );
             }
         };
+        let running = keepalive.map(Keepalive::begin_call);
         let (body_slot, reclaimable) = BodySlot::new(body);
         let mut call = pin!(channel.oneshot(Request::from_parts(head, reclaimable)));
         let answer = tokio::select! {
@@ -171,7 +208,7 @@ impl Shared {
             },
         };
         let error = match answer {
-            Ok(response) => return Ok(response),
+            Ok(response) => return Ok(response.map(|body| attach(body, running))),
             Err(error) => error,
         };
         // The caller's deadline says nothing about the connection.
@@ -191,8 +228,16 @@ impl Shared {
         if let Some(connection) = connections.by_address.get(&endpoint.address) {
             return Ok(connection.clone());
         }
+        let target = (self.configure)(endpoint)?;
+        let (channel, keepalive) = if self.has_keepalives {
+            let (channel, keepalive) = Keepalive::connect(target);
+            (channel, Some(keepalive))
+        } else {
+            (target.connect_lazy(), None)
+        };
         let connection = Connection {
-            channel: (self.configure)(endpoint)?.connect_lazy(),
+            channel,
+            keepalive,
             failed: Arc::default(),
         };
         connections
@@ -214,6 +259,14 @@ impl Shared {
         }
         Ok(connections.endpoints.len())
     }
+}
+
+/// Returns a body that owns `guard`.
+fn attach(body: Body, guard: impl Send + 'static) -> Body {
+    Body::new(body.map_err(move |status| {
+        let _owned = &guard;
+        status
+    }))
 }
 
 fn unresolved(error: keystead_client::Error) -> Status {

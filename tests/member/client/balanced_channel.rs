@@ -11,7 +11,7 @@ use keystead_client::serde_json::json;
 use keystead_client::{Client, Pick, Resolve, Resolver};
 use keystead_proto::health::health_client::HealthClient;
 use keystead_proto::health::{HealthCheckRequest, HealthCheckResponse};
-use keystead_tests::{Link, Relay, Server};
+use keystead_tests::{Kind, Link, Relay, Server, skip_unless_long};
 use keystead_tonic::BalancedChannel;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
@@ -238,4 +238,49 @@ async fn a_call_that_exceeds_its_deadline_does_not_count_against_the_endpoint() 
     let late = HealthClient::new(channel.clone()).check(request).await;
     assert_eq!(late.expect_err("it takes too long").code(), Code::Cancelled);
     assert_eq!(answering(&channel).await, [1, 2]);
+}
+
+#[tokio::test]
+async fn a_call_to_a_frozen_backend_fails_and_later_calls_avoid_it() {
+    let (api, one, two) = (
+        Api::start().await,
+        Backend::start(1).await,
+        Backend::start(2).await,
+    );
+    let channel = BalancedChannel::new(api.resolver.clone());
+    api.add(one.address(), 1).await;
+    let running = tokio::spawn(call(channel.clone(), "slow"));
+    one.receives(1).await;
+    one.relay.set(Link::Hold);
+    api.add(two.address(), 1).await;
+    let failed = running.await.expect("no panic").expect_err("it is frozen");
+    assert_eq!(failed.code(), Code::Unavailable, "{failed}");
+    assert_eq!(answering(&channel).await, [2]);
+}
+
+#[tokio::test]
+async fn a_quiet_stream_outlives_the_ping_limit_of_a_go_server_but_not_its_freeze() {
+    if skip_unless_long() {
+        return;
+    }
+    // The default of grpc-go, which closes the connection at the fourth ping.
+    let flags = ["--grpc-keepalive-min-time", "5m"];
+    let Some(mut backend) = Server::start(Kind::Etcd, &flags, &[]).await else {
+        return;
+    };
+    let api = Api::start().await;
+    api.add(backend.address(), 1).await;
+    let channel = BalancedChannel::new(api.resolver.clone());
+    let mut client = HealthClient::new(channel.clone());
+    let stream = client.watch(HealthCheckRequest::default()).await;
+    let mut stream = stream.expect("a stream").into_inner();
+    stream.message().await.expect("the first status");
+    api.remove(backend.address()).await;
+    call(channel, "").await.expect_err("none is registered");
+
+    let quiet = timeout(Duration::from_secs(70), stream.message()).await;
+    quiet.expect_err("the stream stays open");
+    backend.pause();
+    let ended = timeout(TIMEOUT, stream.message()).await;
+    ended.expect("in time").expect_err("it is frozen");
 }
