@@ -12,8 +12,7 @@ spec:
     - name: application
       image: localhost/shell:test
       imagePullPolicy: Never
-      # The TTL outlasts the restart of all members, including the time in which DNS has their old addresses.
-      command: [keystead, lock, app/lock, --ttl=180, --, busybox, sh, -c]
+      command: [keystead, lock, app/lock, --, busybox, sh, -c]
       args:
         - |
           number=0

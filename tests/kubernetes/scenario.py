@@ -127,6 +127,11 @@ def acknowledged_writes() -> dict[int, float]:
     return {int(words[0]): float(words[1]) for words in lines if len(words) == 2 and words[0].isdigit()}
 
 
+def start_application() -> None:
+    run("kubectl create --filename application.yaml")
+    wait_until("the application writes", lambda: bool(acknowledged_writes()))
+
+
 def lock_keys(release: Release) -> list[str]:
     return release.keystead("get app/lock/ --prefix --keys-only").split()
 
@@ -160,8 +165,7 @@ def install() -> Release:
     release.keystead("role grant-permission app readwrite app/ --prefix")
     release.keystead("user add worker --no-password")
     release.keystead("user grant-role worker app")
-    run("kubectl create --filename application.yaml")
-    wait_until("the application writes", lambda: bool(acknowledged_writes()))
+    start_application()
 
     assert_refused("kubectl exec application -- keystead put other value", "permission denied")
     run("kubectl exec keystead-0 -- keystead container-health")
@@ -188,8 +192,14 @@ def operate(release: Release) -> None:
         run("kubectl delete pvc/data-keystead-0 pod/keystead-0")
     assert get("pvc data-keystead-0")["spec"]["volumeName"] != volume
 
-    with step("delete all pods", release, 3):
-        run(f"kubectl delete {release.pods}")
+    # The cluster may be without a quorum for longer than the lock's TTL, so only the writes must survive.
+    print("delete all pods")
+    run(f"kubectl delete {release.pods}")
+    release.wait_for_members(3)
+    writes = set(acknowledged_writes())
+    release.assert_has(writes)
+    run("kubectl delete pod application")
+    start_application()
 
 
 def restore(source: Release) -> None:

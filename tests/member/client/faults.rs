@@ -1,12 +1,13 @@
 //! Clients of a cluster whose leader is killed, paused or cut off, and of a cluster whose members are all replaced.
-//! No client loses a watch, a session or a lock, and every reported outcome is correct.
+//! No client loses a watch, a session or a lock, and every reported outcome is correct. With the default TTL, a silent
+//! leader leaves too little time for a busy machine, so those tests are in the long run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use keystead_client::{Call, Client, ConnectOptions, Error, Member, Telemetry, TelemetrySink};
-use keystead_tests::{Cluster, Kind, Link, Relay, is_long, kinds};
+use keystead_tests::{Cluster, Kind, Link, Relay, is_long, kinds, skip_unless_long};
 use tokio::task::block_in_place;
 use tokio::time::sleep;
 
@@ -78,6 +79,9 @@ async fn clients_only_lose_time_when_the_leader_is_killed() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_only_lose_time_when_the_leader_is_paused() {
+    if skip_unless_long() {
+        return;
+    }
     with_fault_of_leader(
         |cluster, _, leader| cluster.member(leader).pause(),
         async |cluster, _, leader| match cluster.kind() {
@@ -92,6 +96,9 @@ async fn clients_only_lose_time_when_the_leader_is_paused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_only_lose_time_when_the_leader_is_cut_off_silently() {
+    if skip_unless_long() {
+        return;
+    }
     with_fault_of_leader(
         |cluster, relays, leader| {
             relays[leader].set(Link::Discard);

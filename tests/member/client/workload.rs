@@ -17,8 +17,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{TIMEOUT, client_of, eventually};
 
-/// The TTL of the session and the lock. A client must notice within this time that its member is gone.
-pub const TTL: Duration = Duration::from_secs(30);
+/// The default TTL of a lock, which the session has too. A client must notice within this time that its member is gone.
+pub const TTL: Duration = Duration::from_secs(10);
 /// A write that takes longer counts as a problem.
 const SLOW_WRITE: Duration = Duration::from_secs(2);
 const LOCK: &str = "lock";
@@ -68,13 +68,8 @@ impl Workload {
         let session = affected.session(TTL).await.expect("a session");
         let put = session.put_ephemeral("here", "v").await;
         put.expect("a key of the session");
-        let guard = affected
-            .lock(LOCK)
-            .with_ttl(TTL)
-            .lock()
-            .await
-            .expect("free");
-        let other = unaffected.lock(LOCK).with_ttl(TTL);
+        let guard = affected.lock(LOCK).lock().await.expect("free");
+        let other = unaffected.lock(LOCK);
         let waiting = async move {
             loop {
                 if let Ok(guard) = other.lock_within(TIMEOUT).await {

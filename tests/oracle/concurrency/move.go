@@ -29,7 +29,7 @@ func move() error {
 	defer cancel()
 	var session *concurrency.Session
 	persist(func() error {
-		session, err = concurrency.NewSession(client, concurrency.WithTTL(120))
+		session, err = concurrency.NewSession(client)
 		return err
 	})
 	own, other := concurrency.NewMutex(session, "move/locks/go"), concurrency.NewMutex(session, "move/locks/rust")

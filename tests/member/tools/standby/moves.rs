@@ -32,7 +32,8 @@ enum Route {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn clients_that_name_both_clusters_move_from_etcd() {
-    move_clients(Kind::Etcd, 3, Login::Certificate, Route::BothClusters).await;
+    let members = if is_long() { 3 } else { 1 };
+    move_clients(Kind::Etcd, members, Login::Certificate, Route::BothClusters).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

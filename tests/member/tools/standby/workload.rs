@@ -15,8 +15,6 @@ use tokio::time::{sleep, timeout};
 
 use super::site::{Access, TIMEOUT, client};
 
-const TTL: Duration = Duration::from_secs(120);
-
 /// Writes, as revision and key.
 type Writes = Vec<(i64, Bytes)>;
 
@@ -37,7 +35,7 @@ impl Workload {
         let client = client(endpoints, access);
         let watcher = client.watch(Watch::new(KeyRange::prefix("move/data/")));
         let watcher = watcher.await.expect("a watch");
-        let own = client.lock("move/locks/rust").with_ttl(TTL);
+        let own = client.lock("move/locks/rust");
         let guard = own.lock().await.expect("a free lock");
         let mut go = Command::new(program);
         go.args(["-move", "-endpoint", endpoints])
@@ -45,7 +43,7 @@ impl Workload {
         go.stdin(Stdio::piped()).stdout(Stdio::piped());
         let go = go.kill_on_drop(true).spawn().expect("Go's client starts");
         wait_for_keys(&client, "move/locks/", 3).await;
-        let other = client.lock("move/locks/go").with_ttl(TTL);
+        let other = client.lock("move/locks/go");
         let waiter = tokio::spawn(async move { other.lock().await });
         wait_for_keys(&client, "move/locks/", 4).await;
         let (stop, stopped) = oneshot::channel();
