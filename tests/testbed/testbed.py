@@ -215,8 +215,8 @@ class Deployment(_Resource):
 class Relay(_Resource):
     """A TCP relay to `IP:PORT`, or to a URL that ends so. Its changes also affect open connections."""
 
-    def __init__(self, target: str) -> None:
-        started = _connect().call("relay", target=target.rpartition("/")[2])
+    def __init__(self, target: str, address: str | None = None) -> None:
+        started = _connect().call("relay", target=target.rpartition("/")[2], address=address)
         super().__init__(started["handle"])
         self.address: str = started["address"]
         self.endpoint = f"http://{self.address}"
@@ -233,6 +233,14 @@ class Relay(_Resource):
 
     def set(self, link: Link) -> None:
         self._call("link", link=link)
+
+    def delay(self, one_way_ms: int) -> None:
+        """Opens the link, and delays the bytes of both directions."""
+        self._call("link", link={"slow": {"secs": one_way_ms // 1000, "nanos": one_way_ms % 1000 * 1_000_000}})
+
+    def balance(self, targets: Sequence[str]) -> None:
+        """Forwards each new connection to a random `IP:PORT` of `targets`."""
+        self._call("balance", targets=targets)
 
     def stall(self, stalled: bool = True) -> None:
         """Holds back all bytes, whatever the link is. `stall(False)` lets later requests overtake a trapped one."""

@@ -3,7 +3,7 @@
 //
 //	concurrency -- ./keystead serve --data-dir DIR --listen-client-urls URL ...
 //
-// It prints a line for each passed check and exits with 1 after the first failure. Six other modes use a running server,
+// It prints a line for each passed check and exits with 1 after the first failure. Seven other modes use a running server,
 // together with clients in other languages:
 //
 //	concurrency -endpoint URL -contend lock -workers 3 -rounds 20    uses the same lock, election or queue
@@ -12,6 +12,7 @@
 //	concurrency -endpoint URL -guard                                 writes under a lock until stdin is closed
 //	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
 //	concurrency -endpoint URL,URL -renew                             renews a lease while it writes, in each of several clients
+//	concurrency -keep TTL,TTL PROFILE...                             holds locks, and reports those that it loses
 package main
 
 import (
@@ -43,6 +44,7 @@ var (
 	guarded   = flag.Bool("guard", false, "write under a lock until stdin is closed")
 	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
 	renewed   = flag.Bool("renew", false, "renew a lease while writing")
+	keptTTLs  = flag.String("keep", "", "the TTLs of the locks to hold, in seconds")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
 )
 
@@ -51,6 +53,12 @@ func main() {
 	flag.Parse()
 	if *contended != "" {
 		if err := contend(*contended, *workers, *rounds); err != nil {
+			log.Fatalf("FAIL %v", err)
+		}
+		return
+	}
+	if *keptTTLs != "" {
+		if err := keep(*keptTTLs, flag.Args()); err != nil {
 			log.Fatalf("FAIL %v", err)
 		}
 		return

@@ -1,5 +1,6 @@
 //! Accepts connections and forwards their bytes, with the faults of their route.
 
+use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -73,7 +74,8 @@ impl Connection {
         let mut state = self.route.state.subscribe();
         let (target, breaks) = {
             let now = state.borrow();
-            (now.target, now.breaks)
+            let random = RandomState::new().hash_one(self.client) as usize;
+            (now.targets[random % now.targets.len()], now.breaks)
         };
         let is_broken = |now: &State| now.refuses() || now.breaks != breaks;
         tokio::select! {

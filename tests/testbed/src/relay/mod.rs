@@ -22,9 +22,14 @@ pub struct Relay {
 impl Relay {
     /// Starts a relay that forwards to `target`.
     pub async fn before(target: SocketAddr) -> Relay {
+        Relay::at(free_address(), target).await
+    }
+
+    /// Like [`Relay::before`], on an address that the caller has reserved.
+    pub async fn at(address: SocketAddr, target: SocketAddr) -> Relay {
         let route = Route::to(target);
         let shared = route.clone();
-        let listener = Listener::bind(free_address(), move |_| Some(shared.clone())).await;
+        let listener = Listener::bind(address, move |_| Some(shared.clone())).await;
         Relay { listener, route }
     }
 
@@ -58,9 +63,15 @@ impl Relay {
     /// Closes all open connections, and forwards new ones to `target`, like a load balancer in front of two clusters.
     pub fn retarget(&self, target: SocketAddr) {
         self.route.change(|state| {
-            state.target = target;
+            state.targets = vec![target];
             state.breaks += 1;
         });
+    }
+
+    /// Forwards each new connection to a random one of `targets`, like a Kubernetes Service. Open connections stay.
+    pub fn balance(&self, targets: Vec<SocketAddr>) {
+        assert!(!targets.is_empty(), "a relay needs a target");
+        self.route.change(|state| state.targets = targets);
     }
 
     /// Sets a trap for the next request that `begins` recognises. It is called at each offset of the data that one read

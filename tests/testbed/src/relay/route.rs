@@ -53,7 +53,8 @@ pub(crate) struct Route {
 }
 
 pub(crate) struct State {
-    pub target: SocketAddr,
+    /// Each connection goes to a random one. Never empty.
+    pub targets: Vec<SocketAddr>,
     /// From the side that connects to the target.
     pub requests: Link,
     pub responses: Link,
@@ -73,7 +74,7 @@ impl Route {
     pub fn to(target: SocketAddr) -> Arc<Route> {
         Arc::new(Route {
             state: watch::Sender::new(State {
-                target,
+                targets: vec![target],
                 requests: Link::Open,
                 responses: Link::Open,
                 is_stalled: false,

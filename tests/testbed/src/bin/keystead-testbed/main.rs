@@ -28,8 +28,9 @@
 //! | `kill`, `pause`, `resume` | `handle` | Sends SIGKILL, SIGSTOP or SIGCONT, and waits for the effect. |
 //! | `poll` | `handle` | Returns the exit code (negative for a signal) of a member that has exited by itself, or else `null`. |
 //! | `deployment` | `members` | Starts the reference deployment. Returns `handle`, `directory` and `endpoints`. |
-//! | `relay` | `target` | Starts a TCP relay to `IP:PORT`. Returns `handle` and `address`. |
-//! | `link` | `handle`, `link` | Sets both directions to a [`Link`](keystead_testbed::Link): `open`, `hold`, `discard` or `refuse`. |
+//! | `relay` | `target`, `address?` | Starts a TCP relay to `IP:PORT`. Returns `handle` and `address`. |
+//! | `balance` | `handle`, `targets` | Forwards each new connection to a random target. |
+//! | `link` | `handle`, `link` | Sets both directions to a [`Link`](keystead_testbed::Link): `open`, `hold`, `discard`, `refuse` or `{"slow": {"secs": 0, "nanos": 1000}}`. |
 //! | `stall` | `handle`, `stalled` | Holds back all bytes, whatever the link is, or stops doing so. |
 //! | `retarget` | `handle`, `target` | Breaks all connections, and forwards new ones to `target`. |
 //! | `trap` | `handle`, `trap`, `patterns`, `unless` | Arms a [`Trap`](keystead_testbed::Trap), `request` or `response`, for bytes at which one of `patterns` begins and none of `unless`. A pattern is an array of bytes, with `null` for any byte. |

@@ -13,7 +13,8 @@ use std::thread;
 
 use anyhow::{Context as _, Result, anyhow};
 use keystead_testbed::{
-    Deployment, Kind, Link, Relay, Server, Trap, eventually, free_addresses, free_ports,
+    Deployment, Kind, Link, Relay, Server, Trap, eventually, free_address, free_addresses,
+    free_ports,
 };
 use parking_lot::Mutex;
 use serde::Deserialize;
@@ -42,7 +43,8 @@ enum Request {
     Resume { handle: u64 },
     Poll { handle: u64 },
     Deployment { members: usize },
-    Relay { target: SocketAddr },
+    Relay { target: SocketAddr, address: Option<SocketAddr> },
+    Balance { handle: u64, targets: Vec<SocketAddr> },
     Link { handle: u64, link: Link },
     Stall { handle: u64, stalled: bool },
     Retarget { handle: u64, target: SocketAddr },
@@ -128,11 +130,12 @@ impl Testbed {
                 return Ok(json!(code));
             }
             Request::Deployment { members } => return Ok(self.deployment(members).await),
-            Request::Relay { target } => {
-                let relay = Relay::before(target).await;
+            Request::Relay { target, address } => {
+                let relay = Relay::at(address.unwrap_or_else(free_address), target).await;
                 let address = relay.address();
                 return Ok(json!({"handle": self.insert(relay), "address": address}));
             }
+            Request::Balance { handle, targets } => self.get::<Relay>(handle)?.balance(targets),
             Request::Link { handle, link } => self.get::<Relay>(handle)?.set(link),
             Request::Stall { handle, stalled } => self.get::<Relay>(handle)?.stall(stalled),
             Request::Retarget { handle, target } => self.get::<Relay>(handle)?.retarget(target),
