@@ -96,6 +96,8 @@ struct Chunks {
     /// The rows of the next chunk.
     rows: i64,
     sent: i64,
+    /// The number of keys in `rest`. Only the first chunk counts them.
+    unsent: Option<u64>,
     /// The store's revision at the first chunk. The last message carries it.
     first_revision: Option<i64>,
     target_bytes: usize,
@@ -110,6 +112,7 @@ impl Chunks {
             remaining,
             rows: INITIAL_ROWS,
             sent: 0,
+            unsent: None,
             first_revision: None,
             target_bytes,
             done: false,
@@ -136,8 +139,13 @@ impl Chunks {
             limit: self.remaining.unwrap_or(i64::MAX).min(self.rows),
             ..self.rest.clone()
         };
+        let unsent = self.unsent;
         let read = move |member: &LocalMember, response_budget: &mut ResponseBudget| {
-            range::within(member.reader.store(), &request, response_budget)
+            let store = member.reader.store();
+            match unsent {
+                Some(count) => range::with_count(store, &request, count, response_budget),
+                None => range::within(store, &request, response_budget),
+            }
         };
         match at_once(member, GRPC_COPIES, &read) {
             Some(counted) => counted,
@@ -162,6 +170,7 @@ impl Chunks {
             return stream_message(Some(member.headers.at(first_revision)), &answer);
         }
         self.sent += read;
+        self.unsent = u64::try_from(answer.count - read).ok();
         self.advance(&answer);
         answer.more = false;
         answer.count = 0;

@@ -109,22 +109,20 @@ impl ChangeLog {
 
     /// How many of the keys that `counts` accepts were created above revision `at`, minus those deleted.
     pub fn growth_since(&self, at: i64, counts: impl Fn(&[u8]) -> bool) -> i64 {
-        let mut growth = 0;
-        for block in self.blocks.iter().rev() {
-            let first = block.first_after(at);
-            for i in first..block.changes.len() {
-                if counts(block.key(i)) {
-                    growth += match block.changes[i].change {
-                        Change::Created => 1,
-                        Change::Deleted => -1,
-                    };
-                }
-            }
-            if first > 0 {
-                break;
-            }
-        }
-        growth
+        let changes = self.since(at).filter(|(key, _)| counts(key));
+        changes
+            .map(|(_, change)| if change == Change::Created { 1 } else { -1 })
+            .sum()
+    }
+
+    /// The changes above revision `at`, in no particular order.
+    pub fn since(&self, at: i64) -> impl Iterator<Item = (&[u8], Change)> {
+        let blocks = self.blocks.iter().rev();
+        let newer = blocks.take_while(move |block| block.newest() > Some(at));
+        newer.flat_map(move |block| {
+            (block.first_after(at)..block.changes.len())
+                .map(|i| (block.key(i), block.changes[i].change))
+        })
     }
 
     /// The memory that the log has allocated.

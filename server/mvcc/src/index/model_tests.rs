@@ -395,3 +395,15 @@ fn a_bulk_build_refuses_keys_out_of_order() {
     let index = builder.finish();
     assert!(index.version_at(b"c", 2).is_some() && index.version_at(b"a", 2).is_none());
 }
+
+#[test]
+fn a_scan_at_a_recent_revision_skips_deleted_keys() {
+    let mut index = KeyIndex::<4>::new();
+    for n in 1..=1000_i64 {
+        index.put(&n.to_be_bytes(), Revision::new(2 * n, 0), 0);
+        index.delete(&n.to_be_bytes(), Revision::new(2 * n + 1, 0));
+    }
+    let mut cursor = Cursor::new();
+    let steps = [(); 2].map(|()| index.count_piece(KeyRange::ALL, 1998, &mut cursor, 8));
+    assert_eq!((steps, cursor.is_done()), ([0, 1], true));
+}

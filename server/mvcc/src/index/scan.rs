@@ -17,6 +17,8 @@ use crate::revision::{Meta, Revision};
 /// caller counts the keys in steps instead.
 const MAX_CHANGES: u64 = 64 * 1024;
 const CHANGES_PER_KEY: u64 = 4;
+/// A scan skips deleted keys only if it is at most this many changes behind, because each of its steps reads them all.
+const MAX_CHANGES_TO_SKIP: usize = 1024;
 
 impl<const FANOUT: usize> KeyIndex<FANOUT> {
     /// The metadata of the newest version of `key`, published or not. `None` if it is deleted.
@@ -43,7 +45,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         mut each: impl FnMut(&[u8], Revision) -> bool,
     ) {
         let mut key = Vec::new();
-        self.walk(range, at >= self.newest, cursor, max, |leaf, i| {
+        self.walk_at(range, at, cursor, max, |leaf, i| {
             let Some(revision) = leaf.entry(i).live_at(at) else {
                 return true;
             };
@@ -62,7 +64,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         mut each: impl FnMut(&[u8], Revision, Option<Meta>),
     ) {
         let mut key = Vec::new();
-        self.walk(range, at >= self.newest, cursor, max, |leaf, i| {
+        self.walk_at(range, at, cursor, max, |leaf, i| {
             let entry = leaf.entry(i);
             if let Some(revision) = entry.live_at(at) {
                 leaf.keys.read(i, &mut key);
@@ -145,7 +147,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         max: usize,
     ) -> u64 {
         let mut count = 0;
-        self.walk(range, at >= self.newest, cursor, max, |leaf, i| {
+        self.walk_at(range, at, cursor, max, |leaf, i| {
             count += u64::from(leaf.entry(i).live_at(at).is_some());
             true
         });
@@ -157,6 +159,45 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         let end = (!range.is_open()).then_some(range.end);
         let upto = self.tree.live_below(end);
         upto.saturating_sub(self.tree.live_below(Some(range.key)))
+    }
+
+    /// Like [`walk`](Self::walk), for the keys that may be live at revision `at`.
+    ///
+    /// Under load a reader is slightly behind the newest revision. Each step but the first then skips to the next key
+    /// that is live now or has changed since. Otherwise each read of a queue would visit all items that it ever had.
+    fn walk_at(
+        &self,
+        range: KeyRange<'_>,
+        at: i64,
+        cursor: &mut Cursor,
+        max: usize,
+        visit: impl FnMut(&Leaf, usize) -> bool,
+    ) {
+        let is_recent = || {
+            self.change_log
+                .changes_since(at)
+                .is_some_and(|it| it <= MAX_CHANGES_TO_SKIP)
+        };
+        let Some(after) = cursor
+            .resume_after()
+            .filter(|_| at < self.newest && is_recent())
+        else {
+            return self.walk(range, at >= self.newest, cursor, max, visit);
+        };
+        let mut probe = cursor.clone();
+        self.walk(range, true, &mut probe, usize::MAX, |leaf, i| {
+            leaf.entry(i).meta().is_none()
+        });
+        let live = probe.resume_after().filter(|_| !probe.is_done());
+        let changed = self.change_log.since(at).map(|(key, _)| key);
+        match changed
+            .filter(|key| *key > after && range.contains(key))
+            .chain(live)
+            .min()
+        {
+            Some(key) => self.walk(KeyRange::new(key, range.end), false, cursor, max, visit),
+            None => cursor.finish(),
+        }
     }
 
     /// Visits at most `max` keys of `range` from the position of `cursor`, until `visit` returns false. Leaves the

@@ -87,10 +87,35 @@ pub fn within(
     Ok(answer)
 }
 
+/// Like [`within`], for a range that is known to have `count` keys at the request's revision. Counting them at an old
+/// revision would visit every key.
+///
+/// # Errors
+/// Those of [`within`].
+pub fn with_count(
+    read: &impl Read,
+    request: &RangeRequest,
+    count: u64,
+    response_budget: &mut ResponseBudget,
+) -> Result<RangeAnswer, Refusal> {
+    let answer = select_counted(read, request, Some(count), response_budget)?;
+    response_budget.check()?;
+    Ok(answer)
+}
+
 /// Like [`within`], with the store's own errors. The answer lacks its rows if they exceed the budget.
 pub(crate) fn select(
     read: &impl Read,
     request: &RangeRequest,
+    response_budget: &mut ResponseBudget,
+) -> Result<RangeAnswer, ReadError> {
+    select_counted(read, request, None, response_budget)
+}
+
+fn select_counted(
+    read: &impl Read,
+    request: &RangeRequest,
+    count: Option<u64>,
     response_budget: &mut ResponseBudget,
 ) -> Result<RangeAnswer, ReadError> {
     let plan = Plan::of(request);
@@ -98,13 +123,15 @@ pub(crate) fn select(
     let wants_rows = !request.count_only && response_budget.wants_more();
     let before = *response_budget;
     loop {
-        let page = read.read(&Query {
+        let mut page = read.read(&Query {
             key: &request.key,
-            end: &request.range_end,
+            // With a known count, this read only checks the revision.
+            end: count.map_or(&request.range_end[..], |_| &[]),
             revision: request.revision,
             limit: 0,
             count_only: !(is_get && wants_rows),
         })?;
+        page.count = count.unwrap_or(page.count);
         let mut answer = RangeAnswer {
             rows: page.rows,
             more: false,
@@ -229,7 +256,7 @@ fn rank_by_meta(
             SortTarget::Mod => meta.mod_revision.main,
             SortTarget::Key | SortTarget::Value => ranking.offered() as i64,
         };
-        let candidate = match request.keys_only {
+        let candidate = || match request.keys_only {
             true => Candidate::Read(key_row(key, meta)),
             false => Candidate::Unread(meta.mod_revision),
         };
@@ -251,7 +278,7 @@ fn rank_by_value(
             let kv = key_value(&row)?;
             if passes(request, kv.mod_revision, kv.create_revision) {
                 let value = row.payload.slice_ref(kv.value);
-                ranking.offer(SortKey::Value(value), Candidate::Read(row));
+                ranking.offer(SortKey::Value(value), || Candidate::Read(row));
             }
             Ok(ranking.held_bytes() <= room_bytes)
         })

@@ -50,15 +50,25 @@ impl Ranking {
         }
     }
 
-    /// Offers the next key in key order.
-    pub(super) fn offer(&mut self, by: SortKey, candidate: Candidate) {
+    /// Offers the next key in key order. Its candidate is made only if it ranks among the best so far.
+    pub(super) fn offer(&mut self, by: SortKey, candidate: impl FnOnce() -> Candidate) {
         let rank = match self.descending {
             true => Rank::Descending(Reverse(by)),
             false => Rank::Ascending(by),
         };
-        self.held_bytes += candidate.size_bytes();
-        self.best.insert((rank, self.offered), candidate);
+        let place = (rank, self.offered);
         self.offered += 1;
+        if self.best.len() == self.limit
+            && self
+                .best
+                .last_key_value()
+                .is_some_and(|(worst, _)| *worst < place)
+        {
+            return;
+        }
+        let candidate = candidate();
+        self.held_bytes += candidate.size_bytes();
+        self.best.insert(place, candidate);
         if self.limit > 0
             && self.best.len() > self.limit
             && let Some((_, worst)) = self.best.pop_last()
