@@ -103,7 +103,7 @@ impl StmRun {
     /// Commits the writes if nothing that the run read has changed, and ends the run. If the result is false, begin another run.
     ///
     /// # Errors
-    /// `CompareFailed`: 64 commits in a row met changed keys. `InvalidArgument`: the run had ended before.
+    /// `CompareFailed`: all commits until the deadline met changed keys. `InvalidArgument`: the run had ended before.
     pub fn commit(&self) -> Call<bool> {
         let this = self.clone();
         Call::new(async move {

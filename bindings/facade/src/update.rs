@@ -47,7 +47,7 @@ impl Update {
     /// Writes the change if the key is as it was read. If that is `None`, compute the change again from [`Update::current`].
     ///
     /// # Errors
-    /// `CompareFailed`: other clients changed the key first 64 times in a row. `InvalidArgument`: the key was not read before.
+    /// `CompareFailed`: other clients changed the key first until the deadline. `InvalidArgument`: the key was not read before.
     pub fn write(&self, change: Change) -> Call<Option<Header>> {
         let this = self.clone();
         Call::new(async move {

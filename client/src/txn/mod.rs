@@ -1,6 +1,7 @@
 //! Transactions: conditions and two lists of operations, of which one runs atomically.
 
 pub(crate) mod compare;
+mod contention;
 pub(crate) mod once;
 pub(crate) mod stm;
 pub(crate) mod swap;

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
-use tonic::Code;
+use tokio::time::Instant;
 
-use crate::backoff::CONTENTION;
+use super::contention::Contention;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
@@ -18,10 +18,7 @@ use crate::kv::put::Put;
 use crate::kv::range::Range;
 use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, OpResult, Txn};
-
-/// The maximum number of attempts. If contention makes this many fail, use a lock instead.
-const ATTEMPTS: u32 = 64;
+use crate::txn::{Op, Txn};
 
 /// How runs are isolated from other clients. The levels are those of Go's concurrency package.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -50,8 +47,6 @@ pub struct Stm {
 #[derive(Default)]
 struct Run {
     reads: Vec<Read>,
-    /// The current keys, read by the failed commit of the previous run.
-    prefetched: Vec<Read>,
     /// The pending write for each key; `None` deletes it.
     writes: BTreeMap<Bytes, Option<Put>>,
     /// A read failed because the revision of the run is no longer available.
@@ -84,7 +79,7 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// The error of `work`. `CompareFailed`: 64 attempts in a row conflicted with other clients. A commit with the
+    /// The error of `work`. `CompareFailed`: all attempts until the client's deadline conflicted. A commit with the
     /// outcome `Unknown` is not repeated, because it may have been applied. See [`Client::txn`] for the rest. By
     /// default, a server allows 128 writes and 128 compares. Each key that is read needs one compare, each range one
     /// more, and with `SerializableSnapshot` so does each key that is written without being read.
@@ -117,8 +112,7 @@ impl Client {
         StmRuns {
             client: self.clone(),
             isolation,
-            prefetched: Vec::new(),
-            failures: 0,
+            contention: Contention::new(self),
         }
     }
 }
@@ -127,22 +121,16 @@ impl Client {
 pub struct StmRuns {
     client: Client,
     isolation: Isolation,
-    /// The current keys, read by the last failed commit.
-    prefetched: Vec<Read>,
-    failures: u32,
+    contention: Contention,
 }
 
 impl StmRuns {
     /// Starts a run. A run that is never committed changes nothing.
     pub fn begin(&mut self) -> Stm {
-        let run = Run {
-            prefetched: std::mem::take(&mut self.prefetched),
-            ..Run::default()
-        };
         Stm {
             client: self.client.clone(),
             isolation: self.isolation,
-            run: Arc::new(Mutex::new(run)),
+            run: Arc::default(),
         }
     }
 
@@ -152,16 +140,11 @@ impl StmRuns {
     /// # Errors
     /// See [`Client::stm`].
     pub async fn commit(&mut self, stm: Stm) -> Result<bool> {
-        match stm.commit().await? {
-            Commit::Done => return Ok(true),
-            Commit::Conflict(current) => self.prefetched = current,
+        let sent = Instant::now();
+        if stm.commit().await? {
+            return Ok(true);
         }
-        self.failures += 1;
-        if self.failures == ATTEMPTS {
-            let text = format!("{ATTEMPTS} attempts in a row conflicted with other clients");
-            return Err(Error::local(Kind::CompareFailed, Code::Aborted, text));
-        }
-        tokio::time::sleep(CONTENTION.after(self.failures)).await;
+        self.contention.back_off(sent).await?;
         Ok(false)
     }
 }
@@ -223,7 +206,7 @@ impl Stm {
     /// Reads keys once; later reads of the same keys return the same result, so that a run sees one state.
     async fn read(&self, keys: KeyRange) -> Result<Vec<KeyValue>> {
         let revision = {
-            let mut run = self.run.lock();
+            let run = self.run.lock();
             if let Some(kvs) = run.cached(&keys) {
                 return Ok(kvs);
             }
@@ -245,63 +228,35 @@ impl Stm {
         Ok(answer.kvs)
     }
 
-    async fn commit(self) -> Result<Commit> {
+    /// Returns false after a conflict.
+    async fn commit(self) -> Result<bool> {
         let run = std::mem::take(&mut *self.run.lock());
         if run.is_outdated {
-            return Ok(Commit::Conflict(Vec::new()));
+            return Ok(false);
         }
         // Reads at a single revision are consistent without a commit.
         if run.writes.is_empty() && self.isolation.is_snapshot() {
-            return Ok(Commit::Done);
+            return Ok(true);
         }
         let when = run.conflicts(self.isolation);
-        // Keys are read again after a conflict, which needs a condition.
-        let reads = if when.is_empty() {
-            Vec::new()
-        } else {
-            run.reads
-        };
-        let ranges: Vec<KeyRange> = reads.into_iter().map(|read| read.keys).collect();
         let then = run.writes.into_iter().map(|(key, write)| match write {
             Some(put) => Op::Put(put),
             None => Op::Delete(Delete::new(KeyRange::key(key))),
         });
-        let again = ranges.iter().cloned();
-        let txn = Txn::when(when)
-            .then(then)
-            .otherwise(again.map(|keys| Op::Range(Range::new(keys))));
-        let done = self.client.txn(txn).await?;
-        if done.succeeded {
-            return Ok(Commit::Done);
-        }
-        let current = ranges.into_iter().zip(done.results);
-        let current = current.filter_map(|(keys, result)| match result {
-            OpResult::Range(read) => Some(Read {
-                keys,
-                kvs: read.kvs,
-                revision: done.header.revision,
-            }),
-            _ => None,
-        });
-        Ok(Commit::Conflict(current.collect()))
+        Ok(self.client.txn(Txn::when(when).then(then)).await?.succeeded)
     }
 }
 
 impl Run {
-    /// The result of an earlier read of `keys`, either by this run or by the failed commit before it.
-    fn cached(&mut self, keys: &KeyRange) -> Option<Vec<KeyValue>> {
-        if let Some(current) = self.prefetched.iter().position(|read| read.keys == *keys) {
-            let read = self.prefetched.swap_remove(current);
-            self.reads.push(read);
-        }
+    /// The result of an earlier read of `keys`.
+    fn cached(&self, keys: &KeyRange) -> Option<Vec<KeyValue>> {
         let read = self.reads.iter().find(|read| read.keys == *keys)?;
         Some(read.kvs.clone())
     }
 
-    /// The revision of the oldest read. Prefetched keys share one revision, which is older than that of any later read.
+    /// The revision of the oldest read.
     fn revision(&self) -> Option<i64> {
-        let reads = self.reads.iter().chain(&self.prefetched);
-        reads.map(|read| read.revision).min()
+        self.reads.iter().map(|read| read.revision).min()
     }
 
     /// The conditions for the commit.
@@ -319,13 +274,6 @@ impl Run {
         }
         compares
     }
-}
-
-/// The result of a commit.
-enum Commit {
-    Done,
-    /// Keys have changed. These are their current values.
-    Conflict(Vec<Read>),
 }
 
 impl Isolation {

@@ -3,15 +3,12 @@
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
-use tonic::Code;
+use tokio::time::Instant;
 
-use crate::backoff::CONTENTION;
+use super::contention::Contention;
 use crate::client::Client;
-use crate::error::{Error, Kind, Result};
+use crate::error::Result;
 use crate::txn::swap::{Change, Expected, Swap, Swapped};
-
-/// The maximum number of attempts. If contention makes this many fail, use a lock instead.
-const ATTEMPTS: u32 = 64;
 
 impl Client {
     /// Reads a key and changes it as `decide` returns. If another client changes the key in the meantime, `decide` is
@@ -29,8 +26,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `CompareFailed`: other clients changed the key during 64 attempts in a row. See [`Client::txn`] for the rest. A
-    /// write with the outcome `Unknown` is not repeated, because it may have been applied.
+    /// `CompareFailed`: other clients changed the key during every attempt until the client's deadline. See
+    /// [`Client::txn`] for the rest. A write with the outcome `Unknown` is not repeated, because it may have been
+    /// applied.
     pub async fn update(
         &self,
         key: impl Into<Bytes>,
@@ -55,7 +53,7 @@ impl Client {
             client: self.clone(),
             current: self.get(key.clone()).await?,
             key,
-            failures: 0,
+            contention: Contention::new(self),
         })
     }
 }
@@ -65,7 +63,7 @@ pub struct Updater {
     client: Client,
     key: Bytes,
     current: Option<KeyValue>,
-    failures: u32,
+    contention: Contention,
 }
 
 impl Updater {
@@ -87,17 +85,13 @@ impl Updater {
             }),
             change,
         };
+        let sent = Instant::now();
         let swapped = self.client.compare_and_swap(swap).await?;
         if swapped.succeeded {
             return Ok(Some(swapped));
         }
-        self.current = swapped.current;
-        self.failures += 1;
-        if self.failures == ATTEMPTS {
-            let text = format!("other clients changed the key during {ATTEMPTS} attempts in a row");
-            return Err(Error::local(Kind::CompareFailed, Code::Aborted, text));
-        }
-        tokio::time::sleep(CONTENTION.after(self.failures)).await;
+        self.contention.back_off(sent).await?;
+        self.current = self.client.get(self.key.clone()).await?;
         Ok(None)
     }
 }

@@ -366,7 +366,7 @@ public:
     ///
     /// `decide` gets the key as a `const std::optional<KeyValue>&` and returns its new value, or `std::nullopt` to
     /// delete it. If another client changes the key meanwhile, `decide` runs again with the new state. Throws
-    /// `ErrorKind::CompareFailed` if that happens 64 times in a row.
+    /// `ErrorKind::CompareFailed` if that happens until the deadline.
     template <class Decide>
     Header update(std::string_view key, Decide decide) const {
         const detail::Pointer<ks_update> update(detail::checked(ks_update_new, handle_, detail::bytes(key)));
@@ -384,7 +384,7 @@ public:
     ///
     /// `work` gets a `Stm&` for its reads and writes, which are committed together when it returns. If a key that it
     /// read has changed meanwhile, it runs again, so it must have no other side effects. If it throws, nothing is
-    /// written. Throws `ErrorKind::CompareFailed` if other clients were faster 64 times in a row.
+    /// written. Throws `ErrorKind::CompareFailed` if other clients were faster until the deadline.
     template <class Work>
     auto stm(Work work, Isolation isolation = Isolation::SerializableSnapshot) const {
         const detail::Pointer<ks_stm> stm(detail::checked(ks_stm_new, handle_, static_cast<int>(isolation)));

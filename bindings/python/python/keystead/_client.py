@@ -115,7 +115,7 @@ class Client(ClientMethods, Blocking):
 
         >>> client.update("visits", lambda now: str(1 + int(now.value if now else 0)))
 
-        Raises `CompareFailed` if other clients changed the key first 64 times in a row.
+        Raises `CompareFailed` if other clients changed the key first until the deadline.
         """
         update = self._native.update(key)
         current = self._run(update.read())
@@ -147,7 +147,7 @@ class Client(ClientMethods, Blocking):
         ...     stm.delete("report")
         >>> client.stm(archive)
 
-        Raises `CompareFailed` if other clients changed the keys first 64 times in a row.
+        Raises `CompareFailed` if other clients changed the keys first until the deadline.
         """
         runs = self._native.stm(isolation)
         while True:
@@ -259,7 +259,7 @@ class AsyncClient(ClientMethods, OnLoop):
 
         >>> await client.update("visits", lambda now: str(1 + int(now.value if now else 0)))
 
-        Raises `CompareFailed` if other clients changed the key first 64 times in a row.
+        Raises `CompareFailed` if other clients changed the key first until the deadline.
         """
         update = self._native.update(key)
         current = await self._run(update.read())
@@ -293,7 +293,7 @@ class AsyncClient(ClientMethods, OnLoop):
         ...     stm.delete("report")
         >>> await client.stm(archive)
 
-        Raises `CompareFailed` if other clients changed the keys first 64 times in a row.
+        Raises `CompareFailed` if other clients changed the keys first until the deadline.
         """
         runs = self._native.stm(isolation)
         while True:

@@ -1,0 +1,60 @@
+//! The backoff of `update` and `stm` after a conflict with another client.
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+use tonic::Code;
+
+use crate::client::Client;
+use crate::error::{Error, Kind, Result};
+
+/// The resolution of the timer.
+const MIN_DELAY: Duration = Duration::from_millis(1);
+/// The longest delay, as a share of the deadline. It shrinks with the square of the time that is left, so a call that has
+/// waited long tries far more often than newer ones.
+const MAX_DELAY_SHARE: f64 = 0.25;
+
+/// The conflicts of one call. The time in the application's function does not count towards the deadline, so that a
+/// slow function is retried too.
+pub(super) struct Contention {
+    deadline: Duration,
+    spent: Duration,
+    conflicts: u32,
+}
+
+impl Contention {
+    pub(super) fn new(client: &Client) -> Contention {
+        Contention {
+            deadline: client.call_options().deadline,
+            spent: Duration::ZERO,
+            conflicts: 0,
+        }
+    }
+
+    /// Waits after the conflict of a write that was `sent` at that time. The delay is a random multiple of the write's
+    /// duration, so it suits fast and slow clusters. Whatever was read before it is stale afterwards.
+    ///
+    /// # Errors
+    /// `CompareFailed`: the deadline has passed.
+    pub(super) async fn back_off(&mut self, sent: Instant) -> Result<()> {
+        self.conflicts = self.conflicts.saturating_add(1);
+        let left = self.deadline.checked_sub(self.spent + sent.elapsed());
+        let Some(left) = left.filter(|left| !left.is_zero()) else {
+            let Contention {
+                conflicts,
+                deadline,
+                ..
+            } = self;
+            let text = format!(
+                "all {conflicts} attempts within {deadline:?} conflicted with other clients; use a lock or a longer deadline"
+            );
+            return Err(Error::local(Kind::CompareFailed, Code::Aborted, text));
+        };
+        let most = sent.elapsed().max(MIN_DELAY) * 4_u32.pow(self.conflicts.min(5));
+        let share = MAX_DELAY_SHARE * left.div_duration_f64(self.deadline);
+        let delay = most.min(left.mul_f64(share)).mul_f64(fastrand::f64());
+        sleep(delay.max(MIN_DELAY)).await;
+        self.spent += sent.elapsed();
+        Ok(())
+    }
+}
