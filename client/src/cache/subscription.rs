@@ -116,7 +116,8 @@ impl Subscription {
         self.inbox.wake();
     }
 
-    fn take(&self) -> Result<Option<CacheNotice>> {
+    /// The next notice, if one is ready.
+    pub(crate) fn take(&self) -> Result<Option<CacheNotice>> {
         let contents = self.cache.reflector().contents();
         let (behind, cancelled) = self.inbox.status();
         if cancelled {

@@ -29,3 +29,4 @@ mod slot;
 pub(crate) mod state;
 mod subject;
 mod task;
+mod weighted_set;

@@ -1,12 +1,15 @@
 //! Chooses an endpoint for a request, by reported failures, weights and zones. It does no I/O and reads no clock.
+//! A choice, a report and the change of one endpoint each take logarithmic time.
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::endpoint::Endpoint;
+use super::weighted_set::WeightedSet;
 
 /// How to choose an endpoint.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -21,26 +24,34 @@ pub enum Pick {
     Weighted,
 }
 
-/// The endpoints of a resolver, and what it remembers between two choices.
+/// The addresses of a resolver, and what it remembers between two choices.
 pub(super) struct Picker {
     zone: Option<String>,
     avoid_for: Duration,
-    endpoints: Arc<[Endpoint]>,
-    /// When each avoided address was last reported. It has only addresses of `endpoints`, which bounds it.
-    reported: HashMap<String, Instant>,
-    /// `None` after a change, until the next choice.
-    candidates: Option<Candidates>,
-    /// Counts the choices for `Pick::RoundRobin`.
-    turn: usize,
+    candidates: HashMap<String, Candidate>,
+    /// The avoided addresses, by the time of their last report.
+    reports: BTreeSet<(Instant, String)>,
+    /// The keys of the candidates, once for each kind of [`Pick`].
+    ordered: BTreeMap<Rank, BTreeSet<Bytes>>,
+    uniform: BTreeMap<Rank, WeightedSet>,
+    weighted: BTreeMap<Rank, WeightedSet>,
+    /// The last choice of `Pick::RoundRobin`.
+    turn: Option<Bytes>,
 }
 
-/// The indexes of the endpoints to choose from. They are kept so that a choice does not visit every endpoint.
-struct Candidates {
-    unweighted: Vec<usize>,
-    /// Each index with the sum of the weights up to and including its own.
-    weighted: Vec<(usize, f64)>,
-    /// The candidates change when this report expires.
-    oldest_report: Option<Instant>,
+struct Candidate {
+    key: Bytes,
+    weight: f64,
+    is_remote: bool,
+    reported: Option<Instant>,
+}
+
+/// A choice considers only the candidates of the lowest rank.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    is_reported: bool,
+    is_weightless: bool,
+    is_remote: bool,
 }
 
 impl Picker {
@@ -48,113 +59,117 @@ impl Picker {
         Picker {
             zone,
             avoid_for,
-            endpoints: Arc::default(),
-            reported: HashMap::new(),
-            candidates: None,
-            // Random, so that short-lived processes do not all choose the first endpoint.
-            turn: usize::from(fastrand::u16(..)),
+            candidates: HashMap::new(),
+            reports: BTreeSet::new(),
+            ordered: BTreeMap::new(),
+            uniform: BTreeMap::new(),
+            weighted: BTreeMap::new(),
+            turn: None,
         }
     }
 
-    pub(super) fn endpoints(&self) -> &Arc<[Endpoint]> {
-        &self.endpoints
+    /// Adds or replaces the endpoint of an address, which keeps its report. No other address may have this `key`.
+    pub(super) fn set(&mut self, key: Bytes, endpoint: &Endpoint) {
+        let candidate = Candidate {
+            key,
+            weight: endpoint.weight(),
+            is_remote: self.zone.is_some() && endpoint.zone() != self.zone.as_deref(),
+            reported: self.take(&endpoint.address).and_then(|it| it.reported),
+        };
+        self.add(&endpoint.address, candidate);
     }
 
-    /// Sets the endpoints, and forgets the reports of addresses that have left.
-    pub(super) fn replace(&mut self, endpoints: Arc<[Endpoint]>) {
-        let remaining = endpoints
-            .iter()
-            .filter_map(|it| self.reported.remove_entry(&it.address));
-        self.reported = remaining.collect();
-        self.endpoints = endpoints;
-        self.candidates = None;
+    /// Removes an address and forgets its report.
+    pub(super) fn remove(&mut self, address: &str) {
+        self.take(address);
     }
 
     pub(super) fn avoid(&mut self, address: &str, now: Instant) {
-        if let Some(reported) = self.reported.get_mut(address) {
-            *reported = now;
-        } else if self.endpoints.iter().any(|it| it.address == address) {
-            self.reported.insert(address.to_owned(), now);
-            self.candidates = None;
-        }
+        self.set_reported(address, Some(now));
     }
 
-    /// The index of the chosen endpoint.
-    pub(super) fn pick(&mut self, pick: Pick, now: Instant) -> Option<usize> {
-        if self.endpoints.is_empty() {
-            return None;
+    /// The key of the chosen endpoint.
+    pub(super) fn pick(&mut self, pick: Pick, now: Instant) -> Option<&Bytes> {
+        while let Some((reported, address)) = self.reports.first()
+            && now.duration_since(*reported) >= self.avoid_for
+        {
+            self.set_reported(&address.clone(), None);
         }
-        let avoid_for = self.avoid_for;
-        let in_force = |reported: Instant| now.duration_since(reported) < avoid_for;
-        let candidates = match self.candidates.take() {
-            Some(candidates) if candidates.oldest_report.is_none_or(in_force) => candidates,
-            _ => {
-                self.reported.retain(|_, reported| in_force(*reported));
-                self.find_candidates()
-            }
-        };
-        let Candidates {
-            unweighted,
-            weighted,
-            ..
-        } = self.candidates.insert(candidates);
-        let index = match pick {
+        let random = || self.uniform.values().find_map(WeightedSet::draw);
+        match pick {
+            Pick::Random => random(),
+            Pick::Weighted => self.weighted.values().find_map(WeightedSet::draw),
             Pick::RoundRobin => {
-                let turn = self.turn;
-                self.turn = turn.wrapping_add(1);
-                unweighted[turn % unweighted.len()]
+                let keys = self.ordered.values().find(|keys| !keys.is_empty())?;
+                let next = match &self.turn {
+                    Some(last) => keys
+                        .range::<Bytes, _>((Excluded(last), Unbounded))
+                        .next()
+                        .or(keys.first()),
+                    // Short-lived processes must not all choose the first endpoint.
+                    None => random(),
+                };
+                self.turn = next.cloned();
+                next
             }
-            Pick::Random => unweighted[fastrand::usize(..unweighted.len())],
-            Pick::Weighted => {
-                let (&(last, total), others) = weighted.split_last()?;
-                let point = fastrand::f64() * total;
-                let chosen = others.get(others.partition_point(|&(_, sum)| sum <= point));
-                chosen.map_or(last, |&(index, _)| index)
-            }
-        };
-        Some(index)
-    }
-
-    fn find_candidates(&self) -> Candidates {
-        let all = (0..self.endpoints.len()).collect();
-        let usable = self.prefer(all, |it| !self.reported.contains_key(&it.address));
-        let in_zone = |it: &Endpoint| self.zone.is_none() || it.zone() == self.zone.as_deref();
-        let weighted = self.prefer(self.prefer(usable.clone(), |it| it.weight() > 0.0), in_zone);
-        // Weights count relative to the largest, so that their sum is finite. If all are 0, they count as equal.
-        let weight = |index: usize| self.endpoints[index].weight();
-        let largest = weighted
-            .iter()
-            .map(|&index| weight(index))
-            .fold(0.0, f64::max);
-        let sums = weighted.into_iter().scan(0.0, |sum, index| {
-            *sum += if largest > 0.0 {
-                weight(index) / largest
-            } else {
-                1.0
-            };
-            Some((index, *sum))
-        });
-        Candidates {
-            weighted: sums.collect(),
-            unweighted: self.prefer(usable, in_zone),
-            oldest_report: self.reported.values().min().copied(),
         }
     }
 
-    /// Keeps the endpoints that are `preferred`, or all if none is.
-    fn prefer(&self, mut indexes: Vec<usize>, preferred: impl Fn(&Endpoint) -> bool) -> Vec<usize> {
-        let preferred = |index: &usize| preferred(&self.endpoints[*index]);
-        if indexes.iter().any(preferred) {
-            indexes.retain(preferred);
+    fn set_reported(&mut self, address: &str, reported: Option<Instant>) {
+        if let Some(candidate) = self.take(address) {
+            self.add(
+                address,
+                Candidate {
+                    reported,
+                    ..candidate
+                },
+            );
         }
-        indexes
+    }
+
+    fn add(&mut self, address: &str, candidate: Candidate) {
+        let (key, [rank, by_weight]) = (&candidate.key, candidate.ranks());
+        self.ordered.entry(rank).or_default().insert(key.clone());
+        self.uniform
+            .entry(rank)
+            .or_default()
+            .insert(key.clone(), 1.0);
+        self.weighted
+            .entry(by_weight)
+            .or_default()
+            .insert(key.clone(), candidate.weight);
+        if let Some(reported) = candidate.reported {
+            self.reports.insert((reported, address.to_owned()));
+        }
+        self.candidates.insert(address.to_owned(), candidate);
+    }
+
+    fn take(&mut self, address: &str) -> Option<Candidate> {
+        let (address, candidate) = self.candidates.remove_entry(address)?;
+        let (key, [rank, by_weight]) = (&candidate.key, candidate.ranks());
+        self.ordered.entry(rank).or_default().remove(key);
+        self.uniform.entry(rank).or_default().remove(key);
+        self.weighted.entry(by_weight).or_default().remove(key);
+        if let Some(reported) = candidate.reported {
+            self.reports.remove(&(reported, address));
+        }
+        Some(candidate)
+    }
+}
+
+impl Candidate {
+    /// Its rank where weights do not count, and where they do.
+    fn ranks(&self) -> [Rank; 2] {
+        [false, self.weight == 0.0].map(|is_weightless| Rank {
+            is_reported: self.reported.is_some(),
+            is_weightless,
+            is_remote: self.is_remote,
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use serde_json::{Value, json};
 
     use super::*;
@@ -163,26 +178,20 @@ mod tests {
     const PICKS: [Pick; 3] = [Pick::RoundRobin, Pick::Random, Pick::Weighted];
 
     /// The endpoints `a`, `b` and so on, with this metadata.
-    fn endpoints(metadata: &[Value]) -> Arc<[Endpoint]> {
-        let endpoint = |(address, metadata): (char, &Value)| Endpoint {
-            address: address.to_string(),
-            metadata: metadata.clone(),
-        };
-        ('a'..).zip(metadata).map(endpoint).collect()
-    }
-
     fn picker(zone: Option<&str>, metadata: &[Value]) -> Picker {
         fastrand::seed(1);
         let mut picker = Picker::new(zone.map(str::to_owned), AVOID_FOR);
-        picker.replace(endpoints(metadata));
+        for (address, metadata) in ('a'..).map(String::from).zip(metadata.to_vec()) {
+            picker.set(address.clone().into(), &Endpoint { address, metadata });
+        }
         picker
     }
 
     /// The addresses of 1,000 choices.
     fn choices(picker: &mut Picker, pick: Pick, now: Instant) -> Vec<String> {
         let choice = |_| {
-            let index = picker.pick(pick, now).expect("there are endpoints");
-            picker.endpoints[index].address.clone()
+            let key = picker.pick(pick, now).expect("there are endpoints");
+            String::from_utf8_lossy(key).into_owned()
         };
         (0..1000).map(choice).collect()
     }
@@ -216,9 +225,9 @@ mod tests {
         for address in ["a", "b", "unknown"] {
             picker.avoid(address, Instant::now());
         }
-        assert_eq!(picker.reported.len(), 2);
-        picker.replace(endpoints(&[Value::Null]));
-        assert_eq!(Vec::from_iter(picker.reported.keys()), ["a"]);
+        assert_eq!(picker.reports.len(), 2);
+        picker.remove("b");
+        assert_eq!(Vec::from_iter(picker.reports.iter().map(|it| &it.1)), ["a"]);
     }
 
     #[test]

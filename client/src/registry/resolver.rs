@@ -1,16 +1,19 @@
 //! A resolver reads the current endpoints of a service from a cache, and chooses one for each request.
 
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
 use tokio::time::Instant;
 
 use super::endpoint::Endpoint;
-use super::entry::{self, Addresses, RegistryEntry};
+use super::entry::{self, RegistryEntry};
 use super::picker::{Pick, Picker};
 use super::raw_endpoint::RawEndpoint;
 use crate::cache::Cache;
+use crate::cache::subscription::{CacheNotice, Subscription};
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
@@ -70,15 +73,22 @@ struct Shared {
     resolve: Resolve,
     /// An endpoint counts only if it has all of these.
     tags: Vec<String>,
+    changes: Subscription,
     decoded: Mutex<Decoded>,
 }
 
-/// The decoded endpoints, and the version of the cache that they were read from.
+/// The endpoints, as of the last change that was taken from the cache. A change updates only its own address.
 struct Decoded {
-    version: Option<u64>,
+    /// The healthy registrations by key.
+    entries: BTreeMap<Bytes, Arc<RegistryEntry>>,
+    /// The keys of each address, with the revisions at which they were written.
+    addresses: HashMap<String, BTreeMap<Bytes, i64>>,
+    /// The newest registration of each address if it has the tags, by the first key of the address.
+    chosen: BTreeMap<Bytes, Arc<RegistryEntry>>,
     picker: Picker,
-    /// The endpoints of `picker`, with their metadata as it is stored.
-    raw: Arc<[RawEndpoint]>,
+    /// Copies of `chosen`, which are made when a caller asks for all endpoints.
+    endpoints: Option<Arc<[Endpoint]>>,
+    raw: Option<Arc<[RawEndpoint]>>,
 }
 
 impl Client {
@@ -116,13 +126,17 @@ impl Client {
 impl Resolver {
     fn new(cache: Cache, resolve: Resolve, tags: Vec<String>) -> Resolver {
         let decoded = Mutex::new(Decoded {
-            version: None,
+            entries: BTreeMap::new(),
+            addresses: HashMap::new(),
+            chosen: BTreeMap::new(),
             picker: Picker::new(resolve.zone.clone(), resolve.avoid_for),
-            raw: Arc::default(),
+            endpoints: None,
+            raw: None,
         });
         let shared = Arc::new(Shared {
             resolve,
             tags,
+            changes: cache.subscribe(),
             decoded,
         });
         Resolver { cache, shared }
@@ -152,7 +166,10 @@ impl Resolver {
     /// # Errors
     /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size limit of a cache.
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
-        self.with_decoded(|it| it.picker.endpoints().clone())
+        self.with_decoded(|it| {
+            let all = it.chosen.values().map(|entry| entry.endpoint.clone());
+            it.endpoints.get_or_insert_with(|| all.collect()).clone()
+        })
     }
 
     /// Like [`Resolver::endpoints`], with the metadata exactly as it was registered.
@@ -160,7 +177,10 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn raw_endpoints(&self) -> Result<Arc<[RawEndpoint]>> {
-        self.with_decoded(|it| it.raw.clone())
+        self.with_decoded(|it| {
+            let all = it.chosen.values().map(|entry| entry.raw_endpoint());
+            it.raw.get_or_insert_with(|| all.collect()).clone()
+        })
     }
 
     /// Why the endpoints may be stale; `None` while they are current. See [`Cache::error`].
@@ -206,10 +226,7 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        self.with_decoded(|Decoded { picker, .. }| {
-            let index = picker.pick(pick, Instant::now())?;
-            picker.endpoints().get(index).cloned()
-        })
+        self.with_decoded(|it| Some(it.pick(pick)?.endpoint.clone()))
     }
 
     /// Like [`Resolver::pick`], with the metadata exactly as it was registered.
@@ -217,7 +234,7 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn raw_pick(&self, pick: Pick) -> Result<Option<RawEndpoint>> {
-        self.with_decoded(|it| it.raw.get(it.picker.pick(pick, Instant::now())?).cloned())
+        self.with_decoded(|it| Some(it.pick(pick)?.raw_endpoint()))
     }
 
     /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
@@ -238,34 +255,86 @@ impl Resolver {
 
     /// Calls `read` with the cache's current endpoints.
     fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
-        // Read the version first. If the keys change after this line, they are decoded again at the next call.
-        let version = self.cache.version()?;
-        let mut decoded = self.shared.decoded.lock();
-        if decoded.version != Some(version) {
-            let entries = self.decode()?;
-            decoded.raw = entries.iter().map(RegistryEntry::raw_endpoint).collect();
-            decoded
-                .picker
-                .replace(entries.into_iter().map(|it| it.endpoint).collect());
-            decoded.version = Some(version);
+        let shared = &*self.shared;
+        let mut decoded = shared.decoded.lock();
+        while let Some(notice) = shared.changes.take()? {
+            let mut set = |kv: &KeyValue| decoded.set(&kv.key, shared.decode(kv), &shared.tags);
+            match notice {
+                // A deletion has no value, and therefore no registration.
+                CacheNotice::Changes { events, .. } => {
+                    events.iter().for_each(|event| set(&event.kv))
+                }
+                CacheNotice::State(state) => {
+                    state.kvs.iter().for_each(set);
+                    let is_gone =
+                        |key: &&Bytes| state.kvs.binary_search_by(|kv| kv.key.cmp(key)).is_err();
+                    for key in Vec::from_iter(decoded.entries.keys().filter(is_gone).cloned()) {
+                        decoded.set(&key, None, &shared.tags);
+                    }
+                }
+            }
         }
         Ok(read(&mut decoded))
     }
+}
 
-    fn decode(&self) -> Result<Vec<RegistryEntry>> {
-        let Shared { resolve, tags, .. } = &*self.shared;
-        let mut addresses = Addresses::default();
-        for kv in self.cache.range(self.cache.keys().clone())?.kvs {
-            if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
-                && entry.failure.is_none()
-                && (!resolve.exact || resolve.service == entry.service)
-            {
-                addresses.add(entry, &kv);
-            }
+impl Shared {
+    /// The registration in `kv` with its revision, if it is healthy and belongs to the service.
+    fn decode(&self, kv: &KeyValue) -> Option<(RegistryEntry, i64)> {
+        let entry = RegistryEntry::decode(&kv.key, &kv.value)?;
+        let is_own = !self.resolve.exact || self.resolve.service == entry.service;
+        (is_own && entry.failure.is_none()).then_some((entry, kv.mod_revision))
+    }
+}
+
+impl Decoded {
+    fn pick(&mut self, pick: Pick) -> Option<&RegistryEntry> {
+        Some(self.chosen.get(self.picker.pick(pick, Instant::now())?)?)
+    }
+
+    /// Sets or removes the registration of one key.
+    fn set(&mut self, key: &Bytes, entry: Option<(RegistryEntry, i64)>, tags: &[String]) {
+        (self.endpoints, self.raw) = (None, None);
+        let address = entry.as_ref().map(|(entry, _)| &entry.endpoint.address);
+        if let Some(before) = self.entries.remove(key)
+            && Some(&before.endpoint.address) != address
+        {
+            self.update_address(&before.endpoint.address, key, None, tags);
         }
-        Ok(addresses
-            .into_entries()
-            .filter(|entry| tags.iter().all(|tag| entry.endpoint.has_tag(tag)))
-            .collect())
+        if let Some((entry, revision)) = entry {
+            let entry = Arc::new(entry);
+            self.entries.insert(key.clone(), entry.clone());
+            self.update_address(&entry.endpoint.address, key, Some(revision), tags);
+        }
+    }
+
+    /// Records that a key of `address` was written at `revision` or removed, and chooses its registration again.
+    fn update_address(
+        &mut self,
+        address: &str,
+        key: &Bytes,
+        revision: Option<i64>,
+        tags: &[String],
+    ) {
+        let mut keys = self.addresses.remove(address).unwrap_or_default();
+        if let Some(first) = keys.keys().next() {
+            self.chosen.remove(first);
+        }
+        match revision {
+            Some(revision) => keys.insert(key.clone(), revision),
+            None => keys.remove(key),
+        };
+        let newest = keys.iter().rev().max_by_key(|(_, revision)| **revision);
+        let newest = newest.and_then(|(key, _)| self.entries.get(key));
+        match keys.keys().next().zip(newest) {
+            Some((first, entry)) if tags.iter().all(|tag| entry.endpoint.has_tag(tag)) => {
+                self.picker.set(first.clone(), &entry.endpoint);
+                self.chosen.insert(first.clone(), entry.clone());
+            }
+            _ => self.picker.remove(address),
+        }
+        if !keys.is_empty() {
+            self.addresses.insert(address.to_owned(), keys);
+        }
     }
 }
