@@ -16,6 +16,7 @@ use crate::process::Process;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
 use crate::wait_queue::deletions::QueueWatches;
+use crate::wait_queue::idle::IdleQueues;
 use crate::watch::stream::StreamHandles;
 
 /// A client of one cluster. Clones are cheap and share the connection.
@@ -43,6 +44,7 @@ pub struct Client {
     sessions: Arc<Sessions>,
     watches: Arc<StreamHandles>,
     queue_watches: Arc<QueueWatches>,
+    idle_queues: Arc<IdleQueues>,
     slots: Arc<Slots>,
 }
 
@@ -79,6 +81,7 @@ impl Client {
             sessions: Arc::new(Sessions::new(channel.clone(), options.call)),
             watches: Arc::new(StreamHandles::new(&channel, &options)),
             queue_watches: Arc::default(),
+            idle_queues: Arc::default(),
             slots: Arc::default(),
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
@@ -203,6 +206,11 @@ impl Client {
     /// The watches of the queues in which this client's locks wait.
     pub(crate) fn queue_watches(&self) -> &Arc<QueueWatches> {
         &self.queue_watches
+    }
+
+    /// The work queues on which this client's last wait was in vain.
+    pub(crate) fn idle_queues(&self) -> &IdleQueues {
+        &self.idle_queues
     }
 
     /// The same client for a task that must not delay the end of the sessions and the watches of queues. It shares only

@@ -21,8 +21,8 @@ const OVERTIME: Duration = Duration::from_secs(3);
 pub(crate) struct TimeLimit {
     /// `None` for an unlimited wait.
     deadline: Option<Instant>,
-    /// The time after which the wait fails, whatever the cluster does.
-    with_overtime: Duration,
+    /// How long the cluster may take to respond after the deadline.
+    overtime: Duration,
     /// A transient failure is not retried.
     tries_once: bool,
 }
@@ -30,7 +30,7 @@ pub(crate) struct TimeLimit {
 impl TimeLimit {
     pub(crate) const NONE: TimeLimit = TimeLimit {
         deadline: None,
-        with_overtime: Duration::MAX,
+        overtime: OVERTIME,
         tries_once: false,
     };
 
@@ -38,7 +38,7 @@ impl TimeLimit {
     pub(crate) fn after(limit: Duration) -> TimeLimit {
         TimeLimit {
             deadline: Instant::now().checked_add(limit),
-            with_overtime: limit.saturating_add(OVERTIME),
+            overtime: OVERTIME,
             tries_once: false,
         }
     }
@@ -49,7 +49,7 @@ impl TimeLimit {
             return TimeLimit::after(limit);
         }
         TimeLimit {
-            with_overtime: client.call_options().deadline,
+            overtime: client.call_options().deadline,
             tries_once: true,
             ..TimeLimit::after(limit)
         }
@@ -93,7 +93,8 @@ impl TimeLimit {
         self.enforce(client, question, steps).await
     }
 
-    /// Runs `wait`, which must end by itself at the limit if the cluster responds.
+    /// Runs `wait`, which must end by itself at the limit if the cluster responds. If the limit has passed, the overtime
+    /// starts now.
     ///
     /// # Errors
     /// `Unavailable`: the cluster did not respond in time, so `question` is open. It is never `DeadlineExceeded`, which
@@ -104,10 +105,11 @@ impl TimeLimit {
         question: &str,
         wait: impl Future<Output = Result<T>>,
     ) -> Result<T> {
-        if self.deadline.is_none() {
+        let Some(deadline) = self.deadline else {
             return wait.await;
-        }
-        let cause = match timeout(self.with_overtime, wait).await {
+        };
+        let left = deadline.saturating_duration_since(Instant::now());
+        let cause = match timeout(left.saturating_add(self.overtime), wait).await {
             Ok(Err(error)) if error.kind == Kind::DeadlineExceeded => error,
             Ok(result) => return result,
             Err(_) => Error::new(client.channel().timeout_failure(), Effect::Read, ""),

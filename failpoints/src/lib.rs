@@ -123,6 +123,18 @@ pub enum Failpoint {
     OutageAsBusy,
     /// A `dequeue` that is cancelled after the removal does not return its item.
     LoseCancelledItem,
+    /// The consumers of a queue all race for its first item.
+    RaceForItems,
+    /// Each claim makes the server sort the whole queue.
+    SortBacklog,
+    /// A consumer that dies while it waits blocks the others for its TTL.
+    WaitForStalledConsumer,
+    /// A claim does not count as a delivery.
+    ForgetDeliveries,
+    /// A retried item returns without its delay.
+    RetryAtOnce,
+    /// An item is deleted after its last attempt.
+    DropDeadLetter,
     /// After a lost response, a `dequeue` assumes that another consumer removed its item.
     ForgetLostRemoval,
     /// A `dequeue` with a time limit reports an empty queue when the cluster does not respond.
@@ -248,6 +260,12 @@ impl Failpoint {
         Failpoint::KeepAbandonedKey,
         Failpoint::OutageAsBusy,
         Failpoint::LoseCancelledItem,
+        Failpoint::RaceForItems,
+        Failpoint::SortBacklog,
+        Failpoint::WaitForStalledConsumer,
+        Failpoint::ForgetDeliveries,
+        Failpoint::RetryAtOnce,
+        Failpoint::DropDeadLetter,
         Failpoint::ForgetLostRemoval,
         Failpoint::OutageAsEmpty,
         Failpoint::TakeForeignKey,
@@ -340,6 +358,12 @@ impl Failpoint {
             Failpoint::KeepAbandonedKey => "keep_abandoned_key",
             Failpoint::OutageAsBusy => "outage_as_busy",
             Failpoint::LoseCancelledItem => "lose_cancelled_item",
+            Failpoint::RaceForItems => "race_for_items",
+            Failpoint::SortBacklog => "sort_backlog",
+            Failpoint::WaitForStalledConsumer => "wait_for_stalled_consumer",
+            Failpoint::ForgetDeliveries => "forget_deliveries",
+            Failpoint::RetryAtOnce => "retry_at_once",
+            Failpoint::DropDeadLetter => "drop_dead_letter",
             Failpoint::ForgetLostRemoval => "forget_lost_removal",
             Failpoint::OutageAsEmpty => "outage_as_empty",
             Failpoint::TakeForeignKey => "take_foreign_key",

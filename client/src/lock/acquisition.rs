@@ -37,6 +37,8 @@ pub(crate) enum WhenHeld {
     WaitFor(Duration),
     /// Give up. For a single permit, without ever having been in the queue.
     GiveUp,
+    /// Only join the queue. The guard keeps the key there, and the caller decides what its place means.
+    Join,
 }
 
 /// What to acquire.
@@ -51,9 +53,12 @@ pub(crate) struct AcquireRequest {
     /// The value of the key.
     pub value: Bytes,
     pub when_held: WhenHeld,
-    /// Further conditions for creating the key, and writes that are applied with it. Conditions need `GiveUp`.
+    /// Further conditions for creating the key, and operations that run with it. Conditions need `GiveUp`.
     pub with: Txn,
 }
+
+/// A guard, and the results of the operations in [`AcquireRequest::with`]. There are none if their response was lost.
+pub(crate) type Acquired = (Guard, Vec<OpResult>);
 
 /// Acquires what `request` describes, with the session of `session_source`. `None` when another client holds it and the
 /// request waits no longer. Dropping the future cancels the acquisition.
@@ -62,9 +67,19 @@ pub(crate) async fn acquire(
     session_source: &SessionSource,
     request: AcquireRequest,
 ) -> Result<Option<Guard>> {
+    let acquired = acquire_and_read(client, session_source, request).await?;
+    Ok(acquired.map(|(guard, _)| guard))
+}
+
+/// Like [`acquire`], with the results of the request's own operations.
+pub(crate) async fn acquire_and_read(
+    client: &Client,
+    session_source: &SessionSource,
+    request: AcquireRequest,
+) -> Result<Option<Acquired>> {
     let limit = match request.when_held {
         WhenHeld::WaitFor(limit) => TimeLimit::after(limit),
-        WhenHeld::Wait | WhenHeld::GiveUp => TimeLimit::NONE,
+        WhenHeld::Wait | WhenHeld::GiveUp | WhenHeld::Join => TimeLimit::NONE,
     };
     let acquired = across_sessions(client, session_source, &request, limit);
     match limit.enforce(client, "the lock is free", acquired).await {
@@ -85,7 +100,7 @@ async fn across_sessions(
     source: &SessionSource,
     request: &AcquireRequest,
     limit: TimeLimit,
-) -> Result<Option<Guard>> {
+) -> Result<Option<Acquired>> {
     let mut session = source.handle(client).await?;
     let mut is_first = true;
     loop {
@@ -117,7 +132,7 @@ async fn attempt(
     session: &Arc<SessionHandle>,
     request: AcquireRequest,
     limit: TimeLimit,
-) -> Result<Option<Guard>> {
+) -> Result<Option<Acquired>> {
     let (reply, acquired) = oneshot::channel();
     let acquisition = Acquisition {
         client: client.clone(),
@@ -153,15 +168,20 @@ struct Acquisition {
 struct Enqueued {
     entry: QueueEntry,
     place: Place,
+    results: Vec<OpResult>,
 }
 
 impl Acquisition {
-    async fn run(self, mut reply: oneshot::Sender<Result<Option<Guard>>>) {
+    async fn run(self, mut reply: oneshot::Sender<Result<Option<Acquired>>>) {
         if reply.is_closed() {
             self.session.names().free(&self.name);
             return;
         }
-        let Enqueued { entry, place } = match self.enqueue().await {
+        let Enqueued {
+            entry,
+            place,
+            results,
+        } = match self.enqueue().await {
             Ok(Some(enqueued)) => enqueued,
             Ok(None) => {
                 let _ = reply.send(Ok(None));
@@ -174,6 +194,10 @@ impl Acquisition {
         };
         // From here on, dropping the guard removes the key.
         let guard = Guard::new(entry);
+        if self.when_held == WhenHeld::Join {
+            let _ = reply.send(Ok(Some((guard, results))));
+            return;
+        }
         let owns = match place {
             Place::Owner => Ok(true),
             _ if self.when_held == WhenHeld::GiveUp => Ok(false),
@@ -187,7 +211,7 @@ impl Acquisition {
         match owns.and_then(|owns| self.session.usable().map(|()| owns)) {
             Ok(true) => {
                 let watch = guard.watch_key();
-                let _ = reply.send(Ok(Some(guard)));
+                let _ = reply.send(Ok(Some((guard, results))));
                 watch.await;
             }
             not_acquired => {
@@ -264,7 +288,12 @@ impl Acquisition {
             keys_only: true,
             ..Range::new(KeyRange::key(key))
         };
-        let oldest = || Op::Range(contenders(&self.contenders, self.permits, Order::Ascending));
+        let oldest = || {
+            Op::Range(Range {
+                count_only: self.when_held == WhenHeld::Join,
+                ..contenders(&self.contenders, self.permits, Order::Ascending)
+            })
+        };
         let then = [Op::Put(put), oldest()].into_iter();
         Txn::when(when)
             .then(then.chain(self.with.then.iter().cloned()))
@@ -330,7 +359,12 @@ impl Acquisition {
         } else {
             Place::Unknown
         };
-        Ok(Some(Enqueued { entry, place }))
+        let results = done.results[2..].to_vec();
+        Ok(Some(Enqueued {
+            entry,
+            place,
+            results,
+        }))
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tonic::Code;
 
 use super::value::stated_permits;
-use super::wait::until_deleted;
+use super::wait::until_any_deleted;
 use crate::backoff::ATTEMPTS;
 use crate::channel::rpc;
 use crate::client::Client;
@@ -33,6 +33,9 @@ pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// A client watches a whole queue only while at most this many entries wait ahead of its own. So a release wakes a few
 /// clients, however long the queue is.
 const SHORT_QUEUE: usize = 8;
+/// A waiter far back in a semaphore's queue watches one entry for each permit. With more permits than this, it follows
+/// the deletions of the whole queue instead, which costs events and no requests.
+const MAX_WATCHED_ENTRIES: usize = 32;
 
 /// A key that exists in the queue.
 #[derive(Clone)]
@@ -68,7 +71,7 @@ impl QueueEntry {
                 Place::Gone => return Err(removed_while_waiting()),
                 Place::Behind(ahead) => self.follow(ahead).await,
                 Place::FarBehind { keys, revision } => {
-                    let deleted = until_deleted(&self.client, keys, revision + 1).await;
+                    let deleted = until_any_deleted(&self.client, keys, revision + 1).await;
                     deleted.map(|()| Place::Unknown)
                 }
                 Place::Unknown => self.read_place().await,
@@ -123,10 +126,13 @@ impl QueueEntry {
             keys_only: true,
             ..Range::new(KeyRange::key(self.key.clone()))
         };
-        let older = Range {
+        let mut older = Range {
             max_create_revision: self.create_revision - 1,
             ..contenders(&self.contenders, self.permits, Order::Descending)
         };
+        if self.permits > MAX_WATCHED_ENTRIES {
+            older.limit = 0;
+        }
         let read = Txn::when([]).then([Op::Range(own), Op::Range(older)]);
         let done = self.client.txn(read).await?;
         let [Some(own), Some(OpResult::Range(older))] = [0, 1].map(|at| done.results.get(at))
@@ -142,11 +148,11 @@ impl QueueEntry {
         if !older.more {
             return Ok(self.place_behind(&older.kvs, revision));
         }
-        // With one permit, watch only the entry directly ahead, so that a release wakes a single waiter.
-        let keys = match older.kvs.first() {
-            Some(nearest) if self.permits == 1 => KeyRange::key(nearest.key.clone()),
-            _ => KeyRange::prefix(self.contenders.clone()),
-        };
+        // The entries directly ahead would take all permits, so one of them must leave first. A release therefore wakes
+        // no more waiters than there are permits.
+        let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
+        let own = (self.permits > 1).then_some(&self.key);
+        let keys = nearest.chain(own).cloned().collect();
         Ok(Place::FarBehind { keys, revision })
     }
 

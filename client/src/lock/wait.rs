@@ -1,6 +1,11 @@
 //! Waits for changes to keys, using the client's shared watch stream. It reports only that something changed, so
 //! callers read the keys again.
 
+use std::future::poll_fn;
+use std::task::Poll;
+
+use bytes::Bytes;
+
 use crate::client::Client;
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
@@ -17,6 +22,21 @@ pub(crate) async fn until_deleted(client: &Client, keys: KeyRange, revision: i64
         ..from(keys, revision)
     };
     until(client, watch).await
+}
+
+/// Like [`until_deleted`], with a watch for each of `keys`.
+pub(super) async fn until_any_deleted(
+    client: &Client,
+    keys: Vec<Bytes>,
+    revision: i64,
+) -> Result<()> {
+    let wait = |key| Box::pin(until_deleted(client, KeyRange::key(key), revision));
+    let mut waits = Vec::from_iter(keys.into_iter().map(wait));
+    poll_fn(|context| {
+        let mut polls = waits.iter_mut().map(|wait| wait.as_mut().poll(context));
+        polls.find(Poll::is_ready).unwrap_or(Poll::Pending)
+    })
+    .await
 }
 
 /// Waits until one of `keys` is written at `revision` or later. May return early, so callers must check.

@@ -57,6 +57,7 @@ impl Cluster {
             store: watch::Sender::new(Store::default()),
             hosts: (0..HOSTS).map(|_| Host::default()).collect(),
             loses_responses: Mutex::new(false),
+            traffic: Arc::default(),
         });
         let links = Arc::new([(); HOSTS].map(|()| Link {
             cuts: watch::Sender::new(Cut::Break),

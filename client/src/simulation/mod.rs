@@ -7,8 +7,11 @@
 mod availability;
 mod barriers;
 mod cluster;
+mod growth;
 mod locks;
 mod queues;
+mod resolvers;
+mod retries;
 mod server;
 mod sessions;
 mod stm;
@@ -51,6 +54,18 @@ fn simulate(workload: impl AsyncFn(&Cluster, Instant)) {
             }
         });
     }
+}
+
+/// Runs `workload` on a cluster in which only leases expire.
+fn without_faults(workload: impl AsyncFnOnce(&Cluster)) {
+    fastrand::seed(0);
+    in_virtual_time(async {
+        let cluster = Cluster::start(Faults::Mild);
+        tokio::select! {
+            () = cluster.pass(10 * SETTLE) => panic!("a call waits for ever"),
+            () = workload(&cluster) => {}
+        }
+    });
 }
 
 fn in_virtual_time(test: impl Future<Output = ()>) {

@@ -14,8 +14,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, Faults, HOSTS};
-use super::{SETTLE, assert_outage, cancellable, millis, one_in, simulate, together};
+use super::cluster::{Cluster, Cut, Faults, HOSTS};
+use super::{
+    SETTLE, assert_outage, cancellable, millis, one_in, secs, simulate, together, without_faults,
+};
 use crate::error::{Kind, Result};
 use crate::recipes::queue::Queue;
 use crate::recipes::queue::item::ClaimedItem;
@@ -26,6 +28,11 @@ const FOREIGN: [&str; 3] = [
     "jobs/failed/1736000000000000000",
     "jobs/lock/694d",
 ];
+
+/// The key of an item of the queue `jobs`.
+pub(super) fn item_key(number: usize) -> Bytes {
+    format!("jobs/1{number:018}").into()
+}
 
 struct Checker<'a> {
     cluster: &'a Cluster,
@@ -175,5 +182,86 @@ fn queues_keep_their_invariants() {
         );
         assert!(enqueued.len() >= 5, "the faults leave too few items");
         assert_eq!(Vec::from_iter(cluster.store().keys.keys()), FOREIGN);
+    });
+}
+
+#[test]
+fn a_backlog_keeps_its_order_with_skewed_clocks_and_returned_items() {
+    const ITEMS: usize = 600;
+    without_faults(async |cluster| {
+        for number in 0..ITEMS {
+            let skew = if one_in(40) {
+                fastrand::usize(..600)
+            } else {
+                300
+            };
+            let key = item_key((number + skew) * ITEMS + number);
+            cluster
+                .shared
+                .write(|store| store.set(key, number.to_string()));
+        }
+        let queue = Cluster::client(0).queue("jobs");
+        let (mut free, mut held) = (BTreeSet::from_iter(0..ITEMS), Vec::new());
+        while let Some(oldest) = free.pop_first() {
+            let item = queue.claim_within(Duration::ZERO).await.expect("no faults");
+            let item = item.expect("an item is free");
+            assert_eq!(item.value(), &oldest.to_string());
+            held.push((oldest, item));
+            while held.len() > free.len().min(20) {
+                let (number, item) = held.swap_remove(fastrand::usize(..held.len()));
+                if one_in(10) {
+                    item.unlock().await.expect("no faults");
+                    free.insert(number);
+                } else {
+                    item.ack().await.expect("no faults");
+                }
+            }
+        }
+        assert_eq!(cluster.store().keys.keys().next(), None);
+    });
+}
+
+#[test]
+fn a_stalled_consumer_delays_the_others_only_briefly() {
+    without_faults(async |cluster| {
+        let [stalled, alive] =
+            [0, 1].map(|host| Cluster::client(host).queue("jobs").with_ttl(secs(300)));
+        for queue in vec![stalled; 20] {
+            tokio::spawn(async move { queue.claim().await.map(drop) });
+        }
+        sleep(secs(1)).await;
+        cluster.cut(0, Cut::Silence, secs(300));
+        let began = Instant::now();
+        alive.enqueue("item").await.expect("no faults");
+        alive.claim().await.expect("no faults");
+        assert!(began.elapsed() < secs(45), "{:?}", began.elapsed());
+    });
+}
+
+#[test]
+fn contention_is_reported_neither_as_an_outage_nor_as_an_empty_queue() {
+    const CONSUMERS: usize = 150;
+    without_faults(async |cluster| {
+        (0..CONSUMERS).for_each(|it| cluster.shared.write(|store| store.set(item_key(it), "")));
+        // Enough for any one request, and too little for all consumers ahead.
+        let client = Cluster::client(0).with_deadline(Duration::from_millis(100));
+        together((0..CONSUMERS).map(async |_| {
+            let item = client.queue("jobs").dequeue_within(Duration::ZERO).await;
+            assert_eq!(item, Ok(Some(Bytes::new())));
+        }))
+        .await;
+    });
+}
+
+#[test]
+fn polling_an_idle_queue_writes_nothing() {
+    without_faults(async |cluster| {
+        let (client, mut revisions) = (Cluster::client(0), BTreeSet::new());
+        for _ in 0..5 {
+            assert_eq!(client.queue("jobs").dequeue_within(secs(1)).await, Ok(None));
+            sleep(secs(1)).await;
+            revisions.insert(cluster.store().revision());
+        }
+        assert_eq!(revisions.len(), 1);
     });
 }

@@ -25,6 +25,17 @@ pub(super) struct Shared {
     pub(super) store: watch::Sender<Store>,
     pub(super) hosts: Vec<Host>,
     pub(super) loses_responses: Mutex<bool>,
+    pub(super) traffic: Arc<Mutex<Traffic>>,
+}
+
+/// The messages of all connections.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Traffic {
+    /// Unary calls and the creations of watches.
+    pub(super) requests: usize,
+    pub(super) events: usize,
+    /// In both directions.
+    pub(super) bytes: usize,
 }
 
 /// When the server last did something for a host.
@@ -71,7 +82,7 @@ pub(super) async fn call(
     respond: SendResponse<Bytes>,
 ) -> Option<()> {
     let method = request.uri().path().rsplit('/').next()?.to_owned();
-    let mut stream = Stream::accept(request, respond)?;
+    let mut stream = Stream::accept(shared, request, respond)?;
     match method.as_str() {
         "Watch" => watches(shared, host, stream).await,
         "LeaseKeepAlive" => loop {
@@ -80,6 +91,7 @@ pub(super) async fn call(
         },
         _ => {
             let request = stream.next().await?;
+            shared.traffic.lock().requests += 1;
             sleep(millis(10)).await;
             let result = shared.write(|store| unary(store, &method, request));
             sleep(millis(10)).await;
@@ -148,6 +160,7 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Stream) -> Option<()>
         match request.clone() {
             Some(RequestUnion::CreateRequest(mut watch)) => {
                 *host.created_watch.lock() = Some(Instant::now());
+                shared.traffic.lock().requests += 1;
                 if watch.start_revision == 0 {
                     watch.start_revision = store.revision() + 1;
                 }
@@ -186,6 +199,7 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Stream) -> Option<()>
             let events = store.events(watch);
             watch.start_revision = watch.start_revision.max(store.revision() + 1);
             if !events.is_empty() {
+                shared.traffic.lock().events += events.len();
                 send(watch.watch_id, WatchResponse { events, ..empty() })?;
             }
         }
@@ -203,17 +217,20 @@ fn decode<M: Message + Default>(message: Bytes) -> M {
 pub(super) struct Stream {
     body: RecvStream,
     received: BytesMut,
+    traffic: Arc<Mutex<Traffic>>,
     send: SendStream<Bytes>,
 }
 
 impl Stream {
     pub(super) fn accept(
+        shared: &Shared,
         request: Request<RecvStream>,
         mut respond: SendResponse<Bytes>,
     ) -> Option<Stream> {
         Some(Stream {
             body: request.into_body(),
             received: BytesMut::new(),
+            traffic: shared.traffic.clone(),
             send: respond.send_response(Response::new(()), false).ok()?,
         })
     }
@@ -231,6 +248,7 @@ impl Stream {
                 .flow_control()
                 .release_capacity(chunk.len())
                 .ok()?;
+            self.traffic.lock().bytes += chunk.len();
             self.received.extend_from_slice(&chunk);
         }
     }
@@ -240,6 +258,7 @@ impl Stream {
         frame.put_u8(0);
         frame.put_u32(message.len() as u32);
         frame.put_slice(message);
+        self.traffic.lock().bytes += frame.len();
         self.send.send_data(frame.freeze(), false).ok()
     }
 

@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +15,8 @@ use keystead_proto::mvccpb::event::EventType;
 use keystead_proto::mvccpb::{Event, KeyValue};
 use tokio::time::Instant;
 use tonic::Code;
+
+use crate::mutex::Mutex;
 
 /// The status of a refused request.
 pub(super) type Refusal = (Code, &'static str);
@@ -33,6 +36,8 @@ pub(super) struct Store {
     /// The TTL and the expiry of each lease.
     leases: BTreeMap<i64, (Duration, Instant)>,
     grants: i64,
+    /// How many keys were sorted by the revision of their last write, as those of a queue are.
+    pub(super) sorted_keys: Mutex<usize>,
 }
 
 impl Store {
@@ -97,11 +102,18 @@ impl Store {
         };
         let count = kvs.len() as i64;
         kvs.retain(|kv| {
-            range.max_create_revision == 0 || kv.create_revision <= range.max_create_revision
+            !range.count_only
+                && kv.create_revision >= range.min_create_revision
+                && (range.max_create_revision == 0
+                    || kv.create_revision <= range.max_create_revision)
+                && (range.max_mod_revision == 0 || kv.mod_revision <= range.max_mod_revision)
         });
         match range.sort_target() {
             SortTarget::Create => kvs.sort_by_key(|kv| kv.create_revision),
-            SortTarget::Mod => kvs.sort_by_key(|kv| kv.mod_revision),
+            SortTarget::Mod => {
+                *self.sorted_keys.lock() += count as usize;
+                kvs.sort_by_key(|kv| kv.mod_revision);
+            }
             _ => {}
         }
         if range.sort_order() == SortOrder::Descend {
@@ -132,7 +144,10 @@ impl Store {
 
     /// The recipes put the only operation that can fail first, so this undoes nothing.
     pub(super) fn txn(&mut self, txn: &TxnRequest) -> Result<TxnResponse, Refusal> {
-        let revision = self.revision() + 1;
+        self.txn_at(txn, self.revision() + 1)
+    }
+
+    fn txn_at(&mut self, txn: &TxnRequest, revision: i64) -> Result<TxnResponse, Refusal> {
         let succeeded = txn.compare.iter().all(|it| self.holds(it));
         let mut responses = Vec::new();
         for op in if succeeded {
@@ -146,9 +161,7 @@ impl Store {
                 Request::RequestDeleteRange(delete) => {
                     Response::ResponseDeleteRange(self.delete_at(delete, revision))
                 }
-                Request::RequestTxn(_) => {
-                    return Err((Code::Unimplemented, "a nested transaction"));
-                }
+                Request::RequestTxn(txn) => Response::ResponseTxn(self.txn_at(txn, revision)?),
             };
             responses.push(ResponseOp {
                 response: Some(response),
@@ -217,8 +230,9 @@ impl Store {
 
     fn current(&self, key: &[u8], end: &[u8]) -> Vec<KeyValue> {
         self.keys
-            .values()
-            .filter(|kv| contains(key, end, &kv.key))
+            .range::<[u8], _>((Bound::Included(key), Bound::Unbounded))
+            .map(|(_, kv)| kv)
+            .take_while(|kv| contains(key, end, &kv.key))
             .cloned()
             .collect()
     }
@@ -246,7 +260,9 @@ impl Store {
             create_revision: before.map_or(revision, |kv| kv.create_revision),
             mod_revision: revision,
             version: before.map_or(0, |kv| kv.version) + 1,
-            lease: put.lease,
+            lease: before
+                .filter(|_| put.ignore_lease)
+                .map_or(put.lease, |kv| kv.lease),
         };
         self.keys.insert(kv.key.clone(), kv.clone());
         self.history.push((EventType::Put, kv));

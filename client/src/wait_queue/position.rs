@@ -13,8 +13,6 @@
 
 use bytes::Bytes;
 
-use crate::key_range::KeyRange;
-
 /// The keys of a queue that were deleted at one revision.
 pub(crate) struct Deletion {
     pub(crate) revision: i64,
@@ -31,7 +29,7 @@ pub(crate) enum Place {
     /// It waits, and all older entries are known.
     Behind(Ahead),
     /// It waits in a long queue. One of `keys` must be deleted after `revision` first.
-    FarBehind { keys: KeyRange, revision: i64 },
+    FarBehind { keys: Vec<Bytes>, revision: i64 },
     /// It must be read.
     Unknown,
 }

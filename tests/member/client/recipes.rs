@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_client::{KeyRange, Kind};
@@ -178,6 +179,53 @@ async fn a_claimed_item_returns_to_its_place_when_its_session_ends() {
         assert_eq!(refused.kind, Kind::LockLost);
         again.ack().await.expect("the claim is held");
         assert_eq!(keys_below(&client, "").await, 1);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn an_item_whose_consumers_crash_becomes_a_dead_letter() {
+    on_each(async |server| {
+        let client = connect(server);
+        let queue = client.queue("app/jobs").with_max_attempts(NonZeroU32::MIN);
+        for item in ["bad", "good"] {
+            queue.enqueue(item).await.expect("written");
+        }
+        client.put("app/jobs/42", "no item").await.expect("written");
+        let crashed = connect(server)
+            .queue("app/jobs")
+            .claim()
+            .await
+            .expect("an item");
+        assert_eq!(queue.length().await, Ok(2));
+        let same_id = format!("app/#dead/jobs/{}", crashed.id());
+        client.put(same_id, "earlier").await.expect("written");
+        client.revoke(crashed.lease()).await.expect("it exists");
+        let good = queue.claim().await.expect("an item");
+        assert_eq!(good.value(), "good");
+        for letter in ["earlier", "bad"] {
+            assert_eq!(
+                client.queue("app/#dead/jobs").dequeue().await,
+                Ok(letter.into())
+            );
+        }
+        // A consumer of another kind takes the item and leaves its counter.
+        good.unlock().await.expect("it was held");
+        client
+            .delete(format!("app/jobs/{}", good.id()))
+            .await
+            .expect("deleted");
+        assert_eq!(queue.dequeue_within(Duration::ZERO).await, Ok(None));
+        assert_eq!(keys_below(&client, "app/#claims/jobs/deliveries").await, 0);
+        for wrong in [
+            queue.with_dead_letter("app/jobs"),
+            client.queue("a").with_dead_letter("b"),
+        ] {
+            assert_eq!(
+                wrong.claim().await.err().map(|it| it.kind),
+                Some(Kind::InvalidArgument)
+            );
+        }
     })
     .await;
 }

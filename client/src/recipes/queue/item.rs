@@ -3,6 +3,7 @@
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
@@ -11,7 +12,7 @@ use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::Code;
 
-use super::store::Store;
+use super::store::{Claim, Fate, Store};
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::lost;
@@ -21,12 +22,34 @@ use crate::lock::queue_entry::lost;
 ///
 /// The claim is a lock on the item: see [`Guard`] for guarded writes and for the notification of its loss.
 pub struct ClaimedItem {
-    pub(super) store: Store,
-    pub(super) item: KeyValue,
-    pub(super) claim: Guard,
+    store: Store,
+    item: KeyValue,
+    claim: Guard,
+    id: String,
+    deliveries: u64,
 }
 
 impl ClaimedItem {
+    pub(super) fn new(store: &Store, claim: Claim) -> ClaimedItem {
+        ClaimedItem {
+            store: store.clone(),
+            id: String::from_utf8_lossy(store.layout.id_of(&claim.item.key)).into_owned(),
+            item: claim.item,
+            claim: claim.guard,
+            deliveries: claim.deliveries,
+        }
+    }
+
+    /// The id of the item, which is the last part of its key. It is the same in every delivery.
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// How often the item has been claimed, including this claim and those of consumers that crashed.
+    pub fn deliveries(&self) -> u64 {
+        self.deliveries
+    }
+
     /// The item, as it was enqueued.
     pub fn value(&self) -> &Bytes {
         &self.item.value
@@ -39,12 +62,30 @@ impl ClaimedItem {
     /// `LockLost`: the claim was lost, released or acknowledged before, so another consumer may process the item.
     /// `DeadlineExceeded`: no response yet; the acknowledgement continues in the background.
     pub async fn ack(&self) -> Result<()> {
+        self.finish(Fate::Removed).await
+    }
+
+    /// Ends the claim after a failed attempt. The item stays hidden for at least `delay`, and then returns to its place.
+    /// After the [last attempt](crate::Queue::with_max_attempts) it moves to the dead-letter queue at once instead.
+    ///
+    /// A delay other than zero is the TTL of a lease, so it is rounded up to whole seconds and to the server's minimum.
+    ///
+    /// # Errors
+    /// See [`ClaimedItem::ack`]. If the server refuses the lease or the dead letter, the item returns at once.
+    pub async fn retry(&self, delay: Duration) -> Result<()> {
+        match self.store.allows(self.deliveries + 1) {
+            true => self.finish(Fate::Delayed(delay)).await,
+            false => self.finish(Fate::DeadLetter).await,
+        }
+    }
+
+    pub(super) async fn finish(&self, fate: Fate) -> Result<()> {
         let Some(claim) = self.claim.take_entry() else {
             return Err(lost("the item was released or acknowledged before"));
         };
         let (store, item) = (self.store.clone(), self.item.clone());
         let removal = settle(&Handle::current(), &self.store, async move {
-            store.remove(&item, Some(claim)).await
+            store.finish(&item, Some(claim), fate).await
         });
         let deadline = self.store.client.call_options().deadline;
         match timeout(deadline, removal).await {
@@ -56,7 +97,7 @@ impl ClaimedItem {
                 ..Error::local(
                     Kind::DeadlineExceeded,
                     Code::DeadlineExceeded,
-                    format!("not acknowledged within {deadline:?}"),
+                    format!("the claim did not end within {deadline:?}"),
                 )
             }),
         }
@@ -103,7 +144,7 @@ impl Delivery {
         let own = store.clone();
         let was_unsettled = is_unsettled.swap(true, Ordering::Relaxed);
         settle(&Handle::current(), store, async move {
-            let is_removed = own.remove(&item, claim).await;
+            let is_removed = own.finish(&item, claim, Fate::Removed).await;
             if let Some(error) = unknown_outcome(&is_removed) {
                 let key = &item.key;
                 tracing::warn!(?key, %error, "a dequeue may have removed an item that reached no consumer");

@@ -1,8 +1,13 @@
 //! The keys of a queue. This file does no I/O.
 //!
 //! ```text
-//!   queues/jobs/1736000000000000000                  an item, as in Go's `recipes.Queue`
-//!   queues/#claims/jobs/1736000000000000000/LEASE    the lock of the consumer that has claimed it
+//!   queues/jobs/ID                       an item, as in Go's `recipes.Queue`
+//!   queues/#claims/jobs/ID/LEASE         the lock of the consumer that has claimed it
+//!   queues/#claims/jobs/ID/0             a claim that delays a retry until its lease expires
+//!   queues/#claims/jobs/deliveries/ID    a counter: its version is the number of the item's deliveries
+//!   queues/#claims/jobs/waiting/LEASE    a ticket of the line; an offer changes its value to "ID REVISION"
+//!   queues/#claims/jobs/window           "ID REVISION": the bounds of the oldest items of a long backlog
+//!   queues/#dead/jobs/ID                 an item of the default dead-letter queue
 //! ```
 //!
 //! Go's consumers take every key that begins with the queue's name, so claims lie next to the queue and not below it.
@@ -11,6 +16,7 @@ use std::ops::RangeInclusive;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
 
 use crate::key_range::KeyRange;
 
@@ -19,21 +25,44 @@ use crate::key_range::KeyRange;
 const ID_DIGITS: RangeInclusive<usize> = 18..=19;
 
 /// The prefixes of a queue's items and claims.
-#[derive(Clone)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Layout {
     items: Bytes,
     claims: Bytes,
 }
 
+/// An item without its value.
+#[derive(Clone)]
+pub(super) struct ItemRef {
+    pub(super) key: Bytes,
+    /// The revision at which it was written.
+    pub(super) revision: i64,
+}
+
+impl From<&KeyValue> for ItemRef {
+    fn from(kv: &KeyValue) -> ItemRef {
+        ItemRef {
+            key: kv.key.clone(),
+            revision: kv.mod_revision,
+        }
+    }
+}
+
 impl Layout {
     pub(super) fn of(name: &[u8]) -> Layout {
-        let last = name.iter().rposition(|&byte| byte != b'/').unwrap_or(0);
-        let slash = name[..last].iter().rposition(|&byte| byte == b'/');
-        let (parent, own) = name.split_at(slash.map_or(0, |slash| slash + 1));
         Layout {
             items: [name, b"/"].concat().into(),
-            claims: [parent, b"#claims/", own, b"/"].concat().into(),
+            claims: [&sibling(name, b"#claims/")[..], b"/"].concat().into(),
         }
+    }
+
+    fn name(&self) -> &[u8] {
+        &self.items[..self.items.len() - 1]
+    }
+
+    /// The default dead-letter queue.
+    pub(super) fn dead_letters(&self) -> Layout {
+        Layout::of(&sibling(self.name(), b"#dead/"))
     }
 
     /// A range with all items. It may contain other keys too: see [`Layout::id`].
@@ -56,25 +85,82 @@ impl Layout {
         (is_id || failpoint!(TakeForeignKey)).then_some(id)
     }
 
-    /// The id of the item that the key of a claim refers to.
-    pub(super) fn claimed_id<'a>(&self, key: &'a [u8]) -> Option<&'a [u8]> {
+    /// The id in a key that is known to be an item's.
+    pub(super) fn id_of<'a>(&self, item: &'a [u8]) -> &'a [u8] {
+        &item[self.items.len()..]
+    }
+
+    /// The key of the item with this id.
+    pub(super) fn item(&self, id: &[u8]) -> Bytes {
+        [&self.items, id].concat().into()
+    }
+
+    /// The key of the item that the key of a claim refers to.
+    pub(super) fn claimed_item(&self, key: &[u8]) -> Option<Bytes> {
         let rest = key.strip_prefix(&self.claims[..])?;
-        Some(&rest[..rest.iter().rposition(|&byte| byte == b'/')?])
+        Some(self.item(&rest[..rest.iter().position(|&byte| byte == b'/')?]))
     }
 
     /// The prefix of the lock on the item with this key.
     pub(super) fn lock_of(&self, item: &[u8]) -> Bytes {
-        [&self.claims, &item[self.items.len()..], b"/"]
-            .concat()
-            .into()
+        self.below_claims(self.id_of(item), b"/")
+    }
+
+    /// The key that hides this item until its retry.
+    pub(super) fn delay_of(&self, item: &[u8]) -> Bytes {
+        self.below_claims(self.id_of(item), b"/0")
+    }
+
+    /// The key that counts the deliveries of this item.
+    pub(super) fn counter_of(&self, item: &[u8]) -> Bytes {
+        self.below_claims(b"deliveries/", self.id_of(item))
+    }
+
+    pub(super) fn counters(&self) -> KeyRange {
+        KeyRange::prefix(self.counter_of(&self.items))
+    }
+
+    /// The prefix of the tickets.
+    pub(super) fn line(&self) -> Bytes {
+        self.below_claims(b"waiting", b"/")
+    }
+
+    pub(super) fn window(&self) -> Bytes {
+        self.below_claims(b"window", b"")
+    }
+
+    fn below_claims(&self, first: &[u8], second: &[u8]) -> Bytes {
+        [&self.claims, first, second].concat().into()
+    }
+
+    /// The value of an offer or of the window.
+    pub(super) fn encode(&self, item: &ItemRef) -> Bytes {
+        let revision = format!(" {}", item.revision);
+        [self.id_of(&item.key), revision.as_bytes()].concat().into()
+    }
+
+    /// `None` unless [`Layout::encode`] made the value.
+    pub(super) fn decode(&self, value: &[u8]) -> Option<ItemRef> {
+        let (id, revision) = str::from_utf8(value).ok()?.split_once(' ')?;
+        let (key, revision) = (self.item(id.as_bytes()), revision.parse().ok()?);
+        self.id(&key)?;
+        Some(ItemRef { key, revision })
     }
 
     /// The key for a new item. The time only makes it unique: items are ordered by revision.
     pub(super) fn fresh_key(&self) -> Bytes {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let id = format!("{:019}", now.unwrap_or_default().as_nanos());
-        [&self.items, id.as_bytes()].concat().into()
+        self.item(id.as_bytes())
     }
+}
+
+/// `name` with `directory` before its last part.
+fn sibling(name: &[u8], directory: &[u8]) -> Vec<u8> {
+    let last = name.iter().rposition(|&byte| byte != b'/').unwrap_or(0);
+    let slash = name[..last].iter().rposition(|&byte| byte == b'/');
+    let (parent, own) = name.split_at(slash.map_or(0, |slash| slash + 1));
+    [parent, directory, own].concat()
 }
 
 /// The keys in which a digit follows `prefix`.

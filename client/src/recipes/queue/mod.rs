@@ -1,15 +1,19 @@
-//! A queue of items below a prefix, in the order in which they were written. `layout` defines its keys, `store` makes
-//! the requests, and `item` has what a consumer gets.
+//! A queue of items below a prefix, in the order in which they were written. `layout` defines its keys, and `store`
+//! changes them. A `consumer` uses `search` to find free items, waits in the `line` if there are others, and gets an
+//! `item`.
 
+mod consumer;
 pub(crate) mod item;
 mod layout;
+mod line;
+mod search;
 mod store;
 
+use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::mvccpb::KeyValue;
 
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result};
@@ -17,22 +21,25 @@ use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
+use consumer::Consumer;
 use item::{ClaimedItem, Delivery};
 use layout::Layout;
-use store::{Front, Store, prevents_claims};
-
-const QUESTION: &str = "the queue is empty";
+use store::{Fate, Offer, Store, prevents_claims};
 
 /// A named queue, compatible with Go's `recipes.Queue`. [`Queue::claim`] delivers each item at least once, and
 /// [`Queue::dequeue`] hands it to one caller for good.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
-/// let jobs = client.queue("queues/jobs");
+/// # use std::{num::NonZeroU32, time::Duration};
+/// let five = NonZeroU32::new(5).expect("five is not zero");
+/// let jobs = client.queue("queues/jobs").with_max_attempts(five);
 /// jobs.enqueue("job 1").await?;
 /// let job = jobs.claim().await?;
-/// println!("processing {:?}", job.value());
-/// job.ack().await?;
+/// match std::fs::write(job.id(), job.value()) {
+///     Ok(()) => job.ack().await?,
+///     Err(_) => job.retry(Duration::from_secs(30)).await?,
+/// }
 /// # Ok(())
 /// # }
 /// ```
@@ -51,6 +58,8 @@ impl Client {
             client: self.clone(),
             layout: Layout::of(&name.into()),
             session_source: SessionSource::default(),
+            max_attempts: None,
+            dead_letters: None,
         })
     }
 }
@@ -67,6 +76,27 @@ impl Queue {
     pub fn with_session(mut self, session: &Session) -> Queue {
         self.0.session_source = SessionSource::Own(session.clone());
         self
+    }
+
+    /// The same queue, whose [`Queue::claim`] delivers an item at most this many times. After that the item moves
+    /// atomically to the dead-letter queue, which is an ordinary queue: `queues/#dead/jobs` for `queues/jobs`.
+    pub fn with_max_attempts(mut self, attempts: NonZeroU32) -> Queue {
+        self.0.max_attempts = Some(attempts);
+        self
+    }
+
+    /// The same queue, with another dead-letter queue for [`Queue::with_max_attempts`].
+    pub fn with_dead_letter(mut self, name: impl Into<Bytes>) -> Queue {
+        self.0.dead_letters = Some(Layout::of(&name.into()));
+        self
+    }
+
+    /// The number of items, including those that are claimed or wait for a retry.
+    ///
+    /// # Errors
+    /// See [`Client::range`].
+    pub async fn length(&self) -> Result<u64> {
+        self.0.len().await
     }
 
     /// Appends an item.
@@ -93,14 +123,16 @@ impl Queue {
     /// nothing.
     ///
     /// # Errors
-    /// `PermissionDenied`: the user may not read and write the items and the claims. `LeaseNotFound`: the session of
-    /// [`Queue::with_session`] was lost.
+    /// `PermissionDenied`: the user may not read and write the items, the claims or a dead letter. `LeaseNotFound`: the
+    /// session of [`Queue::with_session`] was lost. `InvalidArgument`: the dead-letter queue is this queue, or was given
+    /// without a maximum of attempts.
     pub async fn claim(&self) -> Result<ClaimedItem> {
         waited(self.claim_until(TimeLimit::NONE).await?)
     }
 
     /// Like [`Queue::claim`], but waits at most `limit`. Returns `None` only if the cluster then confirms that no
     /// unclaimed item exists, which may take up to three more seconds. A limit of zero does not wait for an item.
+    /// While unclaimed items exist, the call waits beyond its limit for the consumers that came first.
     ///
     /// # Errors
     /// `Unavailable`: the cluster did not respond in time, so the queue may have items. Otherwise see [`Queue::claim`].
@@ -140,25 +172,18 @@ impl Queue {
         let client = &self.0.client;
         let limit = limit.map_or(TimeLimit::NONE, |it| TimeLimit::after_or_once(it, client));
         let is_unsettled = &AtomicBool::new(false);
-        let step = || async move {
-            let is_last = limit.has_passed();
-            let front = match self.0.front(true).await {
-                Err(error) if error.kind == Kind::PermissionDenied => {
-                    let front = self.0.front(false).await?;
-                    warn_of_unreadable_claims(&error);
-                    front
+        let delivery = async {
+            let mut consumer = Consumer::new(&self.0, limit, false);
+            while let Some(offer) = consumer.next().await? {
+                let take = || self.take(&offer, consumer.reads_claims, is_unsettled);
+                if let Some(delivery) = consumer.request(take).await? {
+                    return Ok(Some(delivery));
                 }
-                front => front?,
-            };
-            match &front.item {
-                Some(item) => {
-                    let taken = self.take(item, front.with_claims, is_unsettled).await?;
-                    Ok(taken.map(Some))
-                }
-                None => self.when_empty(&front, limit, is_last).await,
+                consumer.lost_race().await;
             }
+            Ok::<_, Error>(None)
         };
-        match Box::pin(limit.repeat(client, QUESTION, step)).await {
+        match Box::pin(delivery).await {
             Err(error) if error.kind == Kind::Unavailable && failpoint!(OutageAsEmpty) => Ok(None),
             Err(error) if is_unsettled.load(Ordering::Relaxed) => Err(Error {
                 outcome: Outcome::Unknown,
@@ -170,64 +195,59 @@ impl Queue {
     }
 
     async fn claim_until(&self, limit: TimeLimit) -> Result<Option<ClaimedItem>> {
-        let step = || async move {
-            let is_last = limit.has_passed();
-            let front = self.0.front(true).await?;
-            let Some(item) = &front.item else {
-                return self.when_empty(&front, limit, is_last).await;
-            };
-            let (store, claimed) = (self.0.clone(), self.0.claim(item).await?);
-            Ok(claimed.map(|(item, claim)| Some(ClaimedItem { store, item, claim })))
-        };
-        Box::pin(limit.repeat(&self.0.client, QUESTION, step)).await
+        self.check_dead_letters()?;
+        let mut consumer = Consumer::new(&self.0, limit, true);
+        while let Some(offer) = Box::pin(consumer.next()).await? {
+            if let Some(claim) = consumer.request(|| self.0.claim(&offer, true)).await? {
+                let item = ClaimedItem::new(&self.0, claim);
+                if self.0.allows(item.deliveries()) {
+                    return Ok(Some(item));
+                }
+                // The consumer of the last attempt crashed, or released the item.
+                match consumer.request(|| item.finish(Fate::DeadLetter)).await {
+                    Err(error) if error.kind != Kind::LockLost => return Err(error),
+                    _ => {}
+                }
+            }
+            consumer.lost_race().await;
+        }
+        Ok(None)
     }
 
-    /// Removes `item`, with a claim if possible. `None` if another consumer was faster.
+    fn check_dead_letters(&self) -> Result<()> {
+        match &self.0.dead_letters {
+            Some(_) if self.0.max_attempts.is_none() => Err(Error::invalid(
+                "a dead-letter queue needs a maximum of attempts",
+            )),
+            Some(queue) if *queue == self.0.layout => Err(Error::invalid(
+                "a queue cannot be its own dead-letter queue",
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes an item, with a claim if possible. `None` if another consumer was faster.
     async fn take(
         &self,
-        item: &KeyValue,
+        offer: &Offer,
         with_claim: bool,
         is_unsettled: &AtomicBool,
     ) -> Result<Option<Delivery>> {
         if with_claim {
-            match self.0.claim(item).await {
-                Ok(Some((item, claim))) => {
-                    return Delivery::remove(&self.0, item, Some(claim), is_unsettled).await;
+            match self.0.claim(offer, false).await {
+                Ok(Some(claim)) => {
+                    return Delivery::remove(&self.0, claim.item, Some(claim.guard), is_unsettled)
+                        .await;
                 }
                 Ok(None) => return Ok(None),
                 Err(error) if prevents_claims(&error) => {}
                 Err(error) => return Err(error),
             }
         }
-        match self.0.read(item).await? {
+        match self.0.read(&offer.item).await? {
             Some(item) => Delivery::remove(&self.0, item, None, is_unsettled).await,
             None => Ok(None),
         }
-    }
-
-    /// Ends the wait without an item if `front` was read after the limit. Otherwise waits until it must be read again.
-    async fn when_empty<T>(
-        &self,
-        front: &Front,
-        limit: TimeLimit,
-        is_last: bool,
-    ) -> Result<Option<Option<T>>> {
-        if is_last {
-            return Ok(Some(None));
-        }
-        tokio::select! {
-            biased;
-            () = limit.passed() => Ok(None),
-            changed = self.0.changed(front) => changed.map(|()| None),
-        }
-    }
-}
-
-/// Warns once per process, because every `dequeue` of such a user gets here.
-fn warn_of_unreadable_claims(error: &Error) {
-    static HAS_WARNED: AtomicBool = AtomicBool::new(false);
-    if !HAS_WARNED.swap(true, Ordering::Relaxed) {
-        tracing::warn!(%error, "this user may not read the claims of a queue, so dequeue can take items that other consumers have claimed");
     }
 }
 

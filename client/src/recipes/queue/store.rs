@@ -1,23 +1,26 @@
-//! The requests behind a queue: find the first free item, claim it, remove it, and put it back.
+//! The requests behind a queue: claim an item, and remove it, delay it or put it back.
 //!
 //! A claim is a lock on one item. It also serves as a receipt: a write and its claim change in one transaction, so
 //! after a lost response the claim shows whether that write was applied.
 
-use std::collections::HashSet;
+use std::num::NonZeroU32;
+use std::sync::Arc;
+use std::time::Duration;
 
+use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::sleep;
 
-use super::layout::Layout;
+use super::layout::{ItemRef, Layout};
 use crate::backoff::{ATTEMPTS, REFUSALS};
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
-use crate::kv::range::{Order, Range, Sort, SortBy};
+use crate::kv::range::{Range, RangeResult};
 use crate::lease::session_source::SessionSource;
-use crate::lock::acquisition::{AcquireRequest, WhenHeld, acquire};
+use crate::lock::acquisition::{AcquireRequest, Acquired, WhenHeld, acquire_and_read};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::QueueEntry;
 use crate::lock::value::{Sharing, value};
@@ -25,8 +28,10 @@ use crate::lock::wait::{until_deleted, until_written};
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
 
-/// How many keys a search for a free item reads at first, and the factor by which it grows until it finds one.
-const PAGE: i64 = 16;
+/// How many keys the length reads, to leave out those that are not items. It counts the rest unseen.
+const CHECKED_KEYS: i64 = 64;
+/// The delay of an item that is too large to be moved to the dead-letter queue.
+const UNMOVABLE_DELAY: Duration = Duration::from_secs(3600);
 
 /// A queue in the store, as one client accesses it.
 #[derive(Clone)]
@@ -34,122 +39,228 @@ pub(super) struct Store {
     pub(super) client: Client,
     pub(super) layout: Layout,
     pub(super) session_source: SessionSource,
+    pub(super) max_attempts: Option<NonZeroU32>,
+    /// `None` for the default.
+    pub(super) dead_letters: Option<Layout>,
 }
 
-/// The front of a queue at one revision.
-pub(super) struct Front {
-    /// The first item without a claim. It has no value.
-    pub(super) item: Option<KeyValue>,
-    revision: i64,
-    /// The claims were read.
-    pub(super) with_claims: bool,
+/// An item that a consumer should try to claim, and what changes in the line if that succeeds.
+pub(super) struct Offer {
+    pub(super) item: ItemRef,
+    /// The consumer's ticket, to be deleted.
+    pub(super) ticket: Option<Arc<Guard>>,
+    /// The offers to other consumers.
+    pub(super) offers: Vec<Op>,
+}
+
+impl From<ItemRef> for Offer {
+    fn from(item: ItemRef) -> Offer {
+        Offer {
+            item,
+            ticket: None,
+            offers: Vec::new(),
+        }
+    }
+}
+
+/// A claimed item with its value.
+pub(super) struct Claim {
+    pub(super) item: KeyValue,
+    pub(super) guard: Guard,
+    pub(super) deliveries: u64,
+}
+
+/// What becomes of an item at the end of its claim.
+#[derive(Clone, Copy)]
+pub(super) enum Fate {
+    Removed,
+    DeadLetter,
+    Delayed(Duration),
 }
 
 impl Store {
-    pub(super) async fn front(&self, with_claims: bool) -> Result<Front> {
-        let mut items = Range {
-            limit: PAGE,
-            sort: Some(Sort {
-                by: SortBy::ModRevision,
-                order: Order::Ascending,
-            }),
+    pub(super) async fn len(&self) -> Result<u64> {
+        let first = Range {
+            limit: CHECKED_KEYS,
             ..keys_only(self.layout.items())
         };
-        loop {
-            let claims = with_claims.then(|| keys_only(self.layout.claims()));
-            let reads = [items.clone()].into_iter().chain(claims).map(Op::Range);
-            let done = self.client.txn(Txn::when([]).then(reads)).await?;
-            let Some(OpResult::Range(page)) = done.results.first() else {
-                return Err(Error::invalid_response("the response lacks the items"));
-            };
-            let claims = done.results[1..].iter().flat_map(kvs);
-            let claimed: HashSet<_> = claims.map(|kv| self.layout.claimed_id(&kv.key)).collect();
-            let is_free = |kv: &&KeyValue| {
-                let id = self.layout.id(&kv.key);
-                id.is_some() && !claimed.contains(&id)
-            };
-            let item = page.kvs.iter().find(is_free).cloned();
-            if item.is_some() || !page.more {
-                return Ok(Front {
-                    item,
-                    revision: done.header.revision,
-                    with_claims,
-                });
-            }
-            items.limit = items.limit.saturating_mul(PAGE);
-        }
+        let RangeResult { kvs, count, .. } = self.client.range(first).await?;
+        let others = kvs.iter().filter(|kv| self.layout.id(&kv.key).is_none());
+        Ok(count.unsigned_abs().saturating_sub(others.count() as u64))
     }
 
-    /// Waits until an item may have been added or returned since `front` was read.
-    pub(super) async fn changed(&self, front: &Front) -> Result<()> {
-        let (client, next) = (&self.client, front.revision + 1);
+    /// Whether an item may be delivered this many times.
+    pub(super) fn allows(&self, deliveries: u64) -> bool {
+        self.max_attempts
+            .is_none_or(|most| deliveries <= most.get().into())
+    }
+
+    /// Waits until an item may have been added or returned after `revision`.
+    pub(super) async fn changed(&self, revision: i64, with_claims: bool) -> Result<()> {
+        let (client, next) = (&self.client, revision + 1);
         tokio::select! {
             added = until_written(client, self.layout.items(), next) => added,
-            returned = until_deleted(client, self.layout.claims(), next), if front.with_claims => returned,
+            returned = until_deleted(client, self.layout.claims(), next), if with_claims => returned,
         }
     }
 
     /// Reads the value of `item`. `None` if the item is gone.
-    pub(super) async fn read(&self, item: &KeyValue) -> Result<Option<KeyValue>> {
+    pub(super) async fn read(&self, item: &ItemRef) -> Result<Option<KeyValue>> {
         let current = self.client.get(item.key.clone()).await?;
-        Ok(current.filter(|kv| kv.mod_revision == item.mod_revision))
+        Ok(current.filter(|kv| kv.mod_revision == item.revision))
     }
 
-    /// Claims `item` and reads its value. `None` if another consumer was faster.
-    pub(super) async fn claim(&self, item: &KeyValue) -> Result<Option<(KeyValue, Guard)>> {
-        let claim = self.lock(item, Txn::when([unchanged(item)]));
-        let (claim, item) = tokio::try_join!(claim, self.read(item))?;
-        Ok(item.zip(claim))
+    /// Claims an item and reads it. `None` if another consumer was faster. The claim's own transaction counts the
+    /// delivery, so that a crash cannot prevent that.
+    pub(super) async fn claim(&self, offer: &Offer, is_counted: bool) -> Result<Option<Claim>> {
+        let Offer {
+            item,
+            ticket,
+            offers,
+        } = offer;
+        let counter = self.layout.counter_of(&item.key);
+        let reads =
+            [&item.key, &counter].map(|key| Op::Range(Range::new(KeyRange::key(key.clone()))));
+        let mut txn = Txn::when([unchanged(item)]).then(offers.iter().cloned());
+        if is_counted && !failpoint!(ForgetDeliveries) {
+            txn.then.push(Op::Put(Put::new(counter, "")));
+        }
+        txn.then.extend(ticket.as_ref().map(|it| delete(it.key())));
+        txn.then.extend(reads.clone());
+        let Some((guard, mut results)) = self.lock(&item.key, txn).await? else {
+            return Ok(None);
+        };
+        if let Some(ticket) = ticket.as_ref().and_then(|it| it.take_entry()) {
+            ticket.forget();
+        }
+        if results.is_empty() {
+            results = self
+                .client
+                .txn(Txn::when([unchanged(item)]).then(reads))
+                .await?
+                .results;
+        }
+        let [item, counter] = ranges(results).map(|read| read.kvs.into_iter().next());
+        let deliveries = counter.map_or(1, |kv| kv.version.unsigned_abs());
+        Ok(item.map(|item| Claim {
+            item,
+            guard,
+            deliveries,
+        }))
     }
 
-    async fn lock(&self, item: &KeyValue, with: Txn) -> Result<Option<Guard>> {
+    async fn lock(&self, item: &[u8], with: Txn) -> Result<Option<Acquired>> {
         let request = AcquireRequest {
-            prefix: self.layout.lock_of(&item.key),
-            contenders: self.layout.lock_of(&item.key),
+            prefix: self.layout.lock_of(item),
+            contenders: self.layout.lock_of(item),
             permits: 1,
             value: value(&self.client, Sharing::Exclusive),
             when_held: WhenHeld::GiveUp,
             with,
         };
-        acquire(&self.client, &self.session_source, request).await
+        acquire_and_read(&self.client, &self.session_source, request).await
     }
 
-    /// Deletes `item` together with its claim, and returns whether this call removed it. It retries until it knows.
-    /// If the response was lost and no claim is left to show who removed the item, it returns true: the item is then
-    /// delivered twice rather than never.
-    pub(super) async fn remove(&self, item: &KeyValue, claim: Option<QueueEntry>) -> Result<bool> {
-        let keys = [item.key.clone()].into_iter();
-        let keys = keys.chain(claim.as_ref().map(|it| it.key.clone()));
-        let keys = keys.map(KeyRange::key);
-        let owner = claim.as_ref().map(QueueEntry::owner);
-        let txn = Txn::when([unchanged(item)].into_iter().chain(owner))
-            .then(keys.clone().map(|key| Op::Delete(Delete::new(key))))
-            .otherwise(keys.map(|key| Op::Range(keys_only(key))));
-        let (mut failures, mut outcome) = (0_u32, Outcome::NotApplied);
-        let removed = loop {
-            let error = match self.client.txn(txn.clone()).await {
+    /// Ends the claim on `item`, and returns whether this call decided its fate. It retries until it knows. If the
+    /// response was lost and no claim is left to show who removed the item, it returns true: the item is then delivered
+    /// twice rather than never.
+    pub(super) async fn finish(
+        &self,
+        item: &KeyValue,
+        claim: Option<QueueEntry>,
+        mut fate: Fate,
+    ) -> Result<bool> {
+        let (mut failures, mut outcome, mut keeps_id) = (0_u32, Outcome::NotApplied, true);
+        let finished = loop {
+            let attempt = async {
+                let txn = self
+                    .finish_txn(item, claim.as_ref(), fate, keeps_id)
+                    .await?;
+                self.client.txn(txn).await
+            };
+            let error = match attempt.await {
+                Ok(done) if done.succeeded => break Ok(true),
                 Ok(done) => {
-                    let are_gone = done.results.iter().all(|it| kvs(it).is_empty());
+                    let [has_item, has_claim] = ranges(done.results).map(|it| it.count > 0);
+                    if has_item && has_claim && keeps_id && matches!(fate, Fate::DeadLetter) {
+                        // The dead-letter queue has another item with this id.
+                        keeps_id = false;
+                        continue;
+                    }
+                    let is_done = !has_claim && (!has_item || matches!(fate, Fate::Delayed(_)));
                     let was_ours = outcome == Outcome::Unknown && !failpoint!(ForgetLostRemoval);
-                    break Ok(done.succeeded || (are_gone && was_ours));
+                    break Ok(is_done && was_ours);
                 }
                 Err(error) => error,
             };
             if error.outcome == Outcome::Unknown {
                 outcome = Outcome::Unknown;
             }
-            if !is_transient(&error) {
-                break Err(Error { outcome, ..error });
+            match (fate, error.kind) {
+                (Fate::DeadLetter, Kind::TooLarge) => {
+                    tracing::warn!(key = ?item.key, %error, "an item is too large for the dead-letter queue, so it is delayed by an hour instead");
+                    fate = Fate::Delayed(UNMOVABLE_DELAY);
+                }
+                // The delay has passed already.
+                (Fate::Delayed(_), Kind::LeaseNotFound) => fate = Fate::Delayed(Duration::ZERO),
+                _ if is_transient(&error) => {}
+                _ => break Err(Error { outcome, ..error }),
             }
             failures = failures.saturating_add(1);
             sleep(ATTEMPTS.after(failures)).await;
         };
+        if finished == Ok(true) && matches!(fate, Fate::DeadLetter) {
+            tracing::warn!(key = ?item.key, "an item has used all its attempts and was moved to the dead-letter queue");
+        }
         match claim {
-            Some(claim) if removed == Ok(true) => claim.forget(),
+            Some(claim) if finished == Ok(true) => claim.forget(),
             Some(claim) => claim.release_in_background(drop),
             None => {}
         }
-        removed
+        finished
+    }
+
+    /// The transaction of [`Store::finish`]. If its conditions fail, it reads the item and the claim.
+    async fn finish_txn(
+        &self,
+        item: &KeyValue,
+        claim: Option<&QueueEntry>,
+        fate: Fate,
+        keeps_id: bool,
+    ) -> Result<Txn> {
+        let keys = [&item.key].into_iter().chain(claim.map(|it| &it.key));
+        let mut txn = Txn::when(
+            [unchanged(&item.into())]
+                .into_iter()
+                .chain(claim.map(QueueEntry::owner)),
+        )
+        .otherwise(keys.map(|key| Op::Range(keys_only(KeyRange::key(key.clone())))));
+        match fate {
+            Fate::Delayed(delay) if !delay.is_zero() && !failpoint!(RetryAtOnce) => {
+                txn.then.push(Op::Put(Put {
+                    lease: self.client.grant(delay).await?.lease,
+                    ..Put::new(self.layout.delay_of(&item.key), "")
+                }));
+            }
+            Fate::DeadLetter if !failpoint!(DropDeadLetter) => {
+                let queue = self.dead_letters.clone();
+                let queue = queue.unwrap_or_else(|| self.layout.dead_letters());
+                let key = match keeps_id {
+                    true => queue.item(self.layout.id_of(&item.key)),
+                    false => queue.fresh_key(),
+                };
+                txn.when.push(Compare::missing(key.clone()));
+                txn.then.push(Op::Put(Put::new(key, item.value.clone())));
+            }
+            _ => {}
+        }
+        if !matches!(fate, Fate::Delayed(_)) {
+            txn.then.push(delete(&item.key));
+            txn.then
+                .extend(claim.map(|_| delete(&self.layout.counter_of(&item.key))));
+        }
+        txn.then.extend(claim.map(|it| delete(&it.key)));
+        Ok(txn)
     }
 
     /// Appends an item that was removed and reached no caller. It retries until the client is closed.
@@ -160,7 +271,7 @@ impl Store {
         let txn = Txn::when([Compare::missing(item.key.clone())]).then([put]);
         let mut has_warned = false;
         for failures in 1.. {
-            let result = match self.lock(&item, txn.clone()).await {
+            let result = match self.lock(&item.key, txn.clone()).await {
                 Err(error) if prevents_claims(&error) => {
                     self.client.txn(txn.clone()).await.map(drop)
                 }
@@ -194,20 +305,26 @@ pub(super) fn prevents_claims(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::NoSpace)
 }
 
-fn unchanged(item: &KeyValue) -> Compare {
-    Compare::mod_revision(item.key.clone(), Relation::Equal, item.mod_revision)
+fn unchanged(item: &ItemRef) -> Compare {
+    Compare::mod_revision(item.key.clone(), Relation::Equal, item.revision)
 }
 
-fn keys_only(keys: KeyRange) -> Range {
+fn delete(key: &Bytes) -> Op {
+    Op::Delete(Delete::new(KeyRange::key(key.clone())))
+}
+
+pub(super) fn keys_only(keys: KeyRange) -> Range {
     Range {
         keys_only: true,
         ..Range::new(keys)
     }
 }
 
-fn kvs(result: &OpResult) -> &[KeyValue] {
-    match result {
-        OpResult::Range(read) => &read.kvs,
-        _ => &[],
-    }
+/// The results of the first reads of a transaction. Those that it lacks are empty.
+pub(super) fn ranges<const N: usize>(results: Vec<OpResult>) -> [RangeResult; N] {
+    let mut reads = results.into_iter().filter_map(|result| match result {
+        OpResult::Range(read) => Some(read),
+        _ => None,
+    });
+    std::array::from_fn(|_| reads.next().unwrap_or_default())
 }

@@ -132,7 +132,7 @@ impl Deployment {
         let requires_leader = request.headers().contains_key("hasleader");
         let refusal = |state: &State| state.refusal(member, &method, requires_leader);
         if let Some(refusal) = refusal(&self.state.borrow()) {
-            return Stream::accept(request, respond)?.end(refusal);
+            return Stream::accept(&self.shared, request, respond)?.end(refusal);
         }
         tokio::select! {
             ended = self.run_on(Some(member), self.call(member, &method, request, respond)) => ended,
@@ -149,12 +149,14 @@ impl Deployment {
     ) -> Option<()> {
         const STALE_TOKEN: Refusal = (Code::Unauthenticated, "etcdserver: invalid auth token");
         if method == "Authenticate" {
-            return self.log_in(member, Stream::accept(request, respond)?).await;
+            return self
+                .log_in(member, Stream::accept(&self.shared, request, respond)?)
+                .await;
         }
         if let Some(token) = request.headers().get("token") {
             let token: usize = token.to_str().ok()?.parse().ok()?;
             if !self.state.borrow().tokens[token].contains(&member) {
-                return Stream::accept(request, respond)?.end(STALE_TOKEN);
+                return Stream::accept(&self.shared, request, respond)?.end(STALE_TOKEN);
             }
         }
         server::call(&self.shared, &self.shared.hosts[0], request, respond).await

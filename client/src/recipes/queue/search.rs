@@ -1,0 +1,299 @@
+//! Finds the oldest unclaimed items, at a cost that depends neither on the backlog nor on the number of claims.
+//!
+//! Items are ordered by revision, and a server sorts every key of the range that a request specifies. The keys are
+//! times, so their order is almost the same. Two bounds use that to narrow the range, and neither relies on it:
+//!
+//! - The *window* ends at the highest key of the oldest few hundred items. Later writes have higher revisions, so it
+//!   stays valid. It is stored, so that all consumers share one sort of the backlog.
+//! - The *floor* is an id near the highest claim. If items and claims below it are equal in number, none is free there.
+
+use std::collections::HashSet;
+
+use bytes::Bytes;
+use keystead_proto::mvccpb::KeyValue;
+
+use super::layout::ItemRef;
+use super::store::{Store, keys_only, prevents_claims, ranges};
+use crate::error::Result;
+use crate::key_range::KeyRange;
+use crate::kv::delete::Delete;
+use crate::kv::put::Put;
+use crate::kv::range::{Order, Range, RangeResult, Sort, SortBy};
+use crate::txn::compare::{Compare, Relation};
+use crate::txn::{Op, Txn};
+
+/// How many keys a search reads at first, and the factor by which that grows until it finds a free item.
+const PAGE: i64 = 8;
+/// The fewest items of a window. Sorting this many costs a server about as much as one more request.
+const MIN_WINDOW: i64 = 256;
+
+/// One search for free items.
+pub(super) struct Search<'a> {
+    store: &'a Store,
+    /// The number of consumers in the line.
+    pub(super) waiting: i64,
+    /// The claims with the highest ids. `None` if the user may not read claims.
+    claims: Option<RangeResult>,
+    /// The first items in key order. They are not read if a window is stored, because etcd would count the backlog.
+    items: Option<RangeResult>,
+    /// No item of this revision or older has a higher key.
+    window: Option<ItemRef>,
+    has_counters: bool,
+    revision: i64,
+}
+
+/// What a search must achieve.
+#[derive(Clone, Copy)]
+pub(super) struct Goal {
+    /// The most items to find.
+    pub(super) items: usize,
+    /// It may sort a long backlog. Only one consumer at a time should.
+    pub(super) may_sort: bool,
+    /// "Empty" is reported to the application. That verdict does not use the floor, whose counts would be wrong if
+    /// another client deleted a claimed item.
+    pub(super) is_last: bool,
+}
+
+/// Unclaimed items at one revision.
+pub(super) struct Found {
+    /// Empty only if the queue has none.
+    pub(super) free: Vec<ItemRef>,
+    /// They are the oldest, in order. That is always so with [`Goal::may_sort`].
+    pub(super) is_sorted: bool,
+    pub(super) revision: i64,
+    /// The number of keys in the range that was searched.
+    keys: i64,
+    /// An item was seen, claimed or not.
+    has_items: bool,
+}
+
+impl<'a> Search<'a> {
+    /// Reads the length of the line, the floor and the window.
+    pub(super) async fn start(store: &'a Store) -> Result<Search<'a>> {
+        let layout = &store.layout;
+        let first = |keys| Range {
+            limit: PAGE,
+            ..keys_only(keys)
+        };
+        let highest = Range {
+            sort: Some(Sort {
+                by: SortBy::Key,
+                order: Order::Descending,
+            }),
+            ..first(layout.claims())
+        };
+        let reads = |last| {
+            let line = count(KeyRange::prefix(layout.line()));
+            [line, count(layout.counters()), highest.clone(), last].map(Op::Range)
+        };
+        let txn = Txn::when([Compare::missing(layout.window())])
+            .then(reads(first(layout.items())))
+            .otherwise(reads(Range::new(KeyRange::key(layout.window()))));
+        let done = store.client.txn(txn).await?;
+        let [line, counters, claims, last] = ranges(done.results);
+        let window = last.kvs.first().filter(|_| !done.succeeded);
+        Ok(Search {
+            store,
+            waiting: line.count,
+            claims: Some(claims),
+            window: window.and_then(|kv| layout.decode(&kv.value)),
+            items: done.succeeded.then_some(last),
+            has_counters: counters.count > 0,
+            revision: done.header.revision,
+        })
+    }
+
+    /// A search by a user who may read only the items. It sorts the whole backlog.
+    pub(super) fn without_claims(store: &'a Store) -> Search<'a> {
+        Search {
+            store,
+            waiting: 0,
+            claims: None,
+            items: None,
+            window: None,
+            has_counters: false,
+            revision: 0,
+        }
+    }
+
+    pub(super) async fn find(&self, goal: Goal) -> Result<Found> {
+        let Some(claims) = &self.claims else {
+            return self.read(self.oldest(None), goal).await;
+        };
+        let found = match &self.items {
+            Some(items) if !items.more && !claims.more => {
+                let mut kvs = items.kvs.clone();
+                kvs.sort_by_key(|kv| kv.mod_revision);
+                self.unclaimed(&kvs, claims, goal)
+            }
+            Some(items) if items.count - claims.count <= MIN_WINDOW || failpoint!(SortBacklog) => {
+                self.read(self.oldest(None), goal).await?
+            }
+            _ => self.find_in_backlog(claims.count, goal).await?,
+        };
+        if !found.has_items && claims.count == 0 && (self.has_counters || self.items.is_none()) {
+            self.remove_leftovers(found.revision).await?;
+        }
+        Ok(found)
+    }
+
+    async fn find_in_backlog(&self, claims: i64, goal: Goal) -> Result<Found> {
+        if let Some(window) = &self.window {
+            let found = self.read(self.oldest(Some(window)), goal).await?;
+            if !found.free.is_empty() {
+                return Ok(found);
+            }
+        }
+        let any = self
+            .read(keys_only(self.store.layout.items()), goal)
+            .await?;
+        if any.free.is_empty() || !goal.may_sort {
+            return Ok(any);
+        }
+        // This size balances the sort of the window for each item against the sort of the backlog for each window.
+        let size = any.keys.max(0).saturating_mul(2).isqrt().max(MIN_WINDOW);
+        let window = self.move_window(size + claims).await?;
+        let found = self.read(self.oldest(window.as_ref()), goal).await?;
+        if found.free.is_empty() {
+            return self.read(self.oldest(None), goal).await;
+        }
+        Ok(found)
+    }
+
+    /// Stores the window of the `size` oldest items, or removes it if there are no others.
+    async fn move_window(&self, size: i64) -> Result<Option<ItemRef>> {
+        let Store { client, layout, .. } = self.store;
+        let oldest = Range {
+            limit: size,
+            ..self.oldest(None)
+        };
+        let RangeResult { kvs, more, .. } = client.range(oldest).await?;
+        let items = kvs.iter().filter(|kv| layout.id(&kv.key).is_some());
+        let bounds = items.map(|kv| &kv.key).max().zip(kvs.last());
+        let window = bounds.filter(|_| more).map(|(key, newest)| ItemRef {
+            key: key.clone(),
+            revision: newest.mod_revision,
+        });
+        let write = match &window {
+            Some(window) => Op::Put(Put::new(layout.window(), layout.encode(window))),
+            None => Op::Delete(Delete::new(KeyRange::key(layout.window()))),
+        };
+        self.write_if_allowed(Txn::when([]).then([write])).await?;
+        Ok(window)
+    }
+
+    /// Deletes what other kinds of consumers leave behind in a queue that had no item at `revision`.
+    async fn remove_leftovers(&self, revision: i64) -> Result<()> {
+        let layout = &self.store.layout;
+        let none_added = Compare::mod_revision(Bytes::new(), Relation::Less, revision + 1);
+        let leftovers = [layout.counters(), KeyRange::key(layout.window())];
+        let txn = Txn::when([none_added.over(layout.items())])
+            .then(leftovers.map(|keys| Op::Delete(Delete::new(keys))));
+        self.write_if_allowed(txn).await
+    }
+
+    async fn write_if_allowed(&self, txn: Txn) -> Result<()> {
+        match self.store.client.txn(txn).await {
+            Err(error) if !prevents_claims(&error) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The items in `window`, or all, in the order of the queue.
+    fn oldest(&self, window: Option<&ItemRef>) -> Range {
+        let mut range = keys_only(self.store.layout.items());
+        range.sort = Some(Sort {
+            by: SortBy::ModRevision,
+            order: Order::Ascending,
+        });
+        if let Some(window) = window {
+            range.keys.end = [&window.key[..], b"\0"].concat().into();
+            range.max_mod_revision = window.revision;
+        }
+        range
+    }
+
+    /// Finds the first unclaimed ones of `items`.
+    async fn read(&self, items: Range, goal: Goal) -> Result<Found> {
+        let Store { client, layout, .. } = self.store;
+        let highest = self.claims.as_ref().filter(|claims| claims.more);
+        let mut floor = highest
+            .and_then(|claims| layout.claimed_item(&claims.kvs.last()?.key))
+            .filter(|key| *key < items.keys.end);
+        let mut limit = PAGE + goal.items as i64;
+        loop {
+            let reads = self.reads(items.clone(), floor.as_ref(), limit);
+            let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
+            let done = client.txn(txn).await?;
+            let [page, claims, items_below, claims_below] = ranges(done.results);
+            if items_below.count != claims_below.count {
+                floor = None;
+                continue;
+            }
+            let last_read = claims.kvs.last().filter(|_| claims.more);
+            let is_known =
+                |kv: &&KeyValue| last_read.is_none_or(|it| layout.lock_of(&kv.key) <= it.key);
+            let known = page.kvs.iter().take_while(is_known).count();
+            let found = Found {
+                is_sorted: items.sort.is_some(),
+                revision: done.header.revision,
+                keys: page.count,
+                ..self.unclaimed(&page.kvs[..known], &claims, goal)
+            };
+            let is_complete = !page.more && known == page.kvs.len();
+            if !found.free.is_empty() || (is_complete && (floor.is_none() || !goal.is_last)) {
+                return Ok(found);
+            }
+            if is_complete {
+                floor = None;
+                limit = limit.saturating_add(claims_below.count);
+            } else {
+                limit = limit.saturating_mul(PAGE);
+            }
+        }
+    }
+
+    /// The reads of the items and the claims from the item `floor` on, and of their numbers below it.
+    fn reads(&self, items: Range, floor: Option<&Bytes>, limit: i64) -> Vec<Range> {
+        let layout = &self.store.layout;
+        let [mut items, mut claims] =
+            [items, keys_only(layout.claims())].map(|it| Range { limit, ..it });
+        match floor {
+            _ if self.claims.is_none() => vec![items],
+            None => vec![items, claims],
+            Some(floor) => {
+                let split = |range: &mut Range, at: Bytes| {
+                    let first = std::mem::replace(&mut range.keys.key, at.clone());
+                    count(KeyRange::between(first, at))
+                };
+                let items_below = split(&mut items, floor.clone());
+                let claims_below = split(&mut claims, layout.lock_of(floor));
+                vec![items, claims, items_below, claims_below]
+            }
+        }
+    }
+
+    fn unclaimed(&self, kvs: &[KeyValue], claims: &RangeResult, goal: Goal) -> Found {
+        let layout = &self.store.layout;
+        let claims = claims.kvs.iter();
+        let claimed: HashSet<_> = claims
+            .filter_map(|kv| layout.claimed_item(&kv.key))
+            .collect();
+        let mut items = kvs.iter().filter(|kv| layout.id(&kv.key).is_some());
+        let free = items.clone().filter(|kv| !claimed.contains(&kv.key));
+        Found {
+            free: free.take(goal.items).map(ItemRef::from).collect(),
+            is_sorted: true,
+            revision: self.revision,
+            keys: kvs.len() as i64,
+            has_items: items.next().is_some(),
+        }
+    }
+}
+
+fn count(keys: KeyRange) -> Range {
+    Range {
+        count_only: true,
+        ..Range::new(keys)
+    }
+}

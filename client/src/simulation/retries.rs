@@ -1,0 +1,130 @@
+//! Retries and dead letters:
+//!
+//! - An item keeps its id, and each claim has a higher count of deliveries, which never exceeds the maximum.
+//! - A retried item is not delivered before its delay has passed.
+//! - Every item is acknowledged or becomes one dead letter, the latter only after all its attempts.
+//! - No counter, delay or ticket is left behind.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::num::NonZeroU32;
+
+use bytes::Bytes;
+use keystead_proto::mvccpb::event::EventType;
+use tokio::time::{Instant, sleep};
+
+use super::cluster::{Cluster, Faults, HOSTS};
+use super::queues::item_key;
+use super::{SETTLE, cancellable, millis, secs, simulate, together};
+use crate::error::Kind;
+use crate::recipes::queue::item::ClaimedItem;
+
+const ATTEMPTS: NonZeroU32 = NonZeroU32::new(3).expect("three is not zero");
+
+/// What consumers know of an item, whose value is its key.
+#[derive(Clone, Copy, Default)]
+struct Record {
+    deliveries: u64,
+    hidden_until: Option<Instant>,
+    may_be_acknowledged: bool,
+    is_acknowledged: bool,
+}
+
+type Records = RefCell<BTreeMap<Bytes, Record>>;
+
+async fn process(cluster: &Cluster, records: &Records, item: ClaimedItem) {
+    let update = |change: &dyn Fn(&mut Record)| {
+        change(
+            records
+                .borrow_mut()
+                .get_mut(item.value())
+                .expect("it was enqueued"),
+        );
+    };
+    assert_eq!(item.value(), &format!("jobs/{}", item.id()));
+    if !item.held() {
+        return;
+    }
+    update(&|record| {
+        let allowed = record.deliveries + 1..=ATTEMPTS.get().into();
+        assert!(allowed.contains(&item.deliveries()), "wrong count");
+        assert!(record.hidden_until <= Some(Instant::now()), "retried early");
+        record.deliveries = item.deliveries();
+    });
+    sleep(millis(500)).await;
+    match fastrand::u8(..5) {
+        0 => {
+            update(&|record| record.may_be_acknowledged = true);
+            // After an outage, a lost response can hide that the claim had expired.
+            if item.ack().await.is_ok() && cluster.faults == Faults::Mild {
+                update(&|record| record.is_acknowledged = true);
+            }
+        }
+        1 => drop(item),
+        // To the others, a crash is the deletion of the claim.
+        2 => cluster
+            .shared
+            .write(|store| store.unset(item.key().clone())),
+        _ => {
+            let (began, delay) = (Instant::now(), secs(fastrand::u64(..8)));
+            let retried = cancellable(item.retry(delay)).await;
+            if retried == Some(Ok(())) && cluster.faults == Faults::Mild {
+                update(&|record| record.hidden_until = Some(began + delay));
+            }
+        }
+    }
+}
+
+#[test]
+fn retries_keep_their_invariants() {
+    simulate(async |cluster, end| {
+        let records = Records::default();
+        let producer = async {
+            for number in (0..).take_while(|_| Instant::now() < end) {
+                let key = item_key(number);
+                records.borrow_mut().insert(key.clone(), Record::default());
+                cluster.shared.write(|store| store.set(key.clone(), key));
+                sleep(millis(8000)).await;
+            }
+        };
+        let consumers = together((0..HOSTS).map(async |host| {
+            let queue = Cluster::client(host)
+                .queue("jobs")
+                .with_max_attempts(ATTEMPTS);
+            while Instant::now() < end || queue.length().await != Ok(0) {
+                match cancellable(queue.claim_within(millis(8000))).await {
+                    Some(Ok(Some(item))) => process(cluster, &records, item).await,
+                    Some(Err(error)) => assert_eq!(error.kind, Kind::Unavailable, "{error}"),
+                    Some(Ok(None)) | None => {}
+                }
+            }
+            sleep(SETTLE).await;
+        }));
+        tokio::join!(producer, consumers);
+        let (store, mut dead_letters) = (cluster.store(), 0);
+        for (key, record) in records.take() {
+            let Some(dead) = store.keys.get(&[b"#dead/", &key[..]].concat()[..]) else {
+                assert!(record.may_be_acknowledged, "{key:?} is lost");
+                continue;
+            };
+            dead_letters += 1;
+            assert!(dead.value == key && !record.is_acknowledged);
+            let (history, lock) = (store.changes_from(0), [b"#claims/", &key[..]].concat());
+            let removal = history.iter().rfind(|(_, kv)| kv.key == key);
+            assert_eq!(
+                removal.map(|(_, kv)| kv.mod_revision),
+                Some(dead.mod_revision),
+                "the move is not atomic"
+            );
+            let claims = history.iter().filter(|(kind, kv)| {
+                *kind == EventType::Put && kv.key.starts_with(&lock) && !kv.value.is_empty()
+            });
+            assert!(
+                claims.count() >= ATTEMPTS.get() as usize,
+                "attempts were left"
+            );
+        }
+        assert!(dead_letters > 0);
+        assert_eq!(store.keys.len(), dead_letters, "{:?}", store.keys.keys());
+    });
+}
