@@ -3,7 +3,7 @@
 //
 //	concurrency -- ./keystead serve --data-dir DIR --listen-client-urls URL ...
 //
-// It prints a line for each passed check and exits with 1 after the first failure. Seven other modes use a running server,
+// It prints a line for each passed check and exits with 1 after the first failure. The other modes use a running server,
 // together with clients in other languages:
 //
 //	concurrency -endpoint URL -contend lock -workers 3 -rounds 20    uses the same lock, election or queue
@@ -13,6 +13,7 @@
 //	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
 //	concurrency -endpoint URL,URL -renew                             renews a lease while it writes, in each of several clients
 //	concurrency -keep TTL,TTL PROFILE...                             holds locks, and reports those that it loses
+//	concurrency -endpoint URL -drain 2s -workers 3 -rounds 20        measures how fast the queue recipe takes items
 package main
 
 import (
@@ -45,6 +46,7 @@ var (
 	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
 	renewed   = flag.Bool("renew", false, "renew a lease while writing")
 	keptTTLs  = flag.String("keep", "", "the TTLs of the locks to hold, in seconds")
+	drained   = flag.Duration("drain", 0, "how long to take items from a filled queue")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
 )
 
@@ -59,6 +61,12 @@ func main() {
 	}
 	if *keptTTLs != "" {
 		if err := keep(*keptTTLs, flag.Args()); err != nil {
+			log.Fatalf("FAIL %v", err)
+		}
+		return
+	}
+	if *drained > 0 {
+		if err := drain(*workers, *rounds, *drained); err != nil {
 			log.Fatalf("FAIL %v", err)
 		}
 		return
