@@ -57,6 +57,9 @@ KINDS = {
         Taken("revision: i64, physical: flag", "Compact { revision: natural(revision)?, physical: physical.is_set() }"),
         "integer(), chance(2)",
     ),
+    "Delay": Kind(
+        "Duration", Taken("$: Length", "$.0"), "args.duration()?", Taken("$_ms: i64", "duration($_ms)?"), "integer()"
+    ),
     # In C it cannot be called `wait_ms`, which every function of wait.h has.
     "Drain": Kind(
         "Duration",

@@ -3123,6 +3123,27 @@ ks_call *ks_claim(ks_client *client,
                          const ks_lock_options *options);
 
 /**
+ * Like `ks_claim`, but after `max_attempts` deliveries an item moves to the queue named `dead_letter`. An empty name stands for the
+ * default, which is `queues/#dead/jobs` for `queues/jobs`. Result: a `ks_guard`.
+ */
+KS_MUST_USE
+ks_call *ks_claim_limited(ks_client *client,
+                                 ks_bytes name,
+                                 int64_t max_attempts,
+                                 ks_bytes dead_letter,
+                                 const ks_lock_options *options);
+
+/**
+ * The id of a claimed item, which is the same in every delivery. NULL, with an error, if the guard is not a claim.
+ */
+ks_bytes *ks_claimed_id(ks_guard *guard, ks_error **error);
+
+/**
+ * How often an item has been claimed, including this claim and those of consumers that crashed. 0 if the guard is not a claim.
+ */
+int64_t ks_claimed_deliveries(ks_guard *guard);
+
+/**
  * The value of a claimed item. NULL, with an error, if the guard is not from `ks_claim`.
  */
 ks_bytes *ks_claimed_item(ks_guard *guard, ks_error **error);
@@ -3155,6 +3176,20 @@ ks_call *ks_barrier_wait_for(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_ack(ks_guard *guard);
+
+/**
+ * Ends a claim after a failed attempt. The item returns after at least `delay_ms`, or moves to the dead-letter queue if this was its last
+ * attempt. The handle must still be freed. No result. Fails as `ks_ack` does.
+ */
+KS_MUST_USE
+ks_call *ks_retry(ks_guard *guard,
+                         int64_t delay_ms);
+
+/**
+ * Counts the items of a queue in the store, including those that are claimed or wait for a retry. Result: an `int64_t`.
+ */
+KS_MUST_USE
+ks_call *ks_item_count(ks_client *client, ks_bytes name);
 
 /**
  * Adds an item to the end of a queue in the store. No result.

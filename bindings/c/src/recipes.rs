@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use crate::arguments::ks_bytes;
+use keystead_facade::{Bytes, arguments};
+
+use crate::arguments::{duration, ks_bytes};
 use crate::call::{ks_call, prepare};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
@@ -27,6 +29,47 @@ pub unsafe extern "C" fn ks_claim(
         let queue = wanted.client.queue(wanted.name);
         Ok(queue.claim(wanted.session, wanted.ttl, wanted.timeout))
     })
+}
+
+/// Like `ks_claim`, but after `max_attempts` deliveries an item moves to the queue named `dead_letter`. An empty name stands for the
+/// default, which is `queues/#dead/jobs` for `queues/jobs`. Result: a `ks_guard`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_claim_limited(
+    client: *mut ks_client,
+    name: ks_bytes,
+    max_attempts: i64,
+    dead_letter: ks_bytes,
+    options: *const ks_lock_options,
+) -> *mut ks_call {
+    prepare(|| {
+        // SAFETY: the program passes valid pointers, as the header says.
+        let (wanted, dead_letter) =
+            unsafe { (wanted(client, name, options)?, dead_letter.read()?) };
+        let dead_letter = Some(dead_letter).filter(|name| !name.is_empty());
+        let queue = wanted.client.queue(wanted.name);
+        let queue = queue.with_attempts(Some(arguments::attempts(max_attempts)?), dead_letter);
+        Ok(queue.claim(wanted.session, wanted.ttl, wanted.timeout))
+    })
+}
+
+/// The id of a claimed item, which is the same in every delivery. NULL, with an error, if the guard is not a claim.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_claimed_id(
+    guard: *mut ks_guard,
+    error: *mut *mut ks_error,
+) -> *mut ks_bytes {
+    let id = || {
+        let id = Bytes::from(handles::get(guard)?.item_id()?);
+        Ok(result(|arena| id.record(arena)))
+    };
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe { now(error, std::ptr::null_mut(), id) }
+}
+
+/// How often an item has been claimed, including this claim and those of consumers that crashed. 0 if the guard is not a claim.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_claimed_deliveries(guard: *mut ks_guard) -> i64 {
+    handles::with(guard, |guard| guard.deliveries().unwrap_or(0)).unwrap_or(0)
 }
 
 /// The value of a claimed item. NULL, with an error, if the guard is not from `ks_claim`.
@@ -84,6 +127,20 @@ fn limit(timeout_ms: i64) -> Option<Duration> {
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_ack(guard: *mut ks_guard) -> *mut ks_call {
     prepare(|| Ok(handles::get(guard)?.ack()))
+}
+
+/// Ends a claim after a failed attempt. The item returns after at least `delay_ms`, or moves to the dead-letter queue if this was its last
+/// attempt. The handle must still be freed. No result. Fails as `ks_ack` does.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_retry(guard: *mut ks_guard, delay_ms: i64) -> *mut ks_call {
+    prepare(|| Ok(handles::get(guard)?.retry(duration(delay_ms)?)))
+}
+
+/// Counts the items of a queue in the store, including those that are claimed or wait for a retry. Result: an `int64_t`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_item_count(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
+    // SAFETY: the program passes valid pointers, as the header says.
+    prepare(|| unsafe { Ok(handles::get(client)?.queue(name.name()?).length()) })
 }
 
 /// Adds an item to the end of a queue in the store. No result.

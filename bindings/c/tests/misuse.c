@@ -165,7 +165,7 @@ static ks_call *random_call(void) {
     case 29: return ks_register_checked(any(), bytes(), text(), text(), integer(), any_check());
     case 30: return ks_registration_state_changed(any(), small());
     case 31: return ks_resolve_with(any(), bytes(), ANY(ks_resolve_options));
-    case 32: return ks_claim(any(), bytes(), lock_options());
+    case 32: return chance(2) ? ks_claim(any(), bytes(), lock_options()) : ks_claim_limited(any(), bytes(), integer(), bytes(), lock_options());
     case 33: return ks_barrier_wait_for(any(), bytes(), integer());
     default: return forwarded_call();
     }
@@ -236,7 +236,7 @@ static void *random_result(void) {
     case 46: return ks_resolver_pick_weighted(any(), &error);
     case 47: return ks_resolver_report_failure(any(), text(), &error), NULL;
     case 48: return ks_job_run_state(any()), NULL;
-    case 49: return ks_claimed_item(any(), &error);
+    case 49: return ks_claimed_deliveries(any()), chance(2) ? ks_claimed_item(any(), &error) : ks_claimed_id(any(), &error);
     case 50: return ks_resolver_check(any(), &error), NULL;
     case 51: return ks_cache_check(any(), &error), NULL;
     case 52: return ks_observer_close(any()), NULL;
@@ -320,7 +320,7 @@ int main(void) {
 // From here on, bindings/generate writes the code.
 
 static ks_call *forwarded_call(void) {
-    switch (chance(65)) {
+    switch (chance(67)) {
     case 0: return ks_at(any(), no_server());
     case 1: return ks_sync_endpoints(any());
     case 2: return ks_get(any(), bytes());
@@ -354,38 +354,40 @@ static ks_call *forwarded_call(void) {
     case 30: return ks_job_run_lost(any());
     case 31: return ks_job_list(any(), bytes());
     case 32: return ks_ack(any());
-    case 33: return ks_enqueue(any(), bytes(), bytes());
-    case 34: return ks_barrier_hold(any(), bytes());
-    case 35: return ks_barrier_release(any(), bytes());
-    case 36: return ks_barrier_wait(any(), bytes());
-    case 37: return ks_withdraw(any());
-    case 38: return ks_drain(any(), integer());
-    case 39: return ks_resolver_sync(any());
-    case 40: return ks_service_list(any(), bytes());
-    case 41: return ks_member_status(any());
-    case 42: return ks_hash(any(), integer());
-    case 43: return ks_alarms(any());
-    case 44: return ks_disarm(any(), (uint64_t)integer(), small());
-    case 45: return ks_move_leader(any(), (uint64_t)integer());
-    case 46: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
-    case 47: return ks_member_list(any(), chance(2));
-    case 48: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX);
-    case 49: return ks_member_remove(any(), (uint64_t)integer());
-    case 50: return ks_member_promote(any(), (uint64_t)integer());
-    case 51: return ks_auth_enable(any());
-    case 52: return ks_auth_disable(any());
-    case 53: return ks_auth_status(any());
-    case 54: return ks_user_add(any(), text(), text());
-    case 55: return ks_user_delete(any(), text());
-    case 56: return ks_user_roles(any(), text());
-    case 57: return ks_user_list(any());
-    case 58: return ks_user_change_password(any(), text(), text());
-    case 59: return ks_role_add(any(), text());
-    case 60: return ks_role_delete(any(), text());
-    case 61: return ks_role_permissions(any(), text());
-    case 62: return ks_role_list(any());
-    case 63: return ks_role_grant(any(), text(), small(), keys());
-    case 64: return ks_role_revoke(any(), text(), keys());
+    case 33: return ks_retry(any(), integer());
+    case 34: return ks_item_count(any(), bytes());
+    case 35: return ks_enqueue(any(), bytes(), bytes());
+    case 36: return ks_barrier_hold(any(), bytes());
+    case 37: return ks_barrier_release(any(), bytes());
+    case 38: return ks_barrier_wait(any(), bytes());
+    case 39: return ks_withdraw(any());
+    case 40: return ks_drain(any(), integer());
+    case 41: return ks_resolver_sync(any());
+    case 42: return ks_service_list(any(), bytes());
+    case 43: return ks_member_status(any());
+    case 44: return ks_hash(any(), integer());
+    case 45: return ks_alarms(any());
+    case 46: return ks_disarm(any(), (uint64_t)integer(), small());
+    case 47: return ks_move_leader(any(), (uint64_t)integer());
+    case 48: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
+    case 49: return ks_member_list(any(), chance(2));
+    case 50: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX);
+    case 51: return ks_member_remove(any(), (uint64_t)integer());
+    case 52: return ks_member_promote(any(), (uint64_t)integer());
+    case 53: return ks_auth_enable(any());
+    case 54: return ks_auth_disable(any());
+    case 55: return ks_auth_status(any());
+    case 56: return ks_user_add(any(), text(), text());
+    case 57: return ks_user_delete(any(), text());
+    case 58: return ks_user_roles(any(), text());
+    case 59: return ks_user_list(any());
+    case 60: return ks_user_change_password(any(), text(), text());
+    case 61: return ks_role_add(any(), text());
+    case 62: return ks_role_delete(any(), text());
+    case 63: return ks_role_permissions(any(), text());
+    case 64: return ks_role_list(any());
+    case 65: return ks_role_grant(any(), text(), small(), keys());
+    case 66: return ks_role_revoke(any(), text(), keys());
     default: return NULL;
     }
 }

@@ -83,6 +83,13 @@ pub fn permits(permits: i64) -> Result<NonZeroU32> {
     permits.ok_or_else(|| Refused::Value("a semaphore needs at least one permit".into()))
 }
 
+/// The most deliveries of a queue item.
+pub fn attempts(attempts: i64) -> Result<NonZeroU32> {
+    let attempts = u32::try_from(attempts).ok().and_then(NonZeroU32::new);
+    attempts
+        .ok_or_else(|| Refused::Value(format!("the maximum of attempts must be 1 to {}", u32::MAX)))
+}
+
 /// The number of I/O threads.
 pub fn threads(threads: i64) -> Result<usize> {
     match usize::try_from(threads) {

@@ -131,8 +131,14 @@ struct Facts {
     fencing_token: i64,
     key: Bytes,
     lease: i64,
-    item: Option<Bytes>,
+    item: Option<ItemFacts>,
     released: AtomicBool,
+}
+
+struct ItemFacts {
+    value: Bytes,
+    id: String,
+    deliveries: i64,
 }
 
 pub(crate) enum Held {
@@ -161,7 +167,11 @@ impl Guard {
                 key: guard.key().clone(),
                 lease: guard.lease(),
                 item: match &held {
-                    Held::Item(item) => Some(item.value().clone()),
+                    Held::Item(item) => Some(ItemFacts {
+                        value: item.value().clone(),
+                        id: item.id().to_owned(),
+                        deliveries: item.deliveries().cast_signed(),
+                    }),
                     _ => None,
                 },
                 released: AtomicBool::new(false),
@@ -263,7 +273,27 @@ impl Guard {
     /// # Errors
     /// `InvalidArgument`: this guard is not a claim.
     pub fn item(&self) -> Result<Bytes> {
-        self.facts.item.clone().ok_or_else(no_claim)
+        Ok(self.item_facts()?.value.clone())
+    }
+
+    /// The id of the claimed queue item.
+    ///
+    /// # Errors
+    /// See [`Guard::item`].
+    pub fn item_id(&self) -> Result<String> {
+        Ok(self.item_facts()?.id.clone())
+    }
+
+    /// How often the queue item has been claimed, including this claim.
+    ///
+    /// # Errors
+    /// See [`Guard::item`].
+    pub fn deliveries(&self) -> Result<i64> {
+        Ok(self.item_facts()?.deliveries)
+    }
+
+    fn item_facts(&self) -> Result<&ItemFacts> {
+        self.facts.item.as_ref().ok_or_else(no_claim)
     }
 
     /// Acknowledges the claimed item, which removes it from its queue and ends the claim.
@@ -272,13 +302,24 @@ impl Guard {
     /// `InvalidArgument`: this guard is not a claim. Otherwise see [`ClaimedItem::ack`].
     pub fn ack(&self) -> Call<()> {
         let this = self.clone();
-        Call::new(async move {
-            let Held::Item(item) = this.get()? else {
-                return Err(no_claim());
-            };
-            this.facts.released.store(true, Ordering::Relaxed);
-            Ok(item.ack().await?)
-        })
+        Call::new(async move { Ok(this.end_claim()?.ack().await?) })
+    }
+
+    /// Ends the claim. The item returns after `delay`, or moves to the dead-letter queue after its last attempt.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: this guard is not a claim. Otherwise see [`ClaimedItem::retry`].
+    pub fn retry(&self, delay: Duration) -> Call<()> {
+        let this = self.clone();
+        Call::new(async move { Ok(this.end_claim()?.retry(delay).await?) })
+    }
+
+    fn end_claim(&self) -> Result<&ClaimedItem> {
+        let Held::Item(item) = self.get()? else {
+            return Err(no_claim());
+        };
+        self.facts.released.store(true, Ordering::Relaxed);
+        Ok(item)
     }
 
     /// Releases the lock or resigns the leadership. Releasing it again does nothing. If the call is cancelled or dropped, the release

@@ -44,6 +44,8 @@ pub struct Barrier {
 pub struct Queue {
     client: Client,
     name: Bytes,
+    max_attempts: Option<NonZeroU32>,
+    dead_letter: Option<Bytes>,
 }
 
 impl Client {
@@ -85,6 +87,8 @@ impl Client {
         Queue {
             client: self.clone(),
             name,
+            max_attempts: None,
+            dead_letter: None,
         }
     }
 }
@@ -228,6 +232,26 @@ impl Queue {
         &self.name
     }
 
+    /// The same queue, whose claims move an item to a dead-letter queue after `max_attempts` deliveries.
+    pub fn with_attempts(
+        self,
+        max_attempts: Option<NonZeroU32>,
+        dead_letter: Option<Bytes>,
+    ) -> Queue {
+        Queue {
+            max_attempts,
+            dead_letter,
+            ..self
+        }
+    }
+
+    /// The number of items, including those that are claimed or wait for a retry.
+    pub fn length(&self) -> Call<i64> {
+        let name = self.name.clone();
+        self.client
+            .call(|client| async move { client.queue(name).length().await.map(u64::cast_signed) })
+    }
+
     /// Adds an item to the end of the queue.
     pub fn enqueue(&self, item: Bytes) -> Call<()> {
         let name = self.name.clone();
@@ -265,7 +289,13 @@ impl Queue {
     ) -> Call<Guard> {
         let (this, by) = (self.clone(), SessionChoice::new(session, ttl));
         Call::new(async move {
-            let queue = with_session_choice!(this.client.get()?.queue(this.name), &by);
+            let mut queue = with_session_choice!(this.client.get()?.queue(this.name), &by);
+            if let Some(attempts) = this.max_attempts {
+                queue = queue.with_max_attempts(attempts);
+            }
+            if let Some(name) = this.dead_letter {
+                queue = queue.with_dead_letter(name);
+            }
             let item = match limit {
                 None => queue.claim().await?,
                 Some(within) => queue

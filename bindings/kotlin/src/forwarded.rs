@@ -51,6 +51,8 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Client.jobs" => args.object::<Client>()?.jobs(args.bytes()?).into(),
         "Queue.dequeue" => named::queue(args)?.dequeue(args.limit()?).into(),
         "Guard.ack" => args.object::<Guard>()?.ack().into(),
+        "Guard.retry" => args.object::<Guard>()?.retry(args.duration()?).into(),
+        "Queue.length" => named::queue(args)?.length().into(),
         "Queue.enqueue" => named::queue(args)?.enqueue(args.bytes()?).into(),
         "Barrier.hold" => named::barrier(args)?.hold().into(),
         "Barrier.release" => named::barrier(args)?.release().into(),

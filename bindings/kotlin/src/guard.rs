@@ -22,6 +22,8 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     Ok(Some(match method {
         "Guard.state" => Method::now(guard.state()),
         "Guard.item" => Method::now(guard.item()?),
+        "Guard.itemId" => Method::now(guard.item_id()?),
+        "Guard.deliveries" => Method::now(guard.deliveries()?),
         "Guard.check" => {
             guard.check()?;
             Method::done()

@@ -1,6 +1,6 @@
 //! The items of queues.
 
-use keystead_facade::{Delivery, Result};
+use keystead_facade::{Delivery, Result, arguments};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
@@ -19,7 +19,11 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
     Ok(Some(match method {
         "Queue.claim" => {
             let (client, name, (session, ttl)) = named::owned(args)?;
-            client.queue(name).claim(session, ttl, args.limit()?).into()
+            let attempts = args.optional(|args| Ok(arguments::attempts(args.long()?)?))?;
+            let queue = client
+                .queue(name)
+                .with_attempts(attempts, args.optional(Arguments::name)?);
+            queue.claim(session, ttl, args.limit()?).into()
         }
         "Queue.accept" => {
             args.object::<Delivery>()?.accept();

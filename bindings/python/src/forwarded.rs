@@ -372,6 +372,10 @@ impl Guard {
     fn ack(&self) -> Call {
         self.0.ack().into()
     }
+
+    fn retry(&self, delay: Length) -> Call {
+        self.0.retry(delay.0).into()
+    }
 }
 
 #[pymethods]
@@ -407,6 +411,10 @@ impl JobRun {
 impl Queue {
     fn dequeue(&self, timeout: Option<Length>) -> Call {
         self.0.dequeue(length(timeout)).into()
+    }
+
+    fn length(&self) -> Call {
+        self.0.length().into()
     }
 
     fn enqueue(&self, item: Data) -> Call {

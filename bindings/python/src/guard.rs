@@ -44,6 +44,16 @@ impl Guard {
         Ok(PyBytes::new(py, &item))
     }
 
+    #[getter]
+    fn item_id(&self, py: Python<'_>) -> PyResult<String> {
+        self.0.item_id().map_err(|error| to_exception(py, error))
+    }
+
+    #[getter]
+    fn deliveries(&self, py: Python<'_>) -> PyResult<i64> {
+        self.0.deliveries().map_err(|error| to_exception(py, error))
+    }
+
     fn check(&self, py: Python<'_>) -> PyResult<()> {
         self.0.check().map_err(|error| to_exception(py, error))
     }

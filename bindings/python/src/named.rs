@@ -6,7 +6,7 @@ use keystead_facade::{self as facade, arguments};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::args::{self, Data, Length, Permits, Ttl, length, refused};
+use crate::args::{self, Data, Length, Permits, Ttl, Whole, length, refused};
 use crate::call::Call;
 use crate::objects::{Barrier, Client, Election, Lock, Queue, RwLock, Semaphore, Session};
 
@@ -65,10 +65,18 @@ impl Queue {
         &self,
         session: GivenSession,
         ttl: Option<Ttl>,
+        max_attempts: Option<Whole>,
+        dead_letter: Option<Data>,
         timeout: Option<Length>,
     ) -> PyResult<Call> {
         let (session, ttl) = owner(session, ttl)?;
-        Ok(self.0.claim(session, ttl, length(timeout)).into())
+        let attempts = max_attempts.map(|it| arguments::attempts(it.0).map_err(refused));
+        let dead_letter = dead_letter.map(args::name).transpose()?;
+        let queue = self
+            .0
+            .clone()
+            .with_attempts(attempts.transpose()?, dead_letter);
+        Ok(queue.claim(session, ttl, length(timeout)).into())
     }
 }
 

@@ -400,6 +400,23 @@ def test_a_claimed_item_returns_unless_it_is_acknowledged(face, client, other):
     assert other.range(prefix="").count == 0
 
 
+def test_a_failing_item_is_retried_and_becomes_a_dead_letter(face, client, other):
+    queue = client.queue("q")
+    for value in ("slow", "bad"):
+        other.queue("q").enqueue(value)
+    with face.entered(queue.claim()) as item:
+        face.do(item.retry("1h"))
+    for delivery in (1, 2):
+        with face.entered(queue.claim(max_attempts=2, dead_letter="failed")) as item:
+            assert (item.value, item.deliveries) == (b"bad", delivery)
+            face.do(item.retry())
+    assert face.do(queue.length()) == 1
+    with other.queue("failed").claim(timeout=0) as dead:
+        assert (dead.id, dead.value, dead.deliveries) == (item.id, b"bad", 1)
+    with pytest.raises(ValueError, match="attempts"):
+        other.queue("q").claim(max_attempts=0)
+
+
 def test_a_nested_read_behind_a_writer_raises_deadlock(other):
     def is_queued():
         return other.range(prefix="x/write/").count

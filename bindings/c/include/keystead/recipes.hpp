@@ -48,9 +48,30 @@ public:
     /// The item, as it was enqueued.
     std::string value() const { return detail::record<detail::text>(detail::checked(ks_claimed_item, this->handle_)); }
 
+    /// The id of the item, which is the same in every delivery.
+    std::string id() const { return detail::record<detail::text>(detail::checked(ks_claimed_id, this->handle_)); }
+
+    /// How often the item has been claimed, including this claim and those of consumers that crashed.
+    std::int64_t deliveries() const { return ks_claimed_deliveries(this->handle_); }
+
     /// Acknowledges the item, which removes it from the queue. Fails with `ErrorKind::LockLost` if the claim had ended
     /// before, so that another consumer may process the item too.
     Returns<Face, void> ack() const { return Face::run(ks_ack(this->handle_), detail::nothing); }
+
+    /// Ends the claim after a failed attempt. The item returns to its place after at least `delay`, or moves to the
+    /// dead-letter queue if this was its last attempt. Fails as `ack` does.
+    Returns<Face, void> retry(std::chrono::milliseconds delay = {}) const {
+        return Face::run(ks_retry(this->handle_, delay.count()), detail::nothing);
+    }
+};
+
+/// How often a queue delivers an item before that moves to a dead-letter queue.
+struct Attempts {
+    /// An empty `queue` stands for the default, which is `queues/#dead/jobs` for `queues/jobs`.
+    explicit Attempts(std::int64_t most, std::string_view queue = {}) : max_attempts(most), dead_letter(queue) {}
+
+    std::int64_t max_attempts;
+    std::string dead_letter;
 };
 
 /// An item that this consumer has claimed, with the guarantees of a `Lock`. It stays in the queue, hidden from other
@@ -76,6 +97,19 @@ public:
     Returns<Face, ClaimedItem> claim(const LockOptions& options = {}) const {
         const ks_lock_options raw = options.raw();
         return Face::run(ks_claim(client_, detail::bytes(name_), &raw), detail::object<ClaimedItem>);
+    }
+
+    /// The same, with a maximum of deliveries for each item.
+    Returns<Face, ClaimedItem> claim(const Attempts& attempts, const LockOptions& options = {}) const {
+        const ks_lock_options raw = options.raw();
+        const ks_bytes dead_letter = detail::bytes(attempts.dead_letter);
+        ks_call* call = ks_claim_limited(client_, detail::bytes(name_), attempts.max_attempts, dead_letter, &raw);
+        return Face::run(call, detail::object<ClaimedItem>);
+    }
+
+    /// Counts the items, including those that are claimed or wait for a retry.
+    Returns<Face, std::int64_t> length() const {
+        return Face::run(ks_item_count(client_, detail::bytes(name_)), detail::number<std::int64_t>);
     }
 
     /// Removes the first available item, and waits if there is none. After `timeout` the call fails with

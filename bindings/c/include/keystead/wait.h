@@ -393,6 +393,11 @@ static inline ks_guard *ks_wait_claim(ks_client *client, ks_bytes name, const ks
 }
 
 KS_MUST_USE
+static inline ks_guard *ks_wait_claim_limited(ks_client *client, ks_bytes name, int64_t max_attempts, ks_bytes dead_letter, const ks_lock_options *options, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_guard, ks_wait(ks_claim_limited(client, name, max_attempts, dead_letter, options), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_bytes *ks_wait_dequeue(ks_client *client, ks_bytes name, int64_t timeout_ms, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_bytes, ks_wait(ks_dequeue(client, name, timeout_ms), wait_ms, error));
 }
@@ -403,6 +408,15 @@ static inline bool ks_wait_barrier_wait_for(ks_client *client, ks_bytes name, in
 
 static inline bool ks_wait_ack(ks_guard *guard, int64_t wait_ms, ks_error **error) {
   return ks_succeeds(ks_ack(guard), wait_ms, error);
+}
+
+static inline bool ks_wait_retry(ks_guard *guard, int64_t delay_ms, int64_t wait_ms, ks_error **error) {
+  return ks_succeeds(ks_retry(guard, delay_ms), wait_ms, error);
+}
+
+KS_MUST_USE
+static inline int64_t *ks_wait_item_count(ks_client *client, ks_bytes name, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_item_count(client, name), wait_ms, error));
 }
 
 static inline bool ks_wait_enqueue(ks_client *client, ks_bytes name, ks_bytes item, int64_t wait_ms, ks_error **error) {

@@ -51,6 +51,7 @@
     DO(a_barrier_holds_everybody_up)                                                                                                        \
     DO(an_item_goes_to_one_taker)                                                                                                           \
     DO(a_claimed_item_returns_unless_it_is_acknowledged)                                                                                    \
+    DO(a_failing_item_is_retried_and_becomes_a_dead_letter)                                                                                 \
     DO(closing_an_object_ends_its_waits)                                                                                                    \
     DO(a_service_is_found_while_it_is_registered)                                                                                           \
     DO(a_registration_comes_back_when_its_session_was_lost)                                                                                 \

@@ -37,6 +37,21 @@ void a_claimed_item_returns_unless_it_is_acknowledged(void) {
     fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_ack(lock));
 }
 
+void a_failing_item_is_retried_and_becomes_a_dead_letter(void) {
+    ok(ks_enqueue(client, t("q"), t("slow")));
+    ok(ks_enqueue(client, t("q"), t("bad")));
+    ks_guard *slow = ok(ks_claim(client, t("q"), NULL));
+    ok(ks_retry(slow, 3600000));
+    for (int delivery = 1; delivery <= 2; delivery++) {
+        ks_guard *item = ok(ks_claim_limited(client, t("q"), 2, t(""), NULL));
+        check(ks_claimed_deliveries(item) == delivery && ((ks_bytes *)keep(ks_claimed_id(item, &error)))->len == 19);
+        ok(ks_retry(item, 0));
+    }
+    check(*(int64_t *)ok(ks_item_count(client, t("q"))) == 1);
+    check(same(*(ks_bytes *)ok(ks_dequeue(client, t("#dead/q"), 0)), "bad"));
+    fails(KS_ERROR_KIND_INVALID_ARGUMENT, ks_claim_limited(client, t("q"), 0, t(""), NULL));
+}
+
 void closing_an_object_ends_its_waits(void) {
     ks_observer *observer = keep(ks_observe(client, t("e"), &error));
     ks_resolver *resolver = ok(ks_resolve(client, t("svc")));

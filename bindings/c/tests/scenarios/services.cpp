@@ -36,6 +36,21 @@ SCENARIO(a_claimed_item_returns_unless_it_is_acknowledged) {
     fails(ErrorKind::DeadlineExceeded, client.queue("q").dequeue(0ms));
 }
 
+SCENARIO(a_failing_item_is_retried_and_becomes_a_dead_letter) {
+    const auto queue = client.queue("q");
+    queue.enqueue("slow");
+    queue.enqueue("bad");
+    queue.claim({}).retry(1h);
+    std::string id;
+    for (int delivery = 1; delivery <= 2; delivery++) {
+        const ClaimedItem item = queue.claim(Attempts(2, "failed"));
+        expect(item.value() == "bad" && item.deliveries() == delivery);
+        id = item.id();
+        item.retry();
+    }
+    expect(queue.length() == 1 && other.queue("failed").claim().id() == id);
+}
+
 SCENARIO(closing_an_object_ends_its_waits) {
     const LeaderObserver observer = client.election("e").observe();
     const Resolver resolver = client.resolve("svc");

@@ -112,6 +112,7 @@ class KvMethods:
 
         `lease` is a lease, a session or a lease id that the key is attached to. Without it the key is attached to none.
         With `ttl`, at least one second, the key gets a new lease and is deleted after that time; this takes two requests.
+        That lease remains until it expires, so pass one `lease` instead if you write a key often.
 
         A condition makes the write conditional; if it does not hold, the call raises `CompareFailed`, whose `current`
         is the current key. The conditions are: the last write was at `if_mod_revision` (0: the key does not exist), the

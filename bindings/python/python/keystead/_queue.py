@@ -19,7 +19,7 @@ class ClaimedItemMethods:
     """An item that this consumer has claimed. It stays in the queue, hidden from other consumers, until `ack`.
 
     It is also a guard, with all methods of `Guard`. The item returns to its place in the queue if the claim is lost,
-    after `unlock`, and at the end of a `with` block that has not called `ack`.
+    after `unlock`, and at the end of a `with` block that has not called `ack` or `retry`.
     """
 
     @property
@@ -27,12 +27,30 @@ class ClaimedItemMethods:
         """The item, as bytes."""
         return self._native.item
 
+    @property
+    def id(self) -> str:
+        """The id of the item, which is the same in every delivery."""
+        return self._native.item_id
+
+    @property
+    def deliveries(self) -> int:
+        """How often the item has been claimed, including this claim and those of consumers that crashed."""
+        return self._native.deliveries
+
     def ack(self) -> Returns[None]:
         """Acknowledges the item, which removes it from the queue and ends the claim. Raises `LockLost` if the claim
         had ended before, so that another consumer may process the item too.
         """
         self._before_release()
         return self._finish(self._native.ack())
+
+    def retry(self, delay: Length = 0) -> Returns[None]:
+        """Ends the claim after a failed attempt. The item returns to its place after at least `delay` seconds, or moves
+        to the dead-letter queue if this was the last of `max_attempts`. Raises `LockLost` as `ack` does.
+        """
+        call = self._native.retry(delay)
+        self._before_release()
+        return self._finish(call)
 
 
 class ClaimedItem(ClaimedItemMethods, Guard):
@@ -60,16 +78,30 @@ class QueueMethods(GuardFactory, PickledAsCall):
         """
         return self._run(self._native.enqueue(item))
 
+    def length(self) -> Returns[int]:
+        """Counts the items, including those that are claimed or wait for a retry."""
+        return self._run(self._native.length())
+
     def claim(
-        self, timeout: Length | None = None, *, ttl: Length | None = None, session: Session | None = None
+        self,
+        timeout: Length | None = None,
+        *,
+        ttl: Length | None = None,
+        session: Session | None = None,
+        max_attempts: int | None = None,
+        dead_letter: Data | None = None,
     ) -> Opens[ClaimedItem]:
         """Claims the first available item, and waits if there is none. This is at-least-once delivery: the item returns
         to the queue unless it is acknowledged. `ttl` and `session` are as in `Client.lock`.
 
+        After `max_attempts` deliveries an item moves to the queue named `dead_letter`, which by default is
+        `queues/#dead/jobs` for `queues/jobs`.
+
         Raises `DeadlineExceeded` if no item was available for `timeout` seconds; 0 does not wait. Raises `Unavailable`
         if the cluster did not respond.
         """
-        return self._take(functools.partial(self._native.claim, native_session(session), ttl), self._demand, timeout)
+        claim = functools.partial(self._native.claim, native_session(session), ttl, max_attempts, dead_letter)
+        return self._take(claim, self._demand, timeout)
 
     def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
         """Removes the first available item and returns it as bytes, and waits if there is none. The item is lost if

@@ -24,10 +24,25 @@ public class Queue internal constructor(private val client: Client, public val n
      * @param timeout how long to wait; zero does not wait. After it the call fails with [ErrorKind.DEADLINE_EXCEEDED], or with
      * [ErrorKind.UNAVAILABLE] if the cluster did not respond.
      */
-    public suspend fun claim(timeout: Duration = Duration.INFINITE, session: Session? = null, ttl: Duration? = null): ClaimedItem {
+    public suspend fun claim(timeout: Duration = Duration.INFINITE, session: Session? = null, ttl: Duration? = null): ClaimedItem =
+        claim(null, timeout, Owner(session, ttl))
+
+    /** The same, with a maximum of deliveries for each item. */
+    public suspend fun claim(
+        attempts: Attempts,
+        timeout: Duration = Duration.INFINITE,
+        session: Session? = null,
+        ttl: Duration? = null,
+    ): ClaimedItem = claim(attempts, timeout, Owner(session, ttl))
+
+    private suspend fun claim(attempts: Attempts?, timeout: Duration, owner: Owner): ClaimedItem {
         val leak = client.guardLeak("the claim on an item of the queue \"$name\"")
-        return Owner(session, ttl).write(request("Queue.claim")).limit(timeout).await { ClaimedItem(client, this, leak) }
+        val request = owner.write(request("Queue.claim")).optional(attempts) { long(it.max.toLong()) }
+        return request.optional(attempts?.deadLetter) { text(it) }.limit(timeout).await { ClaimedItem(client, this, leak) }
     }
+
+    /** Counts the items, including those that are claimed or wait for a retry. */
+    public suspend fun length(): Long = request("Queue.length").await { long() }
 
     /**
      * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
@@ -44,6 +59,11 @@ public class Queue internal constructor(private val client: Client, public val n
 
     private fun request(method: String) = client.request(method).text(name)
 }
+
+/**
+ * After [max] deliveries, an item moves to the queue named [deadLetter]. By default that is `queues/#dead/jobs` for `queues/jobs`.
+ */
+public data class Attempts @JvmOverloads constructor(val max: Int, val deadLetter: String? = null)
 
 /** A dequeued item on its way to the application. Closing it before [accept] returns the item to its queue. */
 internal class Delivery(reply: Reply) : AutoCloseable {
@@ -63,10 +83,24 @@ public class ClaimedItem internal constructor(client: Client, reply: Reply, leak
     /** The item, as it was enqueued. */
     public val value: Bytes = request("Guard.item").now { bytes() }
 
+    /** The id of the item, which is the same in every delivery. */
+    public val id: String = request("Guard.itemId").now { text() }
+
+    /** How often the item has been claimed, including this claim and those of consumers that crashed. */
+    public val deliveries: Long = request("Guard.deliveries").now { long() }
+
     /**
      * Acknowledges the item, which removes it from the queue and ends the claim, even if the coroutine is cancelled.
      *
      * @throws LockLostException if the claim had ended before, so that another consumer may process the item too
      */
-    public suspend fun ack(): Unit = end(lastRequest("Guard.ack") ?: throw LockLostException("it was released or acknowledged before"))
+    public suspend fun ack(): Unit = end(lastRequest("Guard.ack") ?: throw ended())
+
+    /**
+     * Ends the claim after a failed attempt. The item returns to its place after at least [delay], or moves to the dead-letter queue if this
+     * was the last of its [Attempts]. Fails as [ack] does.
+     */
+    public suspend fun retry(delay: Duration = Duration.ZERO): Unit = end(lastRequest("Guard.retry")?.duration(delay) ?: throw ended())
+
+    private fun ended() = LockLostException("it was released or acknowledged before")
 }

@@ -422,6 +422,22 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun a_failing_item_is_retried_and_becomes_a_dead_letter() = scenario {
+        val queue = client.queue("q")
+        listOf("slow", "bad").forEach { queue.enqueue(it) }
+        queue.claim().retry(3600.seconds)
+        val first = queue.claim(Attempts(2, "failed"))
+        first.retry()
+        val futures = io.keystead.async.Client(other).queue("q")
+        val second = futures.claim(null, io.keystead.async.Owner.SHARED, Attempts(2, "failed")).get()
+        assertEquals(listOf(first.id to 1L, first.id to 2L), listOf(first.id to first.deliveries, second.id to second.deliveries))
+        second.retry().get()
+        assertEquals(1L, futures.length().get())
+        assertEquals("bad", "${client.queue("failed").dequeue(0.seconds)}")
+        failure(ErrorKind.LOCK_LOST) { first.retry() }
+    }
+
+    @Test
     fun a_cancelled_dequeue_loses_no_item() = scenario {
         val queue = client.queue("q")
         val futures = io.keystead.async.Client(client).queue("q")

@@ -1,8 +1,10 @@
 package io.keystead.async
 
+import io.keystead.Attempts
 import io.keystead.Bytes
 import java.time.Duration
 import java.util.concurrent.CompletableFuture
+import kotlin.time.toKotlinDuration
 
 /** A queue by name. Each item goes to one consumer at a time. */
 public class Queue internal constructor(private val queue: io.keystead.Queue) {
@@ -28,6 +30,10 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
     public fun claim(timeout: Duration? = null, owner: Owner = Owner.SHARED): CompletableFuture<ClaimedItem> =
         acquiring(what) { ClaimedItem(queue.claim(timeout.limit(), owner.session, owner.ttl)) }
 
+    /** The same, with a maximum of deliveries for each item. */
+    public fun claim(timeout: Duration?, owner: Owner, attempts: Attempts): CompletableFuture<ClaimedItem> =
+        acquiring(what) { ClaimedItem(queue.claim(attempts, timeout.limit(), owner.session, owner.ttl)) }
+
     /**
      * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
      * [claim], also for [timeout]. Cancelling the future loses no item if the client stays open and reaches the cluster again.
@@ -37,6 +43,11 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
     public fun dequeue(timeout: Duration? = null): CompletableFuture<Bytes> = delivering(what) { future ->
         queue.delivery(timeout.limit()).use { if (future.deliver(it.item)) it.accept() }
     }
+
+    // From here on, bindings/generate writes the code.
+
+    /** Counts the items, including those that are claimed or wait for a retry. */
+    public fun length(): CompletableFuture<Long> = future { queue.length() }
 }
 
 /**
@@ -47,6 +58,19 @@ public class ClaimedItem internal constructor(private val item: io.keystead.Clai
     /** The item, as it was enqueued. */
     public val value: Bytes get() = item.value
 
+    /** The id of the item, which is the same in every delivery. */
+    public val id: String get() = item.id
+
+    /** How often the item has been claimed, including this claim and those of consumers that crashed. */
+    public val deliveries: Long get() = item.deliveries
+
     /** Removes the item from the queue and ends the claim. Fails with [io.keystead.LockLostException] if the claim had ended before. */
     public fun ack(): CompletableFuture<Void?> = done { item.ack() }
+
+    /**
+     * Ends the claim after a failed attempt. The item returns to its place after at least [delay], or moves to the dead-letter queue if this
+     * was the last of its [Attempts]. Fails as [ack] does.
+     */
+    @JvmOverloads
+    public fun retry(delay: Duration = Duration.ZERO): CompletableFuture<Void?> = done { item.retry(delay.toKotlinDuration()) }
 }
