@@ -11,7 +11,6 @@ use bytes::{Bytes, BytesMut};
 use futures::stream;
 use http_body_util::BodyExt;
 use hyper::header::{CONTENT_LENGTH, HeaderValue};
-use keystead_server::tls::REDACTED;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
 };
@@ -193,9 +192,8 @@ impl Transport {
         }
         // For a wrong signature, S3 quotes the request with its token, as text and then in hexadecimal. The object store's
         // error quotes S3.
-        let token = token.as_ref().and_then(|it| it.to_str().ok());
         if let Some(token) = token.filter(|_| !head.status.is_success()) {
-            let text = String::from_utf8_lossy(&bytes).replace(token, REDACTED);
+            let text = without_token(&bytes, &token);
             let kept = text.split("<CanonicalRequestBytes>").next();
             bytes = kept.unwrap_or_default().as_bytes().into();
         }
@@ -205,6 +203,20 @@ impl Transport {
     fn silent(&self) -> String {
         format!("the server sent no data for {:?}", self.silence)
     }
+}
+
+/// A server may trim or escape the spaces, quotes and byte order mark of a damaged token, so each part between them is
+/// removed by itself.
+fn without_token(body: &[u8], token: &HeaderValue) -> String {
+    let token = String::from_utf8_lossy(token.as_bytes());
+    let parts = token.split(|it: char| !it.is_ascii_graphic() || "\"'&<>".contains(it));
+    let mut parts = Vec::from_iter(parts.filter(|it| !it.is_empty()));
+    // The longest goes first, because it may contain a shorter one.
+    parts.sort_by_key(|it| it.len());
+    let text = String::from_utf8_lossy(body).into_owned();
+    parts
+        .iter()
+        .rfold(text, |text, part| text.replace(part, "*"))
 }
 
 /// A body that notifies `progress` whenever the connection takes a chunk.
