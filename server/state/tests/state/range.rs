@@ -2,6 +2,8 @@
 
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
+use keystead_state::range::with_count;
+use keystead_state::{Refusal, ResponseBudget};
 
 use crate::machine::Machine;
 use crate::records::*;
@@ -212,4 +214,28 @@ fn keys_only_removes_only_the_value() {
         machine.range(&request),
         "@7 #3 c=[3.7.2] b=[5.5.1] a=[2.6.3]"
     );
+}
+
+#[test]
+fn a_range_with_a_known_count_is_not_counted_again() {
+    let machine = three_keys();
+    let read = |revision| {
+        let request = RangeRequest {
+            limit: 2,
+            revision,
+            ..all()
+        };
+        with_count(
+            machine.reader.store(),
+            &request,
+            1000,
+            &mut ResponseBudget::new(usize::MAX),
+        )
+    };
+    let answer = read(5).expect("the revision exists");
+    assert_eq!(
+        (answer.rows.len(), answer.more, answer.count),
+        (2, true, 1000)
+    );
+    assert!(matches!(read(8), Err(Refusal::FutureRevision)));
 }
