@@ -47,6 +47,8 @@ fn disowns(one: Claim, other: Claim) -> bool {
     match one.relation() {
         Relation::Stranger => true,
         Relation::Started => is_provisional,
+        // A cluster has no incarnation until all members are upgraded, but a forced recovery gives its member one.
+        Relation::Removed if other.origin == 0 => one.id != 0 && other.has_leader,
         Relation::Removed => is_provisional && other.origin != Incarnation::EMPTY,
         Relation::Listed | Relation::Unknown => false,
     }
@@ -59,7 +61,9 @@ pub(super) fn cause_to_stop(mine: Claim, theirs: Claim) -> Option<Cause> {
         return None;
     }
     if mine.relation() == Relation::Removed {
-        return (theirs.has_leader && lists(theirs)).then_some(Cause::NeedlessRecovery);
+        let was_left_out = [0, mine.origin].contains(&theirs.id);
+        return (was_left_out && theirs.has_leader && lists(theirs))
+            .then_some(Cause::NeedlessRecovery);
     }
     if theirs.relation() == Relation::Removed && mine.id != 0 && theirs.origin == mine.id {
         return (!mine.has_leader).then_some(Cause::Dropped);
@@ -171,6 +175,9 @@ mod tests {
             // A member of incarnation 7 was recovered, with and without a need.
             ((EMPTY, 7, NO_LEADER, Started), (7, 8, LEADER, Removed), Some(Dropped)),
             ((7, 8, LEADER, Removed), (EMPTY, 7, LEADER, Started), Some(NeedlessRecovery)),
+            ((6, 8, LEADER, Removed), (0, 0, LEADER, Started), Some(NeedlessRecovery)),
+            // The dropped members were restored from a snapshot, so the recovered one may have the only current data.
+            ((7, 8, LEADER, Removed), (RESTORED, 9, LEADER, Listed), None),
             // A restored member has an id that the old cluster once removed.
             ((RESTORED, 0, NO_LEADER, Listed), (EMPTY, 7, NO_LEADER, Removed), None),
             ((RESTORED, 0, NO_LEADER, Listed), (RESTORED, 7, NO_LEADER, Removed), None),
