@@ -57,26 +57,24 @@ pub(super) async fn connect_or(
 }
 
 /// The error that shows that nothing accepts connections at a peer URL within `limit`. `None` if something does, and after
-/// a failure on this host, such as a lack of file descriptors.
+/// a failure on this host, such as a lack of file descriptors or a DNS outage.
 pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Error> {
     use io::ErrorKind::{
         AddrNotAvailable, ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound,
         TimedOut,
     };
-    let dialling = async {
-        match url.split_once("://") {
-            Some(("unix" | "unixs", path)) => UnixStream::connect(path).await.map(drop),
-            Some((_, authority)) => {
-                // The name of a lost container or pod no longer resolves.
-                let addresses = resolve(authority, None)
-                    .await
-                    .map_err(|error| io::Error::new(NotFound, error))?;
-                connect_tcp(&addresses, None).await.map(drop)
-            }
-            None => Err(io::ErrorKind::Unsupported.into()),
-        }
+    let dialled = match url.split_once("://")? {
+        ("unix" | "unixs", path) => timeout(limit, UnixStream::connect(path))
+            .await
+            .map(|it| it.map(drop)),
+        (_, authority) => match timeout(limit, resolve(authority, None)).await.ok()? {
+            Ok(addresses) => timeout(limit, connect_tcp(&addresses, None))
+                .await
+                .map(|it| it.map(drop)),
+            // The name of a lost container or pod no longer exists.
+            Err(error) => return is_unknown_name(authority).then_some(error),
+        },
     };
-    let dialled = timeout(limit, dialling).await;
     let error = dialled.unwrap_or_else(|_| Err(TimedOut.into())).err();
     error.filter(|it| {
         matches!(
@@ -89,6 +87,13 @@ pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Er
                 | TimedOut
         )
     })
+}
+
+/// Tells a name that does not exist from a failed lookup, which the standard library's error does not. It blocks.
+fn is_unknown_name(authority: &str) -> bool {
+    use dns_lookup::LookupErrorKind::{NoData, NoName};
+    let host = authority.rsplit_once(':').map(|(host, _)| host);
+    dns_lookup::getaddrinfo(host, None, None).is_err_and(|it| matches!(it.kind(), NoData | NoName))
 }
 
 async fn resolve(authority: &str, fallback: Option<SocketAddr>) -> io::Result<Vec<SocketAddr>> {
