@@ -37,10 +37,10 @@ pub struct NewOwner {
 impl OwnerGuard {
     pub fn new(data_dir: &Path, wal_dir: Option<&Path>) -> OwnerGuard {
         let mut dirs = Vec::new();
-        if let Some((member, owner)) = of_other_user(&data_dir.join(MEMBER)) {
+        if let Some((member, owner)) = of_other_user(&data_dir.join(MEMBER), OPEN) {
             if let Some(path) = wal_dir
                 && let Some((wal, found)) =
-                    of_other_user(path).filter(|it| it.1.uid() == owner.uid())
+                    of_other_user(path, OFlags::CLOEXEC).filter(|it| it.1.uid() == owner.uid())
             {
                 dirs.push((path.to_owned(), wal, found));
             }
@@ -65,7 +65,7 @@ impl NewOwner {
         let data_dir = path::absolute(data_dir).ok()?;
         let above = data_dir.ancestors().skip(1).find(|it| it.exists())?;
         [&data_dir, above].into_iter().find_map(|path| {
-            let (dir, owner) = of_other_user(path)?;
+            let (dir, owner) = of_other_user(path, OFlags::CLOEXEC)?;
             let below = data_dir.strip_prefix(path).ok()?.join(MEMBER);
             let (is_inside, data_dir) = (below.iter().all(|it| it != ".."), data_dir.clone());
             is_inside.then_some(NewOwner {
@@ -89,16 +89,8 @@ impl NewOwner {
 }
 
 /// Opens a directory if this process is root's and the directory is not.
-fn of_other_user(path: &Path) -> Option<(File, Metadata)> {
-    let dir = File::from(
-        openat(
-            CWD,
-            path,
-            OFlags::DIRECTORY | OFlags::CLOEXEC,
-            Mode::empty(),
-        )
-        .ok()?,
-    );
+fn of_other_user(path: &Path, flags: OFlags) -> Option<(File, Metadata)> {
+    let dir = File::from(openat(CWD, path, OFlags::DIRECTORY | flags, Mode::empty()).ok()?);
     let owner = dir.metadata().ok()?;
     (geteuid().is_root() && owner.uid() != 0).then_some((dir, owner))
 }
