@@ -123,8 +123,8 @@ class Proxy(Topology):
         self._start(has_routes)
 
     def _start(self, has_routes: bool) -> None:
-        lines = ["global", "maxconn 2000", "nbthread 1", "defaults", "mode http"]
-        lines += ["timeout connect 2s", "timeout client 1h", "timeout server 1h"]
+        lines = ["global", "maxconn 2000", "nbthread 1", "defaults", "mode http", "http-reuse always"]
+        lines += ["timeout connect 2s", "timeout check 1s", "timeout client 1h", "timeout server 1h"]
         for login in self._ports:
             lines += self._section(login) + ([] if has_routes else ["http-request return status 404"])
         file = self._scope.directory / "haproxy.cfg"
@@ -142,7 +142,7 @@ class Proxy(Topology):
             f"listen {login}",
             f"bind 127.0.0.1:{self._ports[login]} {front}",
             "option httpchk GET /health",
-            "default-server check inter 250ms rise 1 on-marked-down shutdown-sessions",
+            "default-server check inter 250ms fall 2 rise 1 on-marked-down shutdown-sessions",
             *(f"server {it.name} {it.address} {back} port {it.port + 2} check-proto h1" for it in members),
         ]
 
