@@ -19,10 +19,10 @@ else()
     if(NOT KEYSTEAD_CARGO)
         message(FATAL_ERROR "Keystead's client is written in Rust, but cargo is missing: install it from https://rustup.rs")
     endif()
-    set(built "${PROJECT_BINARY_DIR}/cargo/dist")
+    set(built "${PROJECT_BINARY_DIR}/cargo/release")
     # It runs in every build, because only cargo knows whether the library is fresh.
     add_custom_target(keystead_cargo
-        COMMAND "${KEYSTEAD_CARGO}" build --locked --profile dist -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
+        COMMAND "${KEYSTEAD_CARGO}" build --locked --release -p keystead-c --target-dir "${PROJECT_BINARY_DIR}/cargo"
         BYPRODUCTS "${built}/libkeystead${CMAKE_SHARED_LIBRARY_SUFFIX}" "${built}/libkeystead.a"
         WORKING_DIRECTORY "${PROJECT_SOURCE_DIR}"
         USES_TERMINAL VERBATIM)

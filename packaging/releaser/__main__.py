@@ -21,7 +21,7 @@ def main() -> None:
     parser.add_argument("platforms", nargs="*", type=named, metavar="PLATFORM", help=f"one of {names}")
     parser.add_argument("--assemble", action="store_true", help="assemble, after building only the platforms named")
     parser.add_argument("--only", choices=["server", "clients"], help="build only this half of each platform")
-    parser.add_argument("--profile", default="release", help="cargo's profile; release by default")
+    parser.add_argument("--profile", default="full", help="cargo's profile; full by default")
     parser.add_argument("--out", type=Path, default=TARGET / "packages", help="the folder; target/packages by default")
     options = parser.parse_args()
 
