@@ -41,7 +41,7 @@ async fn requests_stay_within_their_system_calls() {
     // `cargo test` runs both tests in one process.
     allocations::ignore_this_thread();
     let Some(member) = SystemCalls::start().await else {
-        return keystead_tests::skip("strace is not installed, or may not trace");
+        return;
     };
     let ceilings = CEILINGS.map(|(operation, _, ceilings)| (operation, ceilings));
     check(member, &ceilings).await;

@@ -31,7 +31,13 @@ impl SystemCalls {
     /// Returns `None` if strace does not work here.
     pub async fn start() -> Option<Self> {
         let trial = Command::new("strace").args(["-f", "true"]).output();
-        trial.ok().filter(|output| output.status.success())?;
+        if !trial.as_ref().is_ok_and(|output| output.status.success()) {
+            keystead_tests::skip(match trial {
+                Ok(_) => "the tests may not trace a process",
+                Err(_) => "strace is not installed",
+            });
+            return None;
+        }
         let mut server = Server::prepare(Kind::Keystead, &FLAGS, &[])?;
         let trace = NamedTempFile::new().expect("a temporary file");
         let path = trace.path().display().to_string();

@@ -9,6 +9,7 @@ mod http_client;
 mod keep_alive;
 mod kinds;
 mod random;
+mod recording;
 mod session;
 mod unary;
 mod watch;

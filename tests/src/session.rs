@@ -5,11 +5,13 @@ use std::fmt::Debug;
 use std::future::Future;
 use std::time::Duration;
 
+use keystead_harness::{build_oracle, skip};
 use keystead_proto::etcdserverpb::StatusRequest;
 use keystead_testbed::{Kind, Server, eventually};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
+use crate::recording::Recording;
 use crate::unary::Unary;
 use crate::watch::WatchStream;
 
@@ -124,8 +126,8 @@ pub(crate) async fn within<T>(what: &str, step: impl Future<Output = T>) -> T {
         .unwrap_or_else(|_| panic!("no answer within {STEP_LIMIT:?}: {what}"))
 }
 
-/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Skips the test if etcd
-/// is not installed.
+/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Without etcd, its recorded
+/// transcript takes its place.
 ///
 /// # Panics
 /// If the transcripts differ. The message has the first difference and the lines before it.
@@ -138,14 +140,28 @@ pub async fn on_both(script: impl AsyncFn(&mut Session)) {
 /// # Panics
 /// As [`on_both`].
 pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)) {
-    let Some(etcd) = Server::start(Kind::Etcd, arguments, &[]).await else {
-        return;
+    let recording = Recording::next();
+    let keystead = async || {
+        let server = Server::start(Kind::Keystead, arguments, &[]).await;
+        server.expect("only etcd may be missing")
     };
-    let keystead = Server::start(Kind::Keystead, arguments, &[]).await;
-    let keystead = keystead.expect("only etcd may be missing");
+    Kind::Etcd.build().await;
+    if !build_oracle().is_some_and(|programs| programs.join("etcd").exists()) {
+        let actual = transcript(keystead().await, &script).await;
+        return match recording.filter(Recording::exists) {
+            Some(recording) => recording.compare(&actual),
+            None => skip("there is neither etcd nor its recorded transcript to compare with"),
+        };
+    }
+    let etcd = Server::start(Kind::Etcd, arguments, &[]).await;
+    let (etcd, keystead) = (etcd.expect("it is built"), keystead().await);
     wait_for_storage_version(&etcd).await;
     let (expected, actual) = tokio::join!(transcript(etcd, &script), transcript(keystead, &script));
     compare_transcripts(&expected, &actual);
+    let recording = recording.inspect(|recording| recording.update(&expected));
+    if let Some(recording) = recording.filter(Recording::exists) {
+        recording.compare(&expected);
+    }
 }
 
 /// A new etcd 3.6 reports the storage version 3.5 until its version monitor has run.

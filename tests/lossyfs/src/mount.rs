@@ -352,15 +352,16 @@ mod tests {
 
     #[test]
     fn a_mounted_disk_loses_unsynced_data() {
-        if !std::path::Path::new("/dev/fuse").exists() {
-            keystead_harness::skip("this machine has no /dev/fuse");
-            return;
-        }
         let at = std::env::temp_dir().join(format!("lossyfs-{}", std::process::id()));
         fs::create_dir_all(&at).expect("a temporary directory");
         let disk = LossyFs::default();
         {
-            let _mounted = disk.mount(&at).expect("mounted");
+            let mounted = disk.mount(&at);
+            if let Err(error) = &mounted {
+                fs::remove_dir(&at).expect("it is empty");
+                let reason = format!("FUSE file systems can't be mounted here: {error}");
+                return keystead_harness::skip(&reason);
+            }
             let mut file = fs::File::create(at.join("kept")).expect("created");
             file.write_all(b"synced").expect("written");
             file.sync_all().expect("synced");

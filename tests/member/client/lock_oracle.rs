@@ -105,8 +105,10 @@ impl Holder {
 
     fn signal(&self, name: &str) {
         let pid = self.process.id().to_string();
-        let sent = Command::new("kill").args(["-s", name, &pid]).status();
-        assert!(sent.expect("kill is part of every system").success());
+        let sent = Command::new("sh")
+            .args(["-c", "kill -s $0 $1", name, &pid])
+            .status();
+        assert!(sent.expect("sh is part of every system").success());
     }
 
     /// Pauses the process or breaks its connection for a while.

@@ -42,10 +42,10 @@ fn line(output: &mut impl BufRead, begins: &str) -> String {
 }
 
 fn signal(process: &Child, name: &str) {
-    let sent = Command::new("kill")
-        .args(["-s", name, &process.id().to_string()])
+    let sent = Command::new("sh")
+        .args(["-c", "kill -s $0 $1", name, &process.id().to_string()])
         .status();
-    assert!(sent.expect("kill is part of every system").success());
+    assert!(sent.expect("sh is part of every system").success());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -287,12 +287,9 @@ async fn alarm_requests_without_a_kind_behave_as_in_etcd() {
 #[tokio::test]
 async fn exceeding_the_quota_raises_the_alarm_and_compaction_frees_space() {
     let quota = ["--quota-backend-bytes", "1048576"];
-    let Some(etcd) = keystead_tests::Server::start(keystead_tests::Kind::Etcd, &quota, &[]).await
-    else {
-        return;
-    };
+    let etcd = keystead_tests::Server::start(keystead_tests::Kind::Etcd, &quota, &[]).await;
     let keystead = keystead_tests::Server::start(keystead_tests::Kind::Keystead, &quota, &[]).await;
-    for server in [etcd, keystead.expect("only etcd may be missing")] {
+    for server in [etcd, keystead].into_iter().flatten() {
         let kind = server.kind();
         let mut s = Session::new(server);
         let value = "v".repeat(100 * 1024);

@@ -92,7 +92,8 @@ async fn a_command_exits_on_sigterm_as_pid_1() {
     })
     .await;
     let parent = unshare.id().expect("it runs").to_string();
-    finish(Command::new("pkill").args(["-TERM", "-P", &parent])).await;
+    let terminate_child = r#"kill $(grep -lsx "PPid:.$0" /proc/[0-9]*/status | cut -d / -f 3)"#;
+    finish(Command::new("sh").args(["-c", terminate_child, &parent])).await;
     let status = tokio::time::timeout(Duration::from_secs(60), unshare.wait()).await;
     let status = status.expect("the command exits").expect("it is a child");
     assert_eq!(status.code(), Some(128 + 15));

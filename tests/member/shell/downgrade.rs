@@ -7,13 +7,10 @@ use super::finish;
 
 #[tokio::test]
 async fn downgrade_prints_what_etcdctl_prints() {
-    let Some(etcdctl) = oracle("etcdctl") else {
-        return;
-    };
     let server = Server::keystead().await;
     let endpoint = format!("--endpoints={}", server.address());
     let mut transcripts = Vec::new();
-    for program in [etcdctl, keystead()] {
+    for program in [keystead()].into_iter().chain(oracle("etcdctl")) {
         let mut transcript = Vec::new();
         for line in [
             "validate",
@@ -40,7 +37,7 @@ async fn downgrade_prints_what_etcdctl_prints() {
         }
         transcripts.push(transcript);
     }
-    assert_eq!(transcripts[0], transcripts[1]);
+    assert_eq!(transcripts.first(), transcripts.last());
     let enabled = "Downgrade enable success, cluster version 3.6\n";
-    assert!(transcripts[1].iter().any(|step| step.2 == enabled));
+    assert!(transcripts[0].iter().any(|step| step.2 == enabled));
 }

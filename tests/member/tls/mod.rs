@@ -15,7 +15,7 @@ mod users;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Identity, Tls};
-use keystead_tests::{Authority, Issued, Kind, Server, oracle};
+use keystead_tests::{Authority, Issued, Kind, Server, keystead, oracle};
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -59,9 +59,9 @@ fn client(server: &Server, ca: &str, identity: Option<&Issued>) -> Client {
     Client::lazy(options).expect("an address is an endpoint")
 }
 
-/// Runs etcdctl and returns its output. `None` if it fails.
+/// Runs etcdctl, or `keystead` if that is missing, and returns its output. `None` if it fails.
 async fn etcdctl(server: &Server, certificates: &[&str], words: &[&str]) -> Option<String> {
-    let mut command = Command::new(oracle("etcdctl")?);
+    let mut command = Command::new(oracle("etcdctl").unwrap_or_else(keystead));
     command
         .arg(format!("--endpoints=https://{}", server.address()))
         .args(["--command-timeout=60s", "--dial-timeout=60s"])
