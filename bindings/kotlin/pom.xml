@@ -20,6 +20,8 @@
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <kotlin.version>2.3.21</kotlin.version>
+    <!-- A daemon would outlive the build. -->
+    <kotlin.compiler.daemon>false</kotlin.compiler.daemon>
     <!-- The jar uses nothing newer than Kotlin 1.9.25 and coroutines 1.8.1, which Spring Boot 3.5 pins. -->
     <kotlin.api>1.9</kotlin.api>
     <coroutines.version>1.8.1</coroutines.version>

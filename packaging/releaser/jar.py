@@ -34,7 +34,7 @@ def assemble(platforms: list[Platform], out: Path) -> None:
                 archive.extractall(resources)
         notices = licenses([platform.triple for platform in platforms], "keystead-kotlin")
         (resources / "META-INF" / LICENSES).write_text(notices, "utf-8")
-        options = ["-Dmaven.test.skip", "-DskipTests", "-Dkotlin.compiler.daemon=false", f"-Dbuilt={built}"]
+        options = ["-Dmaven.test.skip", "-DskipTests", f"-Dbuilt={built}"]
         run("mvn", "-q", "-B", *options, "package", cwd=frameworks, env={"KEYSTEAD_JAR_RESOURCES": resources})
         copy_artifact("keystead-client", frameworks.parent, built, out)
         for module in FRAMEWORKS:

@@ -1,7 +1,7 @@
 """The README and the tutorial work as they are printed. `bindings/python/check` runs these tests.
 
 A `python` block is saved under the name in its first line. A `console` block is typed and compared in the terminal that
-its first line names. `sh` blocks are not run: they build and install what these tests use, or run the tests.
+its first line names. `sh` blocks install what these tests use; tests/install runs them.
 """
 
 import contextlib

@@ -14,8 +14,11 @@ function(_keystead_add_targets include shared static)
         list(APPEND targets keystead::static)
     endif()
 
-    # A project without C++ must not be asked for a C++ standard.
-    set_target_properties(${targets} PROPERTIES
-        INTERFACE_INCLUDE_DIRECTORIES "${include}"
-        INTERFACE_COMPILE_FEATURES "$<$<BOOL:$<CXX_COMPILER_ID>>:cxx_std_17>")
+    # One call for each target, because Meson reads a list of targets as one name.
+    foreach(target ${targets})
+        # A project without C++ must not be asked for a C++ standard.
+        set_target_properties(${target} PROPERTIES
+            INTERFACE_INCLUDE_DIRECTORIES "${include}"
+            INTERFACE_COMPILE_FEATURES "$<$<BOOL:$<CXX_COMPILER_ID>>:cxx_std_17>")
+    endforeach()
 endfunction()

@@ -43,7 +43,8 @@ class ApiTest {
     fun each_long_lived_object_can_be_closed(packageName: String) {
         val listed = Path.of("../api.toml").readLines().filter { " = { close = " in it }.map { it.substringBefore(' ') }
         val nouns = listed intersect entries.map { it.noun }.toSet()
-        assertEquals(emptyList<String>(), nouns.filterNot { AutoCloseable::class.java.isAssignableFrom(Class.forName("$packageName.$it")) })
+        val closeable = java.lang.AutoCloseable::class.java
+        assertEquals(emptyList<String>(), nouns.filterNot { closeable.isAssignableFrom(Class.forName("$packageName.$it")) })
         assertEquals(true, nouns.size > 5)
     }
 
