@@ -12,6 +12,10 @@ on:
 permissions:
   contents: read
 
+# A new release of Rust brings new lints. tests/run pins the other linters, which it installs with micromamba, pip, Maven and npm.
+env:
+  RUSTUP_TOOLCHAIN: 1.95.0
+
 defaults:
   run:
     shell: bash
@@ -22,12 +26,15 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: actions/setup-go@v6
-        with: { go-version: stable, cache: false }
-      - run: cargo install --locked cargo-deny@0.19.0 mdbook@0.5.2
+        with: { go-version: "1.26", cache: false }
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-version: 2.9.0-0, init-shell: none }
       # As root, because tests make network namespaces, cgroups and mounts, and skip themselves without that right.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
       - run: sudo chown -R "$USER" . ~/.cargo
+      - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/platforms/typecheck
       - run: tests/lint/dependencies advisories
       - run: packaging/crates package
 
@@ -37,6 +44,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
       - run: cargo test --locked --lib --package=keystead-{client,lookup,platform,probes}
@@ -50,6 +58,7 @@ jobs:
     timeout-minutes: 90
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
       - run: cargo test --locked --lib --package=keystead-{client,lookup,probes}
@@ -72,6 +81,7 @@ jobs:
     timeout-minutes: 120
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
       - if: matrix.apt
@@ -91,6 +101,7 @@ jobs:
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
       - uses: actions/download-artifact@v5
         with: { pattern: part-*, path: target/parts }
       # Two parts contain the Debian package that has no processor. Merged during the download, both would write it at once.

@@ -19,7 +19,7 @@ macro_rules! suites {
 
 suites! {
     c: "bindings/c/check",
-    etcdctl: "tests/oracle/compare-etcdctl",
+    etcdctl: ". tests/harness/tools && with_python tests/oracle/compare-etcdctl",
     examples: "examples/run",
     holders: "tests/holders/run",
     kotlin: "bindings/kotlin/check",
