@@ -4,8 +4,8 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, HOSTS};
-use super::{assert_outage, cancellable, millis, simulate, together};
-use crate::error::Result;
+use super::{assert_outage, cancellable, millis, secs, simulate, together, without_faults};
+use crate::error::{Kind, Result};
 use crate::txn::stm::{Isolation, Stm};
 
 const ACCOUNTS: usize = 12;
@@ -52,5 +52,22 @@ fn transactions_keep_their_invariants() {
             cluster.store().revision() > 5,
             "the faults leave too few transfers"
         );
+    });
+}
+
+#[test]
+fn a_slow_function_that_always_conflicts_runs_64_times() {
+    without_faults(async |cluster| {
+        let conflict = |stm: Stm| async move {
+            stm.get("key").await?;
+            sleep(secs(5)).await;
+            cluster.shared.write(|store| store.set("key", "other"));
+            stm.put("key", "own");
+            Result::Ok(())
+        };
+        let client = Cluster::client(0).with_deadline(secs(60));
+        let failed: Result<_> = client.stm(Isolation::default(), conflict).await;
+        assert_eq!(failed.err().map(|it| it.kind), Some(Kind::CompareFailed));
+        assert_eq!(cluster.store().keys[&b"key"[..]].version, 64);
     });
 }

@@ -13,11 +13,14 @@ const MIN_DELAY: Duration = Duration::from_millis(1);
 /// The longest delay, as a share of the deadline. It shrinks with the square of the time that is left, so a call that has
 /// waited long tries far more often than newer ones.
 const MAX_DELAY_SHARE: f64 = 0.25;
+/// From this many attempts on, the time in the application's function counts towards the deadline.
+const SLOW_ATTEMPTS: u32 = 64;
 
-/// The conflicts of one call. The time in the application's function does not count towards the deadline, so that a
-/// slow function is retried too.
+/// The conflicts of one call. At first the time in the application's function does not count towards the deadline, so
+/// that a slow function is retried too.
 pub(super) struct Contention {
     deadline: Duration,
+    began: Instant,
     spent: Duration,
     conflicts: u32,
 }
@@ -26,6 +29,7 @@ impl Contention {
     pub(super) fn new(client: &Client) -> Contention {
         Contention {
             deadline: client.call_options().deadline,
+            began: Instant::now(),
             spent: Duration::ZERO,
             conflicts: 0,
         }
@@ -38,7 +42,11 @@ impl Contention {
     /// `CompareFailed`: the deadline has passed.
     pub(super) async fn back_off(&mut self, sent: Instant) -> Result<()> {
         self.conflicts = self.conflicts.saturating_add(1);
-        let left = self.deadline.checked_sub(self.spent + sent.elapsed());
+        let spent = match self.conflicts < SLOW_ATTEMPTS {
+            true => self.spent + sent.elapsed(),
+            false => self.began.elapsed(),
+        };
+        let left = self.deadline.checked_sub(spent);
         let Some(left) = left.filter(|left| !left.is_zero()) else {
             let Contention {
                 conflicts,
