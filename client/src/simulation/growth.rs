@@ -28,7 +28,7 @@ type Workload = fn(&Cluster, usize) -> LocalBoxFuture<'_, usize>;
 /// The name, the usual size, the factor by which a cost may exceed that of the usual size, and the workload. The factors
 /// allow for shortcuts without contention, and for a backoff's logarithmic growth. Linear growth would make them 100.
 #[rustfmt::skip]
-const RECIPES: [(&str, usize, f64, Workload); 13] = [
+const RECIPES: [(&str, usize, f64, Workload); 14] = [
     ("lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, lock))),
     ("election, candidates", 1, 6.0, |it, n| Box::pin(each(it, n, lead))),
     ("reader-writer lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, read_or_write))),
@@ -38,6 +38,7 @@ const RECIPES: [(&str, usize, f64, Workload); 13] = [
     ("stm, writers", 1, 8.0, |it, n| Box::pin(each(it, n, stm))),
     ("claim, busy consumers", 1, 3.0, |it, n| Box::pin(busy(it, n, claim))),
     ("dequeue, busy consumers", 1, 3.0, |it, n| Box::pin(busy(it, n, dequeue))),
+    ("dequeue, polling consumers", 1, 5.0, |it, n| Box::pin(busy(it, n, poll))),
     ("claim, idle consumers", 1, 3.0, |it, n| Box::pin(idle(it, n, claim))),
     ("dequeue, idle consumers", 1, 3.0, |it, n| Box::pin(idle(it, n, dequeue))),
     ("claim, backlog", 200, 3.0, |it, n| Box::pin(backlog(it, n, 0))),
@@ -176,6 +177,12 @@ async fn dequeue(client: &Client) {
         .expect("no faults");
 }
 
+async fn poll(client: &Client) {
+    let queue = client.queue("jobs").with_ttl(TTL);
+    let item = queue.dequeue_within(Duration::ZERO).await;
+    item.expect("no faults").expect("an item is free");
+}
+
 async fn barrier(cluster: &Cluster, waiters: usize) -> usize {
     cluster.shared.write(|store| store.set("gate", ""));
     let clients = clients(cluster, waiters).await;
@@ -209,7 +216,8 @@ async fn idle(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client
         }
     }));
     let producer = async {
-        sleep(secs(1)).await;
+        // By then all consumers have joined the line and checked it once.
+        sleep(secs(2)).await;
         start_counting(cluster);
         for number in 0..ITEMS {
             enqueue(cluster, number..number + 1);

@@ -8,6 +8,7 @@ mod availability;
 mod barriers;
 mod cluster;
 mod growth;
+mod line;
 mod locks;
 mod queues;
 mod resolvers;

@@ -226,7 +226,7 @@ fn a_stalled_consumer_delays_the_others_only_briefly() {
     without_faults(async |cluster| {
         let [stalled, alive] =
             [0, 1].map(|host| Cluster::client(host).queue("jobs").with_ttl(secs(300)));
-        for queue in vec![stalled; 20] {
+        for queue in vec![stalled; 50] {
             tokio::spawn(async move { queue.claim().await.map(drop) });
         }
         sleep(secs(1)).await;
@@ -234,7 +234,7 @@ fn a_stalled_consumer_delays_the_others_only_briefly() {
         let began = Instant::now();
         alive.enqueue("item").await.expect("no faults");
         alive.claim().await.expect("no faults");
-        assert!(began.elapsed() < secs(45), "{:?}", began.elapsed());
+        assert!(began.elapsed() < secs(4), "{:?}", began.elapsed());
     });
 }
 

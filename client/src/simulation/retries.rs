@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, Faults, HOSTS};
 use super::queues::item_key;
-use super::{SETTLE, cancellable, millis, secs, simulate, together};
+use super::{SETTLE, cancellable, millis, secs, simulate, together, without_faults};
 use crate::error::Kind;
 use crate::recipes::queue::item::ClaimedItem;
 
@@ -126,5 +126,44 @@ fn retries_keep_their_invariants() {
         }
         assert!(dead_letters > 0);
         assert_eq!(store.keys.len(), dead_letters, "{:?}", store.keys.keys());
+    });
+}
+
+#[test]
+fn the_delay_of_a_deleted_item_hides_no_other_item() {
+    without_faults(async |cluster| {
+        let (queue, mut items) = (Cluster::client(0).queue("jobs"), Vec::new());
+        for number in 0..12 {
+            cluster
+                .shared
+                .write(|store| store.set(item_key(number), ""));
+            items.push(queue.claim().await.expect("no faults"));
+        }
+        for item in &items[1..] {
+            item.retry(secs(3600)).await.expect("no faults");
+        }
+        cluster.shared.write(|store| store.unset(item_key(1)));
+        items[0].unlock().await.expect("no faults");
+        assert_eq!(queue.claim().await.expect("no faults").id(), items[0].id());
+    });
+}
+
+#[test]
+fn a_forbidden_dead_letter_is_delayed_and_blocks_no_other_item() {
+    without_faults(async |cluster| {
+        cluster.shared.write(|store| {
+            store.forbidden = Some(b"#dead/");
+            (0..2).for_each(|it| store.set(item_key(it), it.to_string()));
+        });
+        let queue = Cluster::client(0)
+            .queue("jobs")
+            .with_max_attempts(NonZeroU32::MIN);
+        let first = queue.claim().await.expect("no faults");
+        first.unlock().await.expect("no faults");
+        let second = queue.claim().await.expect("the first item is delayed");
+        assert_eq!(second.value(), "1");
+        assert_eq!(second.retry(secs(0)).await, Ok(()));
+        assert_eq!(queue.dequeue_within(secs(60)).await, Ok(None));
+        assert_eq!(queue.length().await, Ok(2));
     });
 }

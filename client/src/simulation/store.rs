@@ -38,6 +38,9 @@ pub(super) struct Store {
     grants: i64,
     /// How many keys were sorted by the revision of their last write, as those of a queue are.
     pub(super) sorted_keys: Mutex<usize>,
+    pub(super) max_txn_ops: Option<usize>,
+    /// Transactions may not put keys with this prefix.
+    pub(super) forbidden: Option<&'static [u8]>,
 }
 
 impl Store {
@@ -144,6 +147,25 @@ impl Store {
 
     /// The recipes put the only operation that can fail first, so this undoes nothing.
     pub(super) fn txn(&mut self, txn: &TxnRequest) -> Result<TxnResponse, Refusal> {
+        if self
+            .max_txn_ops
+            .is_some_and(|most| txn.success.len() > most)
+        {
+            return Err((
+                Code::InvalidArgument,
+                "etcdserver: too many operations in txn request",
+            ));
+        }
+        let is_forbidden = txn
+            .success
+            .iter()
+            .any(|op| match (&op.request, self.forbidden) {
+                (Some(Request::RequestPut(put)), Some(prefix)) => put.key.starts_with(prefix),
+                _ => false,
+            });
+        if is_forbidden {
+            return Err((Code::PermissionDenied, "etcdserver: permission denied"));
+        }
         self.txn_at(txn, self.revision() + 1)
     }
 

@@ -71,7 +71,7 @@ impl ClaimedItem {
     /// A delay other than zero is the TTL of a lease, so it is rounded up to whole seconds and to the server's minimum.
     ///
     /// # Errors
-    /// See [`ClaimedItem::ack`]. If the server refuses the lease or the dead letter, the item returns at once.
+    /// See [`ClaimedItem::ack`]. After any other error, such as `NoSpace`, the item returns at once.
     pub async fn retry(&self, delay: Duration) -> Result<()> {
         match self.store.allows(self.deliveries + 1) {
             true => self.finish(Fate::Delayed(delay)).await,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::ItemRef;
-use super::store::{Offer, Store, ranges};
+use super::store::{Offer, Store, ranges, with_as_many};
 use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
@@ -219,8 +219,11 @@ impl<'a> Ticket<'a> {
         let client = &self.store.client;
         let stalled = client.range(self.older(BATCH, Order::Ascending)).await?.kvs;
         let delete = |kv: &KeyValue| Op::Delete(Delete::new(KeyRange::key(kv.key.clone())));
-        let txn = Txn::when(stalled.first().map(exists)).then(stalled.iter().map(delete));
-        client.txn(txn).await.map(drop)
+        let evict = |count| {
+            let deletes = stalled.iter().take(count).map(delete);
+            client.txn(Txn::when(stalled.first().map(exists)).then(deletes))
+        };
+        with_as_many(stalled.len(), evict).await.map(drop)
     }
 
     fn older(&self, count: usize, order: Order) -> Range {

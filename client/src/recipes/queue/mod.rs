@@ -79,7 +79,8 @@ impl Queue {
     }
 
     /// The same queue, whose [`Queue::claim`] delivers an item at most this many times. After that the item moves
-    /// atomically to the dead-letter queue, which is an ordinary queue: `queues/#dead/jobs` for `queues/jobs`.
+    /// atomically to the dead-letter queue, which is an ordinary queue: `queues/#dead/jobs` for `queues/jobs`. If the
+    /// item is too large or the user may not write there, it is delayed by an hour instead, with a warning.
     pub fn with_max_attempts(mut self, attempts: NonZeroU32) -> Queue {
         self.0.max_attempts = Some(attempts);
         self
@@ -123,7 +124,7 @@ impl Queue {
     /// nothing.
     ///
     /// # Errors
-    /// `PermissionDenied`: the user may not read and write the items, the claims or a dead letter. `LeaseNotFound`: the
+    /// `PermissionDenied`: the user may not read and write the items or the claims. `LeaseNotFound`: the
     /// session of [`Queue::with_session`] was lost. `InvalidArgument`: the dead-letter queue is this queue, or was given
     /// without a maximum of attempts.
     pub async fn claim(&self) -> Result<ClaimedItem> {
@@ -132,7 +133,7 @@ impl Queue {
 
     /// Like [`Queue::claim`], but waits at most `limit`. Returns `None` only if the cluster then confirms that no
     /// unclaimed item exists, which may take up to three more seconds. A limit of zero does not wait for an item.
-    /// While unclaimed items exist, the call waits beyond its limit for the consumers that came first.
+    /// The call takes longer only while items are free and other consumers win every race for them.
     ///
     /// # Errors
     /// `Unavailable`: the cluster did not respond in time, so the queue may have items. Otherwise see [`Queue::claim`].

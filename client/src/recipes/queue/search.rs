@@ -1,4 +1,5 @@
-//! Finds the oldest unclaimed items, at a cost that depends neither on the backlog nor on the number of claims.
+//! Finds the oldest unclaimed items. Usually it transfers only a few keys and sorts only a part of the backlog, but the
+//! server scans all claims and delays to find the highest.
 //!
 //! Items are ordered by revision, and a server sorts every key of the range that a request specifies. The keys are
 //! times, so their order is almost the same. Two bounds use that to narrow the range, and neither relies on it:
@@ -49,9 +50,9 @@ pub(super) struct Goal {
     pub(super) items: usize,
     /// It may sort a long backlog. Only one consumer at a time should.
     pub(super) may_sort: bool,
-    /// "Empty" is reported to the application. That verdict does not use the floor, whose counts would be wrong if
-    /// another client deleted a claimed item.
-    pub(super) is_last: bool,
+    /// "Empty" is confirmed without the floor, whose counts are wrong if another client has deleted a claimed or delayed
+    /// item. A consumer needs that before it reports an empty queue or waits for a change.
+    pub(super) confirms_empty: bool,
 }
 
 /// Unclaimed items at one revision.
@@ -241,7 +242,8 @@ impl<'a> Search<'a> {
                 ..self.unclaimed(&page.kvs[..known], &claims, goal)
             };
             let is_complete = !page.more && known == page.kvs.len();
-            if !found.free.is_empty() || (is_complete && (floor.is_none() || !goal.is_last)) {
+            if !found.free.is_empty() || (is_complete && (floor.is_none() || !goal.confirms_empty))
+            {
                 return Ok(found);
             }
             if is_complete {

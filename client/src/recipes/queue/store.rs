@@ -30,7 +30,7 @@ use crate::txn::{Op, OpResult, Txn};
 
 /// How many keys the length reads, to leave out those that are not items. It counts the rest unseen.
 const CHECKED_KEYS: i64 = 64;
-/// The delay of an item that is too large to be moved to the dead-letter queue.
+/// The delay of an item that cannot be moved to the dead-letter queue.
 const UNMOVABLE_DELAY: Duration = Duration::from_secs(3600);
 
 /// A queue in the store, as one client accesses it.
@@ -121,13 +121,18 @@ impl Store {
         let counter = self.layout.counter_of(&item.key);
         let reads =
             [&item.key, &counter].map(|key| Op::Range(Range::new(KeyRange::key(key.clone()))));
-        let mut txn = Txn::when([unchanged(item)]).then(offers.iter().cloned());
+        let mut txn = Txn::when([unchanged(item)]);
         if is_counted && !failpoint!(ForgetDeliveries) {
             txn.then.push(Op::Put(Put::new(counter, "")));
         }
         txn.then.extend(ticket.as_ref().map(|it| delete(it.key())));
         txn.then.extend(reads.clone());
-        let Some((guard, mut results)) = self.lock(&item.key, txn).await? else {
+        let lock = |count| {
+            let mut txn = txn.clone();
+            txn.then.extend_from_slice(&offers[..count]);
+            self.lock(&item.key, txn)
+        };
+        let Some((guard, mut results)) = with_as_many(offers.len(), lock).await? else {
             return Ok(None);
         };
         if let Some(ticket) = ticket.as_ref().and_then(|it| it.take_entry()) {
@@ -197,8 +202,8 @@ impl Store {
                 outcome = Outcome::Unknown;
             }
             match (fate, error.kind) {
-                (Fate::DeadLetter, Kind::TooLarge) => {
-                    tracing::warn!(key = ?item.key, %error, "an item is too large for the dead-letter queue, so it is delayed by an hour instead");
+                (Fate::DeadLetter, Kind::TooLarge | Kind::PermissionDenied) => {
+                    tracing::warn!(key = ?item.key, %error, "an item cannot be moved to the dead-letter queue, so it is delayed by an hour instead");
                     fate = Fate::Delayed(UNMOVABLE_DELAY);
                 }
                 // The delay has passed already.
@@ -303,6 +308,20 @@ impl Store {
 /// Whether a consumer that cannot claim for this reason may still be able to delete items.
 pub(super) fn prevents_claims(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::NoSpace)
+}
+
+/// Sends a transaction with `count` optional operations, and halves their number while the server refuses it, as one
+/// with a low `--max-txn-ops` does.
+pub(super) async fn with_as_many<T, F: Future<Output = Result<T>>>(
+    mut count: usize,
+    send: impl Fn(usize) -> F,
+) -> Result<T> {
+    loop {
+        match send(count).await {
+            Err(error) if error.kind == Kind::InvalidArgument && count > 0 => count /= 2,
+            result => return result,
+        }
+    }
 }
 
 fn unchanged(item: &ItemRef) -> Compare {
