@@ -2,10 +2,12 @@
 //! milliseconds of CPU time, so only a few run at a time, on threads of their own. Many logins at
 //! once must not slow down the other calls.
 
-use std::sync::Arc;
+use std::collections::VecDeque;
+use std::sync::{Arc, Weak};
 use std::thread;
 
-use tokio::sync::{Semaphore, TryAcquireError};
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
 use tokio::task::spawn_blocking;
 
 use super::verified::VerifiedPasswords;
@@ -27,11 +29,20 @@ const MAX_WAITING: usize = 1024;
 /// Hashes and verifies passwords. A member has one instance.
 pub(crate) struct Passwords {
     cost: u32,
-    /// One permit for each operation that waits or runs.
-    admission: Arc<Semaphore>,
-    /// One permit for each operation that runs.
-    workers: Arc<Semaphore>,
+    queue: Arc<Mutex<Queue>>,
     verified: Arc<VerifiedPasswords>,
+}
+
+struct Queue {
+    waiting: VecDeque<Job>,
+    /// How many more workers may start.
+    free_workers: usize,
+}
+
+struct Job {
+    /// Dead once the call is dropped.
+    caller: Weak<()>,
+    work: Box<dyn FnOnce() + Send>,
 }
 
 /// Why a password was neither hashed nor verified.
@@ -49,11 +60,12 @@ impl Passwords {
     /// Creates an instance with a cost from [`MIN_BCRYPT_COST`] to [`MAX_BCRYPT_COST`].
     pub(crate) fn new(cost: u32) -> Self {
         let cores = thread::available_parallelism().map_or(1, usize::from);
-        let at_once = cores.div_ceil(2);
         Self {
             cost,
-            admission: Arc::new(Semaphore::new(MAX_WAITING + at_once)),
-            workers: Arc::new(Semaphore::new(at_once)),
+            queue: Arc::new(Mutex::new(Queue {
+                waiting: VecDeque::new(),
+                free_workers: cores.div_ceil(2),
+            })),
             verified: Arc::new(VerifiedPasswords::new()),
         }
     }
@@ -90,31 +102,80 @@ impl Passwords {
     }
 
     /// Runs `work` on a thread when there is a free worker. A call that is dropped while it waits
-    /// frees its permits at once. Once the work has started, it keeps them until it is done, so
+    /// costs nothing. Once the work has started, it keeps its worker until it is done, so
     /// that cancelled calls cannot start any number of threads.
     async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, PasswordError> {
-        let admitted = self.admission.clone().try_acquire_owned();
-        let admitted = admitted.map_err(|error| match error {
-            TryAcquireError::NoPermits => PasswordError::Busy,
-            TryAcquireError::Closed => PasswordError::Stopped,
+        let (result, finished) = oneshot::channel();
+        let caller = Arc::new(());
+        self.enqueue(Job {
+            caller: Arc::downgrade(&caller),
+            work: Box::new(move || drop(result.send(work()))),
         })?;
-        let worker = self.workers.clone().acquire_owned().await;
-        let worker = worker.map_err(|_| PasswordError::Stopped)?;
-        let working = spawn_blocking(move || {
-            let _permits = (admitted, worker);
-            work()
-        });
-        // The runtime drops blocking tasks only when the member stops.
-        working.await.map_err(|_| PasswordError::Stopped)
+        finished.await.map_err(|_| PasswordError::Stopped)
+    }
+
+    fn enqueue(&self, job: Job) -> Result<(), PasswordError> {
+        let mut queue = self.queue.lock();
+        if queue.waiting.len() >= MAX_WAITING {
+            queue.waiting.retain(|job| job.caller.strong_count() > 0);
+        }
+        if queue.waiting.len() >= MAX_WAITING {
+            return Err(PasswordError::Busy);
+        }
+        queue.waiting.push_back(job);
+        if queue.free_workers > 0 {
+            queue.free_workers -= 1;
+            let queue = self.queue.clone();
+            spawn_blocking(move || drain(&queue));
+        }
+        Ok(())
+    }
+}
+
+/// A worker takes the next job itself. If the caller's task had to start it, each login would wait
+/// for a turn of a network thread, and those are busiest when all clients reconnect.
+fn drain(queue: &Mutex<Queue>) {
+    loop {
+        let mut queue = queue.lock();
+        let Some(job) = queue.waiting.pop_front() else {
+            queue.free_workers += 1;
+            return;
+        };
+        drop(queue);
+        if job.caller.strong_count() > 0 {
+            (job.work)();
+        }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+    use std::time::Duration;
+
+    use futures::FutureExt as _;
+
     use super::*;
+
+    /// An instance whose only worker runs a cancelled call until the sender is dropped.
+    fn occupied() -> (Passwords, mpsc::Sender<()>) {
+        let passwords = Passwords::new(MIN_BCRYPT_COST);
+        passwords.queue.lock().free_workers = 1;
+        let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel());
+        let call = waiting(passwords.run(move || (begin.send(()), ended.recv())));
+        begun.recv().expect("the work begins");
+        drop(call);
+        (passwords, end)
+    }
+
+    fn waiting<F: Future>(call: F) -> impl Future<Output = F::Output> {
+        let mut call = Box::pin(call);
+        assert!(call.as_mut().now_or_never().is_none());
+        call
+    }
 
     #[tokio::test]
     async fn a_password_matches_only_its_own_hash() {
@@ -148,43 +209,36 @@ mod tests {
 
     #[tokio::test]
     async fn a_login_is_refused_when_too_many_wait() {
-        let passwords = Passwords::new(MIN_BCRYPT_COST);
-        let others = passwords
-            .admission
-            .try_acquire_many(passwords.admission.available_permits() as u32)
-            .expect("all of them");
+        let (passwords, end) = occupied();
+        let others = Vec::from_iter((0..MAX_WAITING).map(|_| waiting(passwords.run(|| ()))));
         let refused = passwords.hash("secret".to_owned()).await;
         assert_eq!(refused, Err(PasswordError::Busy));
         drop(others);
-        assert!(passwords.hash("secret".to_owned()).await.is_ok());
+        let admitted = waiting(passwords.hash("secret".to_owned()));
+        drop(end);
+        assert!(admitted.await.is_ok());
     }
 
     #[tokio::test]
-    async fn a_remembered_password_waits_for_a_worker_like_a_guess() {
-        let passwords = Passwords::new(MIN_BCRYPT_COST);
+    async fn a_remembered_password_waits_behind_a_cancelled_guess() {
+        let (passwords, end) = occupied();
         // bcrypt would reject this hash.
         passwords.verified.verify("secret", "hash", || true);
-        let verify = || passwords.verify("secret".to_owned(), b"hash".to_vec());
-        let all = passwords.workers.available_permits() as u32;
-        let busy = passwords.workers.acquire_many(all).await;
-        assert_eq!(futures::FutureExt::now_or_never(verify()), None);
-        drop(busy);
-        assert_eq!(verify().await, Ok(true));
+        let login = waiting(passwords.verify("secret".to_owned(), b"hash".to_vec()));
+        assert_eq!(passwords.queue.lock().waiting.len(), 1);
+        drop(end);
+        assert_eq!(login.await, Ok(true));
     }
 
     #[tokio::test]
-    async fn cancelled_work_keeps_its_worker_until_it_is_done() {
-        let passwords = Passwords::new(MIN_BCRYPT_COST);
-        let free = passwords.workers.available_permits();
-        let (end, ended) = std::sync::mpsc::channel::<()>();
-        tokio::select! {
-            biased;
-            _ = passwords.run(move || ended.recv()) => panic!("the work is still running"),
-            () = std::future::ready(()) => {}
-        }
-        assert_eq!(passwords.workers.available_permits(), free - 1);
-        drop(end);
-        let all = passwords.workers.acquire_many(free as u32).await;
-        assert!(all.is_ok());
+    async fn work_runs_while_its_caller_is_busy_unless_it_was_cancelled() {
+        let (passwords, end) = occupied();
+        let (report, ran) = mpsc::channel();
+        let [cancelled, _unpolled] = ["cancelled", "unpolled"].map(|name| {
+            let report = report.clone();
+            waiting(passwords.run(move || report.send(name)))
+        });
+        drop((cancelled, end));
+        assert_eq!(ran.recv_timeout(Duration::from_secs(60)), Ok("unpolled"));
     }
 }
