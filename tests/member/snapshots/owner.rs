@@ -11,7 +11,8 @@ const SERVICE: u32 = 65534;
 #[tokio::test]
 async fn offline_commands_keep_the_owner_of_the_directory() {
     let outside = tempfile::tempdir().expect("a directory");
-    if chown(&outside, Some(SERVICE), None).is_err() {
+    // The tests may run as the service's user, who cannot give a file to the group of root.
+    if chown(&outside, Some(SERVICE), Some(0)).is_err() {
         return skip("the kernel does not permit changing the owner of a file");
     }
     let mut site = Deployment::running(2).await;
