@@ -105,7 +105,8 @@ fn every_long_lived_object_can_be_closed() {
         assert!(waits.all(|it| listed.contains(&it.into())), "{class}");
         let needed = listed.iter().chain([&lifetime["close"]]);
         for method in needed.chain(lifetime.get("health")) {
-            assert!(has(method.as_str().expect("a name")), "{class}.{method}");
+            let method = method.as_str().expect("a name");
+            assert!(has(method), "{class}.{method}");
         }
     }
 }

@@ -9,6 +9,7 @@ use keystead_tests::{FrameClient, Issued, Kind, free_address, mask_json};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_rustls::rustls::crypto::aws_lc_rs;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
@@ -20,7 +21,9 @@ async fn connect(address: SocketAddr, ca: &str, client: &Issued) -> TlsStream<Tc
     let mut roots = RootCertStore::empty();
     roots.add(certificate(ca)).expect("an authority");
     let key = PrivateKeyDer::from_pem_file(&client.key).expect("a key");
-    let mut config = ClientConfig::builder()
+    let mut config = ClientConfig::builder_with_provider(aws_lc_rs::default_provider().into())
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions")
         .with_root_certificates(roots)
         .with_client_auth_cert(vec![certificate(&client.certificate)], key)
         .expect("the key fits the certificate");

@@ -25,9 +25,10 @@ impl Consensus {
         // openraft has no call for this, so the member votes in that term for a candidate that does not exist.
         let last = LogId::new_term_index(term, self.status().last_log_index);
         let mut request = VoteRequest::new(Vote::new(term, NO_MEMBER), Some(last));
-        // Without this, a member that has a leader refuses to vote.
-        request.leadership_transfer = true;
         let raft = &self.0.raft;
+        let own_vote = raft.with_raft_state(|state| *state.vote_ref()).await;
+        // Without this, a member that has a leader refuses to vote.
+        request.leadership_transfer_from = Some(own_vote.map_err(|_| Refusal::Stopped)?);
         let response = raft.vote(request).await.map_err(|_| Refusal::Stopped)?;
         if response.vote_granted {
             let campaign = raft.trigger().elect(false).await;

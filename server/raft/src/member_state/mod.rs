@@ -148,7 +148,7 @@ impl MemberState {
     /// the lone voter.
     pub(crate) fn take_back_membership(&self, membership: &Membership) {
         let learner = membership
-            .learner_ids()
+            .non_write_voter_ids()
             .any(|learner| learner == self.member_id);
         self.learner.store(learner, Ordering::Release);
         self.addresses.learn(membership);

@@ -13,8 +13,8 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError,
-    StreamAppendResult, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -83,7 +83,7 @@ impl<T> Drop for AbortOnDrop<T> {
 }
 
 type Answer<T> = Result<T, RPCError<TypeConfig>>;
-type Appends<'s> = BoxStream<'s, Answer<StreamAppendResult<TypeConfig>>>;
+type Appends<'s> = BoxStream<'s, Answer<AppendResult<TypeConfig>>>;
 
 fn rpc_error(error: &ConnectionError) -> RPCError<TypeConfig> {
     match error {
@@ -92,8 +92,8 @@ fn rpc_error(error: &ConnectionError) -> RPCError<TypeConfig> {
     }
 }
 
-fn is_conflict(error: &StreamAppendError<TypeConfig>) -> bool {
-    matches!(error, StreamAppendError::Conflict(_))
+fn is_conflict(error: &AppendError<TypeConfig>) -> bool {
+    matches!(error, AppendError::Conflict { .. })
 }
 
 fn invalid_answer(error: &InvalidMessage) -> RPCError<TypeConfig> {
@@ -173,7 +173,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Answer<AppendEntriesResponse<TypeConfig>> {
+    ) -> Answer<AppendResult<TypeConfig>> {
         // openraft sends only heartbeats with this call; entries use `stream_append`.
         let began = Instant::now();
         self.check_heartbeat_delay(began);
@@ -192,7 +192,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         }
         self.heartbeat_answered = Some(Instant::now());
         self.note_round_trip(began.elapsed());
-        Ok(AppendEntriesResponse::from(result))
+        Ok(result)
     }
 
     fn stream_append<'s, S>(
@@ -301,7 +301,7 @@ struct Pipeline<S> {
 /// return of an answer and openraft's processing of it.
 async fn next_answer<S>(
     pipeline: Option<Pipeline<S>>,
-) -> Option<(Answer<StreamAppendResult<TypeConfig>>, Option<Pipeline<S>>)>
+) -> Option<(Answer<AppendResult<TypeConfig>>, Option<Pipeline<S>>)>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
@@ -362,7 +362,7 @@ impl<S> Pipeline<S> {
     fn receive(
         &mut self,
         event: LogEvent,
-    ) -> Result<Option<Option<LogId>>, Answer<StreamAppendResult<TypeConfig>>> {
+    ) -> Result<Option<Option<LogId>>, Answer<AppendResult<TypeConfig>>> {
         let appended = match event {
             LogEvent::Appended(appended) => appended,
             LogEvent::Ended(error) => return Err(Err(rpc_error(&error))),

@@ -3,7 +3,7 @@
 use keystead_proto::peer;
 use keystead_proto::peer::appended::How;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -11,7 +11,7 @@ use crate::types::encoding::{self, DecodeError};
 use crate::types::type_config::{Entry, LogId, TypeConfig, Vote};
 
 /// A follower's answer to an append.
-pub(crate) type AppendResult = Result<Option<LogId>, StreamAppendError<TypeConfig>>;
+pub(crate) type AppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 /// A message that this release cannot interpret.
 #[derive(Debug, thiserror::Error)]
@@ -86,8 +86,8 @@ pub(crate) fn parse_append(
 pub(crate) fn appended(count: u64, result: &AppendResult) -> peer::Appended {
     let how = match result {
         Ok(matched) => matched.as_ref().map(|id| How::Matched(log_id(id))),
-        Err(StreamAppendError::Conflict(id)) => Some(How::Conflict(log_id(id))),
-        Err(StreamAppendError::HigherVote(higher)) => Some(How::Higher(vote(higher))),
+        Err(AppendError::Conflict { log_id: id, .. }) => Some(How::Conflict(log_id(id))),
+        Err(AppendError::HigherVote(higher)) => Some(How::Higher(vote(higher))),
     };
     peer::Appended { count, how }
 }
@@ -96,8 +96,11 @@ pub(crate) fn parse_appended(appended: &peer::Appended) -> Result<AppendResult, 
     Ok(match appended.how {
         None => Ok(None),
         Some(How::Matched(id)) => Ok(Some(parse_log_id(id))),
-        Some(How::Conflict(id)) => Err(StreamAppendError::Conflict(parse_log_id(id))),
-        Some(How::Higher(higher)) => Err(StreamAppendError::HigherVote(parse_vote(Some(higher))?)),
+        Some(How::Conflict(id)) => Err(AppendError::Conflict {
+            log_id: parse_log_id(id),
+            hint: None,
+        }),
+        Some(How::Higher(higher)) => Err(AppendError::HigherVote(parse_vote(Some(higher))?)),
     })
 }
 
@@ -105,17 +108,19 @@ pub(crate) fn ballot(request: &VoteRequest<TypeConfig>, pre: bool) -> peer::Ball
     peer::Ballot {
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
         pre,
     }
 }
 
+/// A ballot does not say which leader has asked for a transfer, so it counts as that of the receiver's `own_vote`.
 pub(crate) fn parse_ballot(
     ballot: &peer::Ballot,
+    own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, InvalidMessage> {
     let request = VoteRequest::new(parse_vote(ballot.vote)?, ballot.last.map(parse_log_id));
     Ok(VoteRequest {
-        leadership_transfer: ballot.transfer,
+        leadership_transfer_from: ballot.transfer.then_some(own_vote),
         ..request
     })
 }
@@ -258,8 +263,11 @@ mod tests {
         let answers: [AppendResult; 4] = [
             Ok(None),
             Ok(Some(id(0, 0))),
-            Err(StreamAppendError::Conflict(id(3, 9))),
-            Err(StreamAppendError::HigherVote(Vote::new(9, 1))),
+            Err(AppendError::Conflict {
+                log_id: id(3, 9),
+                hint: None,
+            }),
+            Err(AppendError::HigherVote(Vote::new(9, 1))),
         ];
         for answer in answers {
             let sent = appended(3, &answer);
@@ -270,10 +278,13 @@ mod tests {
     #[test]
     fn votes_and_transfers_survive_the_conversion_and_a_message_without_a_vote_is_refused() {
         let request = VoteRequest {
-            leadership_transfer: true,
+            leadership_transfer_from: Some(Vote::new(1, 2)),
             ..VoteRequest::new(Vote::new(9, 1), Some(id(8, 2)))
         };
-        assert_eq!(parse_ballot(&ballot(&request, true)).unwrap(), request);
+        assert_eq!(
+            parse_ballot(&ballot(&request, true), Vote::new(1, 2)).unwrap(),
+            request
+        );
         let response = VoteResponse::new(Vote::new(9, 1), None, true);
         assert_eq!(parse_polled(&polled(&response)).unwrap(), response);
         let request = TransferLeaderRequest::new(leader(), 5, Some(id(7, 41)));
@@ -293,7 +304,7 @@ mod tests {
             let sent = transferred(&response);
             assert_eq!(parse_transferred(&sent, &request).unwrap(), response);
         }
-        parse_ballot(&peer::Ballot::default()).unwrap_err();
+        parse_ballot(&peer::Ballot::default(), Vote::new(1, 2)).unwrap_err();
         parse_append(peer::Append::default()).unwrap_err();
     }
 }

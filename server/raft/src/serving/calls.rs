@@ -14,7 +14,7 @@ use keystead_proto::peer::{
 use keystead_state::Format;
 use keystead_storage::position_after;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::raft::{AppendEntriesResponse, StreamAppendError};
+use openraft::raft::AppendError;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
@@ -140,7 +140,7 @@ impl PeerServer {
                     .with_raft_state(move |state| *state.vote_ref() == vote);
                 let accepted = accepted.await.map_err(stopping)?;
                 match appended.as_mut().now_or_never() {
-                    None if accepted => Some(Ok(AppendEntriesResponse::Success)),
+                    None if accepted => Some(Ok(Ok(prev))),
                     done => done,
                 }
             }
@@ -150,10 +150,10 @@ impl PeerServer {
             Some(done) => done,
             None => appended.await,
         };
-        let result = done.map_err(stopping)?.into_stream_result(prev, prev);
+        let result = done.map_err(stopping)?;
         match result {
             Ok(_) => self.shared.member_state.heard_leader(),
-            Err(StreamAppendError::Conflict(entry)) if is_heartbeat => {
+            Err(AppendError::Conflict { log_id: entry, .. }) if is_heartbeat => {
                 let leader = vote.leader_id.voted_for;
                 self.shared
                     .older_copy_check
@@ -178,7 +178,9 @@ impl PeerServer {
     }
 
     async fn vote(&self, ballot: &Ballot) -> Result<answer::What, (Reason, String)> {
-        let request = translate::parse_ballot(ballot).map_err(unknown)?;
+        let own_vote = self.context.raft.with_raft_state(|state| *state.vote_ref());
+        let own_vote = own_vote.await.map_err(stopping)?;
+        let request = translate::parse_ballot(ballot, own_vote).map_err(unknown)?;
         let response = match ballot.pre {
             true => self.context.raft.pre_vote(request).await,
             false => self.context.raft.vote(request).await,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
 use keystead_proto::peer::{Answer, Ask, Pong, answer, ask};
-use openraft::raft::{AppendEntriesRequest, StreamAppendError};
+use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
@@ -120,7 +120,7 @@ async fn acknowledge(
             count += 1;
             result = next;
         }
-        if matches!(result, Err(StreamAppendError::Conflict(_))) {
+        if matches!(result, Err(AppendError::Conflict { .. })) {
             await_first_heartbeat(&server).await;
         }
         last_matched = result.as_ref().ok().cloned();

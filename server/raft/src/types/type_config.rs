@@ -32,7 +32,9 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = openraft::impls::Vote<LeaderId>;
-    type Payload = openraft::EntryPayload<Proposal, u64, MemberInfo>;
+    type Membership = openraft::Membership<u64, MemberInfo>;
+    type MembershipEdit = openraft::ChangeMembers<u64, MemberInfo>;
+    type Payload = openraft::EntryPayload<Proposal, Self::Membership>;
     type Entry = openraft::impls::Entry<CommittedLeaderId, Self::Payload>;
     type AsyncRuntime = CoreRuntime;
     type Responder<T: Send + 'static> = Callback<T>;
