@@ -69,8 +69,6 @@ pub enum Failpoint {
     RepeatOnResume,
     /// An answer to an append acknowledges everything that was sent to the follower.
     AcknowledgeSent,
-    /// An answer to an append also acknowledges a later request with the same log id.
-    AcknowledgeLater,
     /// A read joins a read-index round that is already running and may have begun before a write that the read must see.
     ReuseReadIndex,
     /// A member confirms any leader, even if its vote is for another one.
@@ -233,7 +231,6 @@ impl Failpoint {
         Failpoint::RemoveInOwnOrder,
         Failpoint::RepeatOnResume,
         Failpoint::AcknowledgeSent,
-        Failpoint::AcknowledgeLater,
         Failpoint::ReuseReadIndex,
         Failpoint::ConfirmAnyLeader,
         Failpoint::ForwardLost,
@@ -331,7 +328,6 @@ impl Failpoint {
             Failpoint::RemoveInOwnOrder => "remove_in_own_order",
             Failpoint::RepeatOnResume => "repeat_on_resume",
             Failpoint::AcknowledgeSent => "acknowledge_sent",
-            Failpoint::AcknowledgeLater => "acknowledge_later",
             Failpoint::ReuseReadIndex => "reuse_read_index",
             Failpoint::ConfirmAnyLeader => "confirm_any_leader",
             Failpoint::ForwardLost => "forward_lost",

@@ -147,8 +147,8 @@ impl Config {
         next_segment_bytes + flush_space(log_bytes)
     }
 
-    /// How long the leader waits for the answer to a heartbeat. It must be less than openraft's `election_timeout_min`, and several
-    /// times the round trip between distant members.
+    /// How long the leader waits for a member to confirm a read or report its disks. It must be less than openraft's
+    /// `election_timeout_min`, and several times the round trip between distant members.
     pub(crate) fn answer_limit(&self) -> Duration {
         self.election_timeout * 2 / 5
     }

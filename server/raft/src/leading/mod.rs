@@ -1,7 +1,6 @@
 //! Who leads: following the elections, and what a leader does to keep, give up or move its role.
 
 pub(crate) mod failover;
-pub(crate) mod heartbeats;
 pub(crate) mod incarnation;
 pub(crate) mod leadership;
 pub(crate) mod placement;

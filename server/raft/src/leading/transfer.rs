@@ -1,8 +1,7 @@
 //! Transfers the leadership to another member, on request, because of a slow disk, or before this member stops.
 //!
 //! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if the target responded
-//! recently and has almost the whole log. openraft never cancels a transfer: if the target does not take over, the
-//! missing heartbeats end the term, by an election or by `step_down.rs`.
+//! recently and has almost the whole log. If the target does not take over in time, an election ends the term.
 
 use std::time::Duration;
 

@@ -27,7 +27,7 @@ use crate::task::boxed;
 use crate::types::encoding;
 use crate::types::member_info::MemberInfo;
 use crate::types::snapshot::{Snapshot, SnapshotData};
-use crate::types::type_config::{LogId, TypeConfig, Vote};
+use crate::types::type_config::{TypeConfig, Vote};
 
 /// The shortest time between two warnings about late heartbeats to one member. The metric counts all of them.
 const LATE_WARNING_INTERVAL: Duration = Duration::from_secs(10);
@@ -232,11 +232,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
     ) -> Answer<VoteResponse<TypeConfig>> {
-        let mut response = self.request_vote(request, true).await?;
-        // openraft takes a committed vote for a higher one even if it names the same candidate as its own. It would then drop
-        // this round and restart its election timer. It adopts only the uncommitted form anyway.
-        response.vote.committed = false;
-        Ok(response)
+        self.request_vote(request, true).await
     }
 
     async fn full_snapshot(
@@ -297,8 +293,7 @@ struct Pipeline<S> {
     window: Window,
 }
 
-/// Returns the next answer for openraft. Requests are taken from openraft only in this function, so none is sent between the
-/// return of an answer and openraft's processing of it.
+/// Returns the next answer for openraft.
 async fn next_answer<S>(
     pipeline: Option<Pipeline<S>>,
 ) -> Option<(Answer<AppendResult<TypeConfig>>, Option<Pipeline<S>>)>
@@ -326,11 +321,11 @@ where
         };
         tokio::select! {
             biased;
-            event = event => match pipeline.receive(event) {
-                Ok(Some(matched)) => return Some((Ok(Ok(matched)), Some(pipeline))),
-                Ok(None) => {}
-                Err(end) => return Some((end, None)),
-            },
+            event = event => {
+                let result = pipeline.receive(event);
+                let continues = matches!(result, Ok(Ok(_)));
+                return Some((result, continues.then_some(pipeline)));
+            }
             request = requests, if room => match request {
                 Some(request) => {
                     if let Err(error) = pipeline.send(request) {
@@ -358,23 +353,17 @@ impl<S> Pipeline<S> {
         self.session.insert(session).append(request)
     }
 
-    /// Returns the log id that openraft may treat as acknowledged, if any. An error ends the session.
-    fn receive(
-        &mut self,
-        event: LogEvent,
-    ) -> Result<Option<Option<LogId>>, Answer<AppendResult<TypeConfig>>> {
+    fn receive(&mut self, event: LogEvent) -> Answer<AppendResult<TypeConfig>> {
         let appended = match event {
             LogEvent::Appended(appended) => appended,
-            LogEvent::Ended(error) => return Err(Err(rpc_error(&error))),
+            LogEvent::Ended(error) => return Err(rpc_error(&error)),
         };
         if !self.window.answered(appended.count) {
             let excess = InvalidMessage::Missing("request");
-            return Err(Err(invalid_answer(&excess)));
+            return Err(invalid_answer(&excess));
         }
-        match translate::parse_appended(&appended) {
-            Ok(Ok(matched)) => Ok(self.window.acknowledged(matched)),
-            Ok(refused) => Err(Ok(refused)),
-            Err(error) => Err(Err(invalid_answer(&error))),
-        }
+        let result =
+            translate::parse_appended(&appended).map_err(|error| invalid_answer(&error))?;
+        Ok(result.map(|matched| self.window.acknowledged(matched)))
     }
 }

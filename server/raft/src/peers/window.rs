@@ -48,21 +48,12 @@ impl Window {
         true
     }
 
-    /// Returns the log id that openraft may treat as acknowledged after the answers counted so far, or `None` if it must not
-    /// see an answer yet. `matched` is the log id in the last answer.
-    ///
-    /// openraft assumes that an answer acknowledges everything sent up to its log id, including a later request without
-    /// entries that has the same log id. It would then date the quorum's acknowledgement too late, and a leader that was
-    /// paused could answer a read with stale data. So an answer is held back while a later request with the same log id is
-    /// unanswered.
-    pub(super) fn acknowledged(&self, matched: Option<LogId>) -> Option<Option<LogId>> {
-        if failpoint!(AcknowledgeSent)
-            && let Some((last, _)) = self.sent.back()
-        {
-            return Some(*last);
+    /// Returns the log id that openraft may treat as acknowledged: `matched` from the last response, and nothing in flight.
+    pub(super) fn acknowledged(&self, matched: Option<LogId>) -> Option<LogId> {
+        match self.sent.back() {
+            Some((last, _)) if failpoint!(AcknowledgeSent) => *last,
+            _ => matched,
         }
-        let owed = self.sent.front().is_some_and(|(last, _)| *last <= matched);
-        (!owed || failpoint!(AcknowledgeLater)).then_some(matched)
     }
 }
 
@@ -80,22 +71,11 @@ mod tests {
         window.sent(id(5), 10);
         window.sent(id(6), 10);
         assert!(window.answered(1));
-        assert_eq!(window.acknowledged(id(5)), Some(id(5)));
+        assert_eq!(window.acknowledged(id(5)), id(5));
         assert!(window.answered(2));
-        assert_eq!(window.acknowledged(id(6)), Some(id(6)));
+        assert_eq!(window.acknowledged(id(6)), id(6));
         assert!(window.is_empty());
         assert!(!window.answered(3), "there is no third");
-    }
-
-    #[test]
-    fn an_answer_is_held_back_while_a_later_request_with_the_same_log_id_is_unanswered() {
-        let mut window = Window::default();
-        window.sent(id(5), 10);
-        window.sent(id(5), 0);
-        assert!(window.answered(1));
-        assert_eq!(window.acknowledged(id(5)), None);
-        assert!(window.answered(2));
-        assert_eq!(window.acknowledged(id(5)), Some(id(5)));
     }
 
     #[test]

@@ -15,7 +15,6 @@ use keystead_proto::peer::{
 };
 use keystead_storage::blocking::run_blocking;
 use keystead_storage::flusher;
-use openraft::raft::AppendEntriesRequest;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -25,7 +24,7 @@ use crate::metrics::PeerMetrics;
 use crate::peers::translate;
 use crate::types::encoding::AppliedState;
 use crate::types::snapshot;
-use crate::types::type_config::{LogId, Vote};
+use crate::types::type_config::Vote;
 
 /// How long a new transfer waits until the previous one has stopped, which may be in its last step.
 const PREVIOUS_TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -158,28 +157,10 @@ async fn install(
         Ok::<_, io::Error>(finished)
     });
     let (applied_state, imported) = with_progress(answers, finishing).await???;
-    with_progress(answers, settle_log(server, vote, applied_state.last)).await??;
     let snapshot = snapshot::received(&applied_state, imported);
     let installing = server.context.raft.install_full_snapshot(vote, snapshot);
     let response = with_progress(answers, installing).await?;
     Ok(response.map_err(io::Error::other)?.vote)
-}
-
-/// Prepares openraft for a snapshot that ends with `last`, by an append without entries after that entry. Its answer does not
-/// matter, but three things hold once it is there:
-///
-/// - openraft has run all commands that waited for the disk. It would otherwise apply entries that the snapshot has replaced.
-/// - If the log has `last`, it is synced up to it. openraft acknowledges such a snapshot without installing or syncing anything.
-/// - If the log has another entry there, it is truncated at that entry. openraft would truncate it back to the commit index,
-///   and a crash before the installation would then lose acknowledged entries.
-async fn settle_log(server: &PeerServer, vote: Vote, last: Option<LogId>) -> io::Result<()> {
-    let append = server.context.raft.append_entries(AppendEntriesRequest {
-        vote,
-        prev_log_id: last,
-        entries: Vec::new(),
-        leader_commit: None,
-    });
-    append.await.map(drop).map_err(io::Error::other)
 }
 
 /// The compaction of a cut, or `None` while its physical part is in progress. Cuts with the same completed compaction have

@@ -26,11 +26,11 @@ use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::purge;
 use crate::leading::failover::Failover;
+use crate::leading::incarnation;
 use crate::leading::leadership::{self, Leadership};
 use crate::leading::placement::LeaderPlacement;
 use crate::leading::slow_disk::DiskComparison;
 use crate::leading::step_down::StepDown;
-use crate::leading::{heartbeats, incarnation};
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
 use crate::membership::Members;
@@ -210,11 +210,6 @@ impl Core {
             deadline: self.config.proposal_deadline(),
             max_wait: self.config.election_timeout,
         }));
-        spawn(heartbeats::send(
-            raft.clone(),
-            leading.clone(),
-            self.config.heartbeat,
-        ));
         let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
         spawn(Failover::new(raft.clone(), peers.clone(), &self.config).run(leading.clone()));
@@ -267,10 +262,9 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
     let election_ms = config.election_timeout.as_millis() as u64;
     Arc::new(RaftConfig {
         cluster_name: format!("{:016x}", config.identity.cluster_id),
-        // openraft drops answers that take longer than this; `heartbeats` sends more often.
-        heartbeat_interval: config.answer_limit().as_millis() as u64,
+        heartbeat_interval: config.heartbeat.as_millis() as u64,
         // openraft campaigns after its lease, which is `election_timeout_max`, plus a random time between the two values.
-        // That is 1.1 to 1.3 of the configured timeout. It waits for votes for `election_timeout_min`.
+        // That is 1.1 to 1.3 of the configured timeout. A candidate tries again after the random time.
         election_timeout_min: election_ms * 45 / 100,
         election_timeout_max: election_ms * 65 / 100,
         // The store itself is the snapshot, and the flusher decides by bytes what to purge.
@@ -280,7 +274,7 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
         purge_batch_size: 256,
         max_payload_entries: 2048,
         enable_pre_vote: Some(true),
-        // A restarted leader must start a new term to learn what was committed before.
+        // A restarted leader would campaign without a pre-vote, and unseat its successor.
         enable_leader_restore: Some(false),
         // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not one of an earlier release. Without
         // this, the leader would offer it the same entries again and again, without a pause.
@@ -317,8 +311,9 @@ async fn lead(
     if !member_state.is_lone_voter() {
         return Ok(());
     }
-    if initialized {
-        // A new cluster elects its first leader by itself.
+    let voted_for = raft.with_raft_state(|state| state.vote_ref().leader_id.voted_for);
+    if voted_for.await.map_err(failed)? != config.identity.member_id {
+        // openraft campaigns at once only if the last vote was for this member.
         raft.trigger().elect(false).await.map_err(failed)?;
     }
     tokio::select! {
@@ -342,9 +337,9 @@ fn failed(error: impl std::fmt::Display) -> StartError {
 
 /// Waits until openraft's core ends, and returns the reason.
 async fn ended(raft: &Raft) -> String {
-    // The core closes this channel when it ends. The full metrics would wake this task for every message.
-    let mut roles = raft.server_metrics();
-    while roles.changed().await.is_ok() {}
+    // The core closes this channel when it ends. The metrics would wake this task for every message.
+    let mut votes = raft.watch_vote_progress();
+    while votes.changed().await.is_ok() {}
     match &raft.metrics().borrow_watched().running_state {
         Err(reason) => reason.to_string(),
         Ok(()) => "the raft core panicked".to_owned(),
