@@ -69,6 +69,8 @@ pub enum Failpoint {
     RepeatOnResume,
     /// An answer to an append acknowledges everything that was sent to the follower.
     AcknowledgeSent,
+    /// A leader retains its log without limit for a follower that is connected.
+    RetainLogForFollower,
     /// A read joins a read-index round that is already running and may have begun before a write that the read must see.
     ReuseReadIndex,
     /// A member confirms any leader, even if its vote is for another one.
@@ -231,6 +233,7 @@ impl Failpoint {
         Failpoint::RemoveInOwnOrder,
         Failpoint::RepeatOnResume,
         Failpoint::AcknowledgeSent,
+        Failpoint::RetainLogForFollower,
         Failpoint::ReuseReadIndex,
         Failpoint::ConfirmAnyLeader,
         Failpoint::ForwardLost,
@@ -328,6 +331,7 @@ impl Failpoint {
             Failpoint::RemoveInOwnOrder => "remove_in_own_order",
             Failpoint::RepeatOnResume => "repeat_on_resume",
             Failpoint::AcknowledgeSent => "acknowledge_sent",
+            Failpoint::RetainLogForFollower => "retain_log_for_follower",
             Failpoint::ReuseReadIndex => "reuse_read_index",
             Failpoint::ConfirmAnyLeader => "confirm_any_leader",
             Failpoint::ForwardLost => "forward_lost",

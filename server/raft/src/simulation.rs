@@ -119,6 +119,11 @@ impl Inspector {
         self.0.get()?.log.wal().last()
     }
 
+    /// The size of the log on disk.
+    pub fn log_bytes(&self) -> u64 {
+        self.0.get().map_or(0, |it| it.log.wal().stored_bytes())
+    }
+
     /// The index of the last purged entry.
     pub fn purged_upto(&self) -> Option<u64> {
         Some(self.0.get()?.log.wal().purged()?.index)

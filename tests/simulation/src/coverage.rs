@@ -75,6 +75,8 @@ coverage! {
     disks_stalled,
     /// Leaders that were replaced while their disks hung or were very slow.
     sick_leaders_replaced,
+    /// Followers or learners with sick disks that fell behind by more than the limit of the log.
+    sick_followers_outrun,
     /// Leaders that were replaced at once after their processes died.
     dead_leaders_replaced,
     /// Leaders that were replaced after the election timeout, because their hosts fell silent.

@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, CompactionRequest, PutRequest};
+use keystead_proto::etcdserverpb::{
+    AlarmMember, AlarmRequest, CompactionRequest, DeleteRangeRequest, PutRequest,
+};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Consensus;
 use keystead_state::{Reader, Refusal, Reply};
@@ -78,6 +80,25 @@ pub async fn write_leased(
                 facts.history.refused.push(number);
             }
             false
+        }
+    }
+}
+
+/// Deletes a long key that does not exist, until the log has grown by `bytes`.
+pub async fn fill_log(consensus: &Consensus, bytes: u64) {
+    const KEY: &[u8] = &[b'x'; 12 << 10];
+    let request = DeleteRangeRequest {
+        key: Bytes::from_static(KEY),
+        ..DeleteRangeRequest::default()
+    };
+    let mut pace = tokio::time::interval(Duration::from_millis(30));
+    pace.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    let mut written = 0;
+    while written < bytes {
+        pace.tick().await;
+        let deletion = record(RecordKind::DeleteRange, &request);
+        if consensus.propose_one(deletion).await.is_ok() {
+            written += KEY.len() as u64;
         }
     }
 }

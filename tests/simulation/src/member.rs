@@ -141,6 +141,10 @@ async fn run_command(
             }
             Ok(())
         }
+        Command::FillLog(bytes) => {
+            load::fill_log(&consensus, *bytes).await;
+            Ok(())
+        }
         Command::HoldLease(id) => {
             leases::hold(&world, *id, &consensus, &renewals).await;
             Ok(())
@@ -169,7 +173,7 @@ async fn run_command(
         match command {
             Command::MoveLeader(_) => facts.coverage.leaders_moved += 1,
             Command::ChangeMembers(change) => facts.members_changed(&change),
-            Command::Write => facts.hosts[at].final_write_done = true,
+            Command::Write | Command::FillLog(_) => facts.hosts[at].final_write_done = true,
             Command::Defragment => facts.coverage.defragmentations += 1,
             Command::Read => facts.hosts[at].reads_done += 1,
             Command::ClearAlarms | Command::HoldLease(_) | Command::AbandonLease(_) => {}

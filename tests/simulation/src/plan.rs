@@ -13,6 +13,9 @@ use keystead_storage::wal;
 pub const PORTS: [u16; 2] = [2380, 2381];
 /// The most hosts in a run, including those that join later.
 pub const MAX_HOSTS: usize = 9;
+/// What a simulated member retains for a reader beyond the size of its store, in place of 64 MiB.
+const TRANSFER_BYTES: u64 = 64 << 10;
+const UNFLUSHED_LIMIT_BYTES: u64 = 1 << 20;
 const CLUSTER: u64 = 0xc1;
 
 #[derive(Clone, Debug)]
@@ -111,7 +114,7 @@ impl Plan {
             ring_bytes: 32 << 10,
             flush_interval: self.flush_interval,
             flush_bytes: 64 << 10,
-            unflushed_limit_bytes: 1 << 20,
+            unflushed_limit_bytes: UNFLUSHED_LIMIT_BYTES,
             map_bytes: 64 << 20,
             checkpoint_interval: Duration::from_secs(3),
             compaction_batch: 16,
@@ -128,6 +131,11 @@ impl Plan {
             log_id: self.seed ^ Self::id(at),
             ..wal::Options::default()
         }
+    }
+
+    /// The documented limit of the retained log, plus the entries that wait for the next flush and its purge.
+    pub fn log_limit_bytes(&self, store_bytes: u64) -> u64 {
+        store_bytes + TRANSFER_BYTES + self.retained_bytes + UNFLUSHED_LIMIT_BYTES
     }
 
     /// The election timeout.

@@ -11,6 +11,7 @@
 //! | term, committed index and applied index never decrease | [`Facts::check_status`], [`Facts::check_applied`] |
 //! | durable votes and entries survive a crash | [`Facts::started`](crate::world) |
 //! | an installed snapshot equals the store of other members | [`Facts::check_snapshot`] |
+//! | the log stays within its limit, whatever its readers do | [`Facts::check_log_size`] |
 //! | a linearizable read sees all writes that were acknowledged before it | `load::read` |
 //! | every acknowledged write is in the history at its revision | [`Facts::check_acked`] |
 //! | each write is applied once | `Facts::check_once` |
@@ -48,6 +49,8 @@ pub struct History {
     pub refused: Vec<u64>,
     /// The member that led each term.
     pub leaders: BTreeMap<u64, u64>,
+    /// The largest size that any store has had.
+    pub store_bytes: u64,
     /// The last applied index and the membership after it.
     members: Option<(u64, Roles)>,
 }
@@ -304,6 +307,25 @@ impl Facts {
                     "m{at} leads with the voters {in_force:x?}, more than one change away from the applied ones, {applied:x?}"
                 ));
             }
+        }
+    }
+
+    /// Checks that no follower, learner or feed makes a member retain too much of its log.
+    pub fn check_log_size(&mut self, at: usize) {
+        let (Some((consensus, reader)), Some(running)) = (self.member(at), &self.hosts[at].running)
+        else {
+            return;
+        };
+        // Only a leader limits the writes between two flushes. A follower that catches up gets them all at once.
+        let is_leader = consensus.status().is_leader;
+        let log_bytes = running.inspector.log_bytes();
+        let store_bytes = reader.store().sizes().in_use_bytes;
+        self.history.store_bytes = self.history.store_bytes.max(store_bytes);
+        let limit_bytes = self.plan.log_limit_bytes(self.history.store_bytes);
+        if is_leader && log_bytes > limit_bytes {
+            self.violated(format!(
+                "the log of m{at} has {log_bytes} bytes, but its limit is {limit_bytes}"
+            ));
         }
     }
 

@@ -205,6 +205,7 @@ fn step(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
         let mut facts = world.lock();
         for at in facts.up() {
             facts.check_status(at);
+            facts.check_log_size(at);
         }
         if now.is_multiple_of(COMPARE_INTERVAL_MS) {
             facts.compare_logs();

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | the leader's disk hangs, or is very slow | another member leads, all others serve, and the sick one reports its disk |
 //! | all disks are slow | the leader stays and serves, and no member reports its disk |
+//! | then the disk of a follower or learner hangs, or is very slow, and a feed may stall | the leader serves, and its log stays within its limit |
 //! | a member starts on an older copy of its data | it stops, and all others serve |
 
 use std::ops::RangeInclusive;
@@ -15,10 +16,12 @@ use keystead_raft::Disk::Log;
 use crate::disk::HEALTHY_SYNC_MS;
 use crate::faults::crash;
 use crate::scenario::{SERVICE_MS, Scenario};
-use crate::world::Facts;
+use crate::world::{Command, Facts};
 
 const HANGING_SYNC_MS: RangeInclusive<u64> = 3_600_000..=3_600_000;
 const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
+/// A follower still acknowledges entries, but fewer than the leader writes.
+const CRAWLING_SYNC_MS: RangeInclusive<u64> = 4_000..=4_500;
 /// From the first write that meets the sick disk to the election of another leader.
 const HAND_OVER_MS: u64 = 2_000;
 /// The time in which a member flushes an entry and tells the others.
@@ -33,7 +36,7 @@ impl Scenario<'_, '_> {
         match seed % 4 {
             0 => self.sick_leader(HANGING_SYNC_MS),
             1 => self.sick_leader(SLOW_SYNC_MS),
-            2 => self.all_slow(),
+            2 => self.all_slow().and_then(|()| self.sick_follower(seed / 4)),
             _ => self.older_copy(seed as usize / 4),
         }
     }
@@ -74,6 +77,32 @@ impl Scenario<'_, '_> {
         }
         self.world.lock().coverage.all_disks_slow += 1;
         self.set_sync_ms(&members, HEALTHY_SYNC_MS);
+        Some(())
+    }
+
+    fn sick_follower(&mut self, variant: u64) -> Option<()> {
+        // No slow sync of the previous case may be left, or the leadership could move.
+        self.calm_down()?;
+        let leader = self.leader()?;
+        let is_learner = |at: &usize| self.world.lock().member(*at).map(|it| it.0.is_learner());
+        let sick = self.others(leader).into_iter().max_by_key(is_learner)?;
+        let sync_ms = match variant % 2 {
+            0 => HANGING_SYNC_MS,
+            _ => CRAWLING_SYNC_MS,
+        };
+        self.set_sync_ms(&[sick], sync_ms);
+        let _stalled_feed = {
+            let mut facts = self.world.lock();
+            let limit_bytes = facts.plan.log_limit_bytes(facts.history.store_bytes);
+            facts.hosts[leader].final_write_done = false;
+            facts.send(leader, Command::FillLog(limit_bytes * 3 / 2));
+            let (consensus, _) = facts.member(leader)?;
+            (variant % 3 == 1).then(|| consensus.tail(consensus.head().position))
+        };
+        self.require_writes(&[leader])?;
+        self.world.lock().coverage.sick_followers_outrun += 1;
+        self.set_sync_ms(&[sick], HEALTHY_SYNC_MS);
+        crash(self.world, self.sim, sick, true, Some(0));
         Some(())
     }
 

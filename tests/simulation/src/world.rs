@@ -93,6 +93,8 @@ pub enum Command {
     ChangeMembers(MemberChange),
     /// Repeat a write and a linearizable read until both are answered.
     Write,
+    /// Append this many bytes to the log without growing the store. Completes like `Write`.
+    FillLog(u64),
     /// Grant the lease with this id, and renew it as often as possible until it has ended.
     HoldLease(i64),
     /// Grant the lease with this id, and never renew it.

@@ -1,30 +1,83 @@
 //! Purges the log after flushes. openraft purges only entries that a snapshot covers, and the snapshot is the store's last
 //! flush. So before each purge, openraft must learn of that flush.
+//!
+//! A leader also postpones a purge for as long as it is sending the entries to any member. That saves a slow member a
+//! snapshot, but one whose disk hangs would fill the leader's disk. The limit is a size and not a timeout, because a member
+//! can make progress and still fall further behind.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_storage::flusher::Purgeable;
+use keystead_storage::Position;
+use keystead_storage::flusher::{self, Purgeable};
+use keystead_storage::wal::Wal;
 use openraft::LogIdOptionExt as _;
+use openraft::async_runtime::WatchReceiver as _;
+use openraft::metrics::WaitError;
 
+use crate::peers::Peers;
 use crate::raft_handle::Raft;
 
 /// How long openraft may take to learn of a flush. After that, the next purge tries again.
 const MAX_WAIT: Duration = Duration::from_secs(10);
+/// The time between two checks of the log's size while a purge is postponed. On a full disk a purge includes the newest
+/// entries, and healthy members acknowledge those before the first check.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs until the flusher or the core ends.
-pub(crate) async fn follow(raft: Raft, mut purgeable: Purgeable) {
-    while purgeable.changed().await.is_ok() {
-        let position = *purgeable.borrow_and_update();
-        if raft.trigger().snapshot().await.is_err() {
-            return;
+/// The task that purges the log.
+pub(crate) struct Purger {
+    pub(crate) raft: Raft,
+    pub(crate) peers: Peers,
+    pub(crate) wal: Arc<Wal>,
+    pub(crate) flusher: flusher::Handle,
+}
+
+impl Purger {
+    /// Runs until the flusher or the core ends.
+    pub(crate) async fn run(self, mut purgeable: Purgeable) {
+        while purgeable.changed().await.is_ok() {
+            let position = *purgeable.borrow_and_update();
+            if self.raft.trigger().snapshot().await.is_err() {
+                return;
+            }
+            let known = self.raft.wait(Some(MAX_WAIT));
+            let known = known.metrics(
+                |metrics| metrics.snapshot.next_index() >= position,
+                "the store's last flush",
+            );
+            if known.await.is_err() {
+                continue;
+            }
+            if self.raft.trigger().purge_log(position - 1).await.is_err() {
+                return;
+            }
+            // A later purge would replace this one, so a member that stays behind would postpone all of them.
+            while self.is_postponed(position).await {
+                if self.wal.stored_bytes() > self.flusher.log_limit_bytes()
+                    && !failpoint!(RetainLogForFollower)
+                {
+                    self.disconnect_members_before(position);
+                }
+            }
         }
-        let known = raft.wait(Some(MAX_WAIT));
-        let known = known.metrics(
-            |metrics| metrics.snapshot.next_index() >= position,
-            "the store's last flush",
+    }
+
+    async fn is_postponed(&self, position: Position) -> bool {
+        let purged = self.raft.wait(Some(CHECK_INTERVAL));
+        let purged = purged.metrics(
+            |metrics| metrics.purged.next_index() >= position || metrics.replication.is_none(),
+            "the purge",
         );
-        if known.await.is_ok() && raft.trigger().purge_log(position - 1).await.is_err() {
-            return;
+        matches!(purged.await, Err(WaitError::Timeout(..)))
+    }
+
+    /// openraft then purges the entries, and sends these members a snapshot.
+    fn disconnect_members_before(&self, position: Position) {
+        let progress = self.raft.metrics().borrow_watched().replication.clone();
+        for (member, matched) in progress.unwrap_or_default() {
+            if matched.next_index() < position {
+                self.peers.abort_replication(member);
+            }
         }
     }
 }

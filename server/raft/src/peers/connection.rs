@@ -73,6 +73,8 @@ pub(crate) struct PeerConnection {
     last_id: Arc<AtomicU64>,
     /// When the connection was opened; `None` while there is none.
     opened: Arc<Mutex<Option<Instant>>>,
+    /// Closes the open connection. A command would wait behind the entries that the peer does not read.
+    pub(super) lags: Arc<Notify>,
 }
 
 impl PeerConnection {
@@ -86,7 +88,7 @@ impl PeerConnection {
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (commands, queued) = mpsc::channel(WAITING_COMMANDS);
         let last_id = Arc::new(AtomicU64::new(0));
-        let opened = Arc::default();
+        let (opened, lags) = (Arc::default(), Arc::default());
         let metrics = shared.member_state.metrics.peer(target);
         let task = ConnectionTask {
             target,
@@ -94,6 +96,7 @@ impl PeerConnection {
             metrics,
             shared,
             calls_stalled,
+            lags: Arc::clone(&lags),
             commands: queued,
             last_id: last_id.clone(),
             opened: Arc::clone(&opened),
@@ -104,6 +107,7 @@ impl PeerConnection {
             commands,
             last_id,
             opened,
+            lags,
         };
         (connection, task.run())
     }
@@ -230,6 +234,7 @@ struct ConnectionTask {
     /// Notified when the member's connection for calls is given up for its silence. The log's connection then ends too: its own
     /// limit is long, because it allows for a slow disk.
     calls_stalled: Arc<Notify>,
+    lags: Arc<Notify>,
     commands: mpsc::Receiver<Command>,
     last_id: Arc<AtomicU64>,
     opened: Arc<Mutex<Option<Instant>>>,
@@ -339,6 +344,7 @@ impl ConnectionTask {
             biased;
             ended = exchange.run(connection, &mut self.commands) => ended,
             () = self.calls_stalled.notified() => Err(silent_peer()),
+            () = self.lags.notified() => Err(lagging_peer()),
         };
         let is_silent = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
         if self.purpose == Purpose::Calls && ended.as_ref().is_err_and(is_silent) {
@@ -468,6 +474,12 @@ impl Exchange {
         }
         Ok(())
     }
+}
+
+fn lagging_peer() -> io::Error {
+    io::Error::other(
+        "the peer lags too far behind and needs a snapshot; check its disk and network",
+    )
 }
 
 fn silent_peer() -> io::Error {

@@ -219,6 +219,13 @@ impl Peers {
         created
     }
 
+    /// Closes the connection on which a member gets the log, because it lags too far behind.
+    pub(crate) fn abort_replication(&self, target: u64) {
+        if let Some(connections) = self.connections.lock().get(&target) {
+            connections.log.lags.notify_waiters();
+        }
+    }
+
     /// Pings a member. Returns `None` if the connection fails.
     pub(crate) async fn ping(&self, target: u64, ping: Ping) -> Option<Pong> {
         let connections = self.connections(target);

@@ -122,6 +122,8 @@ pub(super) async fn send(
         digest,
         tables: tables.collect(),
     });
+    // The export pins pages of the store, and a receiver whose disk hangs never finishes.
+    drop(export);
     timeout(ANSWER_TIMEOUT, send_message(&mut connection, &metrics, end)).await??;
     loop {
         match receive(&mut connection).await? {

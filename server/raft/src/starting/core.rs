@@ -24,7 +24,7 @@ use crate::applying::machine::Machine;
 use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::disks::Disks;
-use crate::flushing::purge;
+use crate::flushing::purge::Purger;
 use crate::leading::failover::Failover;
 use crate::leading::incarnation;
 use crate::leading::leadership::{self, Leadership};
@@ -217,10 +217,13 @@ impl Core {
         let watching = spawn(self.disks.clone().watch());
         let comparison = DiskComparison::new(raft.clone(), peers.clone(), self.disks, &self.config);
         spawn(comparison.run(leading.clone()));
-        spawn(purge::follow(
-            raft.clone(),
-            self.flusher_thread.purgeable.clone(),
-        ));
+        let purger = Purger {
+            raft: raft.clone(),
+            peers: peers.clone(),
+            wal: self.wal.clone(),
+            flusher: self.flusher_thread.handle.clone(),
+        };
+        spawn(purger.run(self.flusher_thread.purgeable.clone()));
         spawn(send_pings(
             raft.clone(),
             peers.clone(),

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use keystead_mvcc::{Copied, FlushError, Import, Imported};
@@ -36,6 +36,7 @@ pub struct Handle {
 
 pub(super) struct Shared {
     pub(super) last_flush: Mutex<Option<Bytes>>,
+    pub(super) log_limit_bytes: AtomicU64,
     /// Whether a `Due` command is queued.
     pub(super) due: AtomicBool,
     pub(super) flush_bytes: u64,
@@ -80,6 +81,11 @@ impl Handle {
     /// The encoded applied state that the store would have after a crash; `None` before the first flush.
     pub fn last_flush(&self) -> Option<Bytes> {
         self.shared.last_flush.lock().clone()
+    }
+
+    /// The size of the log above which a purge must not wait for any reader, as of the last flush.
+    pub fn log_limit_bytes(&self) -> u64 {
+        self.shared.log_limit_bytes.load(Ordering::Relaxed)
     }
 
     /// Reports up to which revision the superseded rows were removed from the store.

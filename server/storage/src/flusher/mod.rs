@@ -15,7 +15,7 @@ mod space;
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
@@ -145,6 +145,7 @@ pub fn start(
     let (commands, inbox) = channel();
     let shared = Arc::new(Shared {
         last_flush: Mutex::new(applied_state),
+        log_limit_bytes: AtomicU64::new(u64::MAX),
         due: AtomicBool::new(false),
         flush_bytes: options.flush_bytes,
     });
@@ -354,14 +355,25 @@ impl Task {
         // The flush may have contained a compaction.
         self.next_step.get_or_insert_with(Instant::now);
         *self.shared.last_flush.lock() = flushed.applied;
+        self.publish_retention();
+        Ok(())
+    }
+
+    fn publish_retention(&mut self) {
         let log_bytes = self.wal.counters().bytes;
+        let (store_bytes, room_bytes) = (self.store.sizes().in_use_bytes, self.space.room()());
+        let limit_bytes = match self.space.is_scarce() {
+            true => 0,
+            false => self.retention.limit_bytes(store_bytes, room_bytes),
+        };
+        self.shared
+            .log_limit_bytes
+            .store(limit_bytes, Ordering::Relaxed);
         // The receiver of a snapshot may need any entry that the log still has.
         let needed = self.host.sends_snapshot().then_some(0);
         let purgeable = if self.space.is_scarce() {
             self.retention.all(self.flushed, log_bytes)
         } else if let Some(needed) = needed.or_else(|| self.host.oldest_needed()) {
-            let store_bytes = self.store.sizes().in_use_bytes;
-            let room_bytes = self.space.room()();
             self.retention
                 .during_transfer(self.flushed, log_bytes, needed, store_bytes, room_bytes)
         } else {
@@ -369,7 +381,6 @@ impl Task {
         };
         self.purgeable
             .send_if_modified(|known| std::mem::replace(known, purgeable) != purgeable);
-        Ok(())
     }
 
     async fn compact_step(&mut self) {

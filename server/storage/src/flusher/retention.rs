@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 
+use crate::blocking::simulated;
 use crate::position::Position;
 
 /// Decides how far to purge the log. It keeps the newest bytes for slow followers, and everything that is not flushed.
@@ -23,6 +24,7 @@ impl Retention {
     const STEP: Position = 256;
     /// The writes that a transfer of even a small store may have to outlast: several seconds at a high rate.
     const TRANSFER_BYTES: u64 = 64 << 20;
+    const SIMULATED_TRANSFER_BYTES: u64 = 64 << 10;
 
     /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often would never purge.
     pub(super) fn new(keep_bytes: u64, step_bytes: u64, purgeable: Position) -> Self {
@@ -41,8 +43,7 @@ impl Retention {
     }
 
     /// Like `purgeable`, while a member, a backup or a standby needs the entries from `needed` on. Without them it gets one
-    /// snapshot after another. The store's size is the bound: a longer log costs more than the next snapshot. The
-    /// log also never takes more than it leaves of `room_bytes`, the free space of the disk, beside its next segment.
+    /// snapshot after another. They are retained up to [`Self::limit_bytes`].
     pub(super) fn during_transfer(
         &mut self,
         flushed: Position,
@@ -51,11 +52,21 @@ impl Retention {
         store_bytes: u64,
         room_bytes: u64,
     ) -> Position {
-        let spare_bytes = room_bytes.saturating_sub(self.step_bytes);
-        let bound_bytes = self.keep_bytes + spare_bytes.min(Self::TRANSFER_BYTES + store_bytes);
+        let bound_bytes = self.limit_bytes(store_bytes, room_bytes);
         self.advance(flushed, log_bytes, |position, later_bytes| {
             position > needed && later_bytes < bound_bytes
         })
+    }
+
+    /// The most that is retained for any reader. A log that is larger than the store costs more than the next snapshot. The
+    /// log also never takes more than it leaves of `room_bytes`, the free space of the disk, besides its next segment.
+    pub(super) fn limit_bytes(&self, store_bytes: u64, room_bytes: u64) -> u64 {
+        let transfer_bytes = match simulated() {
+            true => Self::SIMULATED_TRANSFER_BYTES,
+            false => Self::TRANSFER_BYTES,
+        };
+        let spare_bytes = room_bytes.saturating_sub(self.step_bytes);
+        self.keep_bytes + spare_bytes.min(transfer_bytes + store_bytes)
     }
 
     /// Passes the marks outside the newest bytes, until `holds` is true for a mark's position and the bytes after it.

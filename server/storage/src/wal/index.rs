@@ -69,6 +69,12 @@ impl LogIndex {
         }
     }
 
+    /// The first and the last entry that are on disk.
+    pub(super) fn stored_span(&self) -> Option<(Location, Location)> {
+        let last = self.slots.iter().rev().find_map(|slot| slot.location)?;
+        Some((self.slots.front()?.location?, last))
+    }
+
     pub(super) fn purged(&self) -> Option<EntryId> {
         self.purged
     }

@@ -340,6 +340,16 @@ impl Wal {
         Some(state.index.first_at(begin))
     }
 
+    /// The bytes on disk from the first entry to the last one.
+    pub fn stored_bytes(&self) -> u64 {
+        let state = self.shared.state.lock();
+        let Some((first, last)) = state.index.stored_span() else {
+            return 0;
+        };
+        let earlier = state.segments.range(first.segment..last.segment);
+        earlier.map(|(_, segment)| segment.len).sum::<u64>() + last.end() - first.offset
+    }
+
     /// The index up to which the log is durable. Reads one atomic.
     pub fn synced_index(&self) -> Option<u64> {
         self.shared.synced.load(Acquire).checked_sub(1)
