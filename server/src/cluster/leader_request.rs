@@ -16,7 +16,7 @@ use keystead_raft::{Consensus, MemberChange};
 use keystead_state::Refusal;
 use prost::Message;
 
-use super::change_queue::ChangeQueue;
+use super::change_queue::{ChangeQueue, Changed};
 use crate::error::{Code, GrpcStatus};
 use crate::lease::{Lessor, Remaining, Renewal};
 
@@ -99,29 +99,23 @@ fn write_change(change: MemberChange) -> peer::MemberChange {
     peer::MemberChange { what: Some(what) }
 }
 
-/// Asks the leader to change the membership. Returns the members after the change.
-///
-/// # Errors
-/// The leader's refusal. [`Refusal::NoLeader`] when there is no leader. [`Refusal::Timeout`] when
-/// the leader did not answer; it may have made the change.
+/// Asks the leader to change the membership. Returns the members after the change, or the leader's
+/// refusal. Returns None if the leader did not respond; it may have made the change.
 pub(crate) async fn change(
     consensus: &Consensus,
     change: MemberChange,
     timeout: Duration,
-) -> Result<Vec<Member>, GrpcStatus> {
-    if consensus.status().leader == 0 {
-        return Err(Refusal::NoLeader.into());
-    }
+) -> Option<Changed> {
     let what = leader_request::What::Change(write_change(change));
-    match ask(consensus, what, timeout).await {
-        Ok(leader_answer::What::Changed(Members { members })) => members
-            .into_iter()
-            .map(|member| Member::decode(member).map_err(|_| Refusal::Timeout.into()))
-            .collect(),
-        Ok(leader_answer::What::Refused(Status { code, text })) => {
-            Err(GrpcStatus::new(Code::from_i32(code), text))
+    match ask(consensus, what, timeout).await.ok()? {
+        leader_answer::What::Changed(Members { members }) => {
+            let members: Result<_, _> = members.into_iter().map(Member::decode).collect();
+            members.ok().map(Ok)
         }
-        Ok(_) | Err(_) => Err(Refusal::Timeout.into()),
+        leader_answer::What::Refused(Status { code, text }) => {
+            Some(Err(GrpcStatus::new(Code::from_i32(code), text)))
+        }
+        _ => None,
     }
 }
 

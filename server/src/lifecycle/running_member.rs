@@ -283,6 +283,7 @@ impl RunningMember {
             revocations,
             hash_limit: ConcurrencyLimit::for_hashes(),
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
+            was_removed: was_removed.clone(),
             is_behind: watch::Sender::default(),
             stopping,
         });

@@ -80,6 +80,8 @@ pub struct LocalMember {
     pub(crate) awaits_source: AtomicBool,
     /// Notified when open calls must end because of the cluster's role.
     pub(crate) interruptions: watch::Receiver<()>,
+    /// Whether another member has reported the removal of this one.
+    pub(crate) was_removed: watch::Receiver<bool>,
     /// Whether the member lags far behind the cluster, so that clients should use another one.
     pub(crate) is_behind: watch::Sender<bool>,
     /// Becomes true when the member begins to stop. Streams end then.

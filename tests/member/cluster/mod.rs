@@ -3,6 +3,7 @@
 
 mod catch_up;
 mod distance;
+mod forwarded_changes;
 mod learner;
 mod strict_check;
 

@@ -8,13 +8,14 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use keystead_proto::peer::{
-    self, Answer, Append, Ask, Ballot, Forward, Hello, Nothing, Ping, Pong, ReadIndex, Reason,
-    Refused, Transfer, answer, ask,
+    self, Answer, Append, Ask, Ballot, Forward, Hello, LeaderRequest, Nothing, Ping, Pong,
+    ReadIndex, Reason, Refused, Transfer, answer, ask, leader_request,
 };
 use keystead_state::Format;
 use keystead_storage::position_after;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::AppendError;
+use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
@@ -236,15 +237,18 @@ impl PeerServer {
     }
 
     /// Leadership is checked before and after: the answer may take long, and a leader that was paused may not know yet that
-    /// another one was elected.
+    /// another one was elected. The result of a membership change holds regardless, and the change itself may have cost this
+    /// member its leadership or its quorum.
     async fn request(&self, request: Bytes) -> Result<answer::What, (Reason, String)> {
         let not_led = || (Reason::NotLeader, String::new());
         if !leads(&self.context.raft, &self.shared) {
             return Err(not_led());
         }
+        let what = LeaderRequest::decode(request.clone()).map(|it| it.what);
+        let is_change = matches!(what, Ok(Some(leader_request::What::Change(_))));
         let answer = self.shared.observer.answer_request(request).await;
         match answer {
-            Some(answer) if leads(&self.context.raft, &self.shared) => {
+            Some(answer) if is_change || leads(&self.context.raft, &self.shared) => {
                 Ok(answer::What::Response(answer))
             }
             _ => Err(not_led()),
