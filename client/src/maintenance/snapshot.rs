@@ -1,10 +1,10 @@
 //! Downloads a snapshot of a member's database, which `keystead` and `etcdutl` can restore.
 
-use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
+use keystead_atomic_file::{Draft, PRIVATE, Staged};
 use keystead_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
@@ -16,7 +16,6 @@ use super::without_leader;
 use crate::channel::{Receiver, rpc};
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
-use crate::platform;
 
 /// A snapshot ends with the SHA-256 of the preceding data.
 const DIGEST_BYTES: usize = 32;
@@ -192,13 +191,19 @@ fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGE
     };
     let mut name = path.as_os_str().to_owned();
     name.push(".part");
-    let mut unfinished = Unfinished::create(name.into()).map_err(file_error)?;
+    let draft = Draft::at(name.as_ref(), path, PRIVATE).map_err(file_error)?;
+    let mut unsynced_bytes = 0;
     let mut digest = TrailingDigest::default();
     loop {
         match parts.blocking_recv() {
             Some(Part::More(part)) => {
                 digest.push(&part);
-                unfinished.append(&part).map_err(file_error)?;
+                draft.file().write_all(&part).map_err(file_error)?;
+                unsynced_bytes += part.len();
+                if unsynced_bytes >= SYNC_BYTES {
+                    unsynced_bytes = 0;
+                    draft.file().sync_data().map_err(file_error)?;
+                }
             }
             Some(Part::End) => break,
             None => {
@@ -209,54 +214,8 @@ fn write(path: &Path, mut parts: mpsc::Receiver<Part>) -> Result<(u64, [u8; DIGE
     }
     let size_bytes = digest.size_bytes;
     let digest = digest.finish()?;
-    unfinished.finish(path).map_err(file_error)?;
+    draft.sync().and_then(Staged::commit).map_err(file_error)?;
     Ok((size_bytes, digest))
-}
-
-/// A temporary file that is removed unless it was renamed.
-struct Unfinished {
-    path: PathBuf,
-    file: File,
-    unsynced_bytes: usize,
-}
-
-impl Unfinished {
-    fn create(path: PathBuf) -> io::Result<Unfinished> {
-        // A file left by an interrupted save would keep its mode. If it cannot be removed, `open` fails.
-        let _ = fs::remove_file(&path);
-        let file = platform::create_private(&path)?;
-        Ok(Unfinished {
-            path,
-            file,
-            unsynced_bytes: 0,
-        })
-    }
-
-    fn append(&mut self, part: &[u8]) -> io::Result<()> {
-        self.file.write_all(part)?;
-        self.unsynced_bytes += part.len();
-        if self.unsynced_bytes >= SYNC_BYTES {
-            self.unsynced_bytes = 0;
-            self.file.sync_data()?;
-        }
-        Ok(())
-    }
-
-    fn finish(&mut self, name: &Path) -> io::Result<()> {
-        self.file.sync_all()?;
-        fs::rename(&self.path, name)?;
-        let directory = name
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        platform::sync_rename(&self.file, directory.unwrap_or(Path::new(".")))
-    }
-}
-
-impl Drop for Unfinished {
-    fn drop(&mut self) {
-        // After a rename there is no file to remove.
-        let _ = fs::remove_file(&self.path);
-    }
 }
 
 /// Hashes everything except the last 32 bytes, which hold the expected digest.
@@ -288,6 +247,8 @@ impl TrailingDigest {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn pushed(data: &[u8], size: usize) -> Result<[u8; DIGEST_BYTES]> {

@@ -7,10 +7,7 @@ mod descriptors;
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-pub(crate) use system::{
-    NO_UNIX_SOCKETS, connect_unix, create_private, descriptor, host_name, sync_rename,
-    time_with_suspend,
-};
+pub(crate) use system::{NO_UNIX_SOCKETS, connect_unix, descriptor, host_name, time_with_suspend};
 
 /// The part that the crate exports, for language bindings.
 pub(crate) mod public {

@@ -1,9 +1,7 @@
 //! The client's system calls on Linux and macOS.
 
-use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd as _, RawFd};
-use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 use std::time::Duration;
 
@@ -38,15 +36,4 @@ pub async fn connect_unix(path: &Path) -> io::Result<UnixStream> {
 /// The number by which the system knows a socket.
 pub fn descriptor(socket: &TcpStream) -> RawFd {
     socket.as_raw_fd()
-}
-
-/// Creates a file that only its owner may read. Fails if it exists.
-pub fn create_private(path: &Path) -> io::Result<File> {
-    let mut options = File::options();
-    options.write(true).create_new(true).mode(0o600).open(path)
-}
-
-/// Makes the renaming of `file` into `directory` survive a power cut.
-pub fn sync_rename(_file: &File, directory: &Path) -> io::Result<()> {
-    File::open(directory)?.sync_all()
 }

@@ -1,6 +1,5 @@
 //! The client's system calls on Windows.
 
-use std::fs::File;
 use std::io;
 use std::os::windows::io::{AsRawSocket as _, RawSocket};
 use std::path::Path;
@@ -52,16 +51,6 @@ pub async fn connect_unix(_path: &Path) -> io::Result<TcpStream> {
 /// The number by which the system knows a socket.
 pub fn descriptor(socket: &TcpStream) -> RawSocket {
     socket.as_raw_socket()
-}
-
-/// Creates a file, which inherits the permissions of its directory. Fails if it exists.
-pub fn create_private(path: &Path) -> io::Result<File> {
-    File::create_new(path)
-}
-
-/// Makes the renaming of `file` into `directory` survive a power cut. Windows flushes a name with its file.
-pub fn sync_rename(file: &File, _directory: &Path) -> io::Result<()> {
-    file.sync_all()
 }
 
 /// On Unix, marks a socket that a forked child must close. Windows has no `fork`.

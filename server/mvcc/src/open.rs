@@ -136,14 +136,14 @@ impl Store {
 /// Creates the first environment and the `CURRENT` file. `CURRENT` is written under a temporary name first and renamed
 /// last. So the next start can tell an interrupted first start from a store that has lost its `CURRENT`.
 fn create(dir: &Path, options: &Options) -> Result<EnvNumber, StorageError> {
-    store_dir::write_temporary(dir, EnvNumber::FIRST)?;
+    let pointer = store_dir::write_temporary(dir, EnvNumber::FIRST)?;
     let first = dir.join(EnvNumber::FIRST.name());
     if first.is_dir() {
         fs::remove_dir_all(&first)?;
     }
     drop(Environment::open(dir, EnvNumber::FIRST, options)?);
     sync_dir(dir)?;
-    store_dir::rename_into_place(dir)?;
+    pointer.commit()?;
     Ok(EnvNumber::FIRST)
 }
 

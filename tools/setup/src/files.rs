@@ -5,6 +5,7 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
+use keystead_atomic_file::{Draft, PRIVATE};
 use keystead_platform::{sync_all, sync_dir};
 use tempfile::Builder;
 
@@ -23,7 +24,9 @@ pub(crate) fn create_private_dir(dir: &Path, contents: &Contents) -> Result<()> 
             .tempdir_in(parent(dir))?;
         for (name, text) in contents {
             let path = staged.path().join(name);
-            fill(&File::create_new(&path)?, &path, text)?;
+            let file = File::create_new(&path)?;
+            fill(&file, &path, text)?;
+            sync_all(&file)?;
         }
         sync_dir(staged.path())?;
         // This fails if a directory with files has appeared meanwhile.
@@ -36,10 +39,9 @@ pub(crate) fn create_private_dir(dir: &Path, contents: &Contents) -> Result<()> 
 /// Replaces a file in one step.
 pub(crate) fn replace(file: &Path, text: &str) -> Result<()> {
     let replace = || {
-        let staged = Builder::new().tempfile_in(parent(file))?;
-        fill(staged.as_file(), file, text)?;
-        staged.persist(file)?;
-        sync_dir(parent(file))
+        let draft = Draft::new(file, PRIVATE)?;
+        fill(draft.file(), file, text)?;
+        draft.sync()?.commit()
     };
     replace().map_err(Error::at(file))
 }
@@ -79,8 +81,7 @@ fn fill(mut file: &File, name: &Path, text: &str) -> io::Result<()> {
     } else {
         0o644
     }))?;
-    file.write_all(text.as_bytes())?;
-    sync_all(file)
+    file.write_all(text.as_bytes())
 }
 
 fn parent(path: &Path) -> &Path {

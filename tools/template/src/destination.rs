@@ -7,8 +7,7 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use keystead_platform::{sync_all, sync_dir};
-use tempfile::TempPath;
+use keystead_atomic_file::{Draft, PRIVATE, Staged};
 
 use crate::access;
 
@@ -22,9 +21,8 @@ const MAX_LINKS: usize = 40;
 #[derive(Clone)]
 pub(crate) struct Destination {
     path: PathBuf,
-    directory: PathBuf,
-    /// The beginning of the names of its mark and its temporary files. Patterns such as `conf.d/*` skip hidden files.
-    hidden: OsString,
+    /// The marker file. It is hidden, so that patterns such as `conf.d/*` skip it.
+    mark: PathBuf,
 }
 
 impl Destination {
@@ -37,18 +35,16 @@ impl Destination {
                 Err(_) => break,
             }
         }
-        let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
-            return Err(ErrorKind::IsADirectory.into());
-        };
+        let name = path.file_name().ok_or(ErrorKind::IsADirectory)?;
+        let mark = OsString::from_iter([".".as_ref(), name, ".reload".as_ref()]);
         Ok(Destination {
-            directory: directory.to_owned(),
-            hidden: OsString::from_iter([".".as_ref(), name, ".".as_ref()]),
+            mark: path.with_file_name(mark),
             path,
         })
     }
 
     /// Writes a temporary file that can take the file's place. `None` if the file has that content and mode already.
-    pub(crate) fn stage(&self, text: &str, mode: Option<u32>) -> io::Result<Option<TempPath>> {
+    pub(crate) fn stage(&self, text: &str, mode: Option<u32>) -> io::Result<Option<Staged>> {
         let old = self.metadata()?;
         let old_mode = old.as_ref().map(|it| it.mode() & PERMISSION_BITS);
         let mode = mode.or(old_mode);
@@ -56,44 +52,31 @@ impl Destination {
             return Ok(None);
         }
         // A secret is not readable for others before the file has its owner.
-        let first_mode = Permissions::from_mode(mode.map_or(NEW_MODE, |_| 0o600));
-        let mut builder = tempfile::Builder::new();
-        builder.prefix(&self.hidden).suffix(".tmp");
-        let mut new = builder
-            .permissions(first_mode)
-            .tempfile_in(&self.directory)?;
-        new.write_all(text.as_bytes())?;
+        let new = Draft::new(&self.path, mode.map_or(NEW_MODE, |_| PRIVATE))?;
+        new.file().write_all(text.as_bytes())?;
         if let Some(old) = &old {
-            access::copy(&self.path, old, new.as_file())?;
+            access::copy(&self.path, old, new.file())?;
         }
         if let Some(mode) = mode {
-            new.as_file()
-                .set_permissions(Permissions::from_mode(mode))?;
+            new.file().set_permissions(Permissions::from_mode(mode))?;
         }
-        sync_all(new.as_file())?;
-        Ok(Some(new.into_temp_path()))
+        new.sync().map(Some)
     }
 
     /// Puts a staged file in place, and marks a reload as due if `reloads`.
-    pub(crate) fn replace(&self, new: TempPath, reloads: bool) -> io::Result<()> {
+    pub(crate) fn replace(&self, new: Staged, reloads: bool) -> io::Result<()> {
         if reloads && !self.is_reload_due() {
-            File::create_new(self.mark())?;
+            File::create_new(&self.mark)?;
         }
-        new.persist(&self.path)?;
-        sync_dir(&self.directory)
+        new.commit()
     }
 
     pub(crate) fn is_reload_due(&self) -> bool {
-        self.mark().symlink_metadata().is_ok()
+        self.mark.symlink_metadata().is_ok()
     }
 
     pub(crate) fn reloaded(&self) -> io::Result<()> {
-        fs::remove_file(self.mark())
-    }
-
-    fn mark(&self) -> PathBuf {
-        let name = OsString::from_iter([self.hidden.as_os_str(), "reload".as_ref()]);
-        self.directory.join(name)
+        fs::remove_file(&self.mark)
     }
 
     fn metadata(&self) -> io::Result<Option<Metadata>> {

@@ -111,7 +111,7 @@ impl Output {
         };
         if let Some(check) = &self.check {
             check
-                .run(Some(staged.as_os_str()))
+                .run(Some(staged.path().as_os_str()))
                 .await
                 .map_err(Error::Check)?;
         }

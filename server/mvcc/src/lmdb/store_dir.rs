@@ -5,9 +5,11 @@
 //! points to the old environment or the new one. Other `env-` directories are left over from a crash; the next start
 //! removes them. An environment is never removed while `CURRENT` may point to it, now or after a power cut.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
+
+use keystead_atomic_file::{DEFAULT_MODE, Draft, Staged};
 
 use super::env::{EnvNumber, Environment, sync_dir};
 use crate::StorageError;
@@ -71,28 +73,28 @@ fn new_or_missing(dir: &Path) -> Result<Pointer, StorageError> {
 /// [`FlushError::Full`] and [`FlushError::Abandoned`]: `CURRENT` names `old`, also after a power cut.
 /// [`FlushError::Storage`]: it may name either, so both are kept and neither may be written.
 pub(crate) fn switch(dir: &Path, old: EnvNumber, new: &Environment) -> Result<(), FlushError> {
-    switch_by(dir, old, new, rename_into_place)
+    switch_by(dir, old, new, |staged| Ok(staged.commit()?))
 }
 
 fn switch_by(
     dir: &Path,
     old: EnvNumber,
     new: &Environment,
-    mut rename: impl FnMut(&Path) -> Result<(), StorageError>,
+    mut rename: impl FnMut(Staged) -> Result<(), StorageError>,
 ) -> Result<(), FlushError> {
     let abandon = |error: StorageError| {
         // If this fails, the next start removes the file.
         let _ = fs::remove_file(dir.join(POINTER_TMP));
         FlushError::in_copy(error)
     };
-    write_temporary(dir, new.number()).map_err(abandon)?;
-    let Err(error) = rename(dir) else {
+    let staged = write_temporary(dir, new.number()).map_err(abandon)?;
+    let Err(error) = rename(staged) else {
         new.keep();
         return Ok(());
     };
     // A rename that fails for lack of space has no effect. After any other error, the change must be undone.
     let is_untouched = matches!(error, StorageError::Full) && dir.join(POINTER_TMP).exists();
-    let mut undo = || write_temporary(dir, old).and_then(|()| rename(dir));
+    let mut undo = || write_temporary(dir, old).and_then(&mut rename);
     if is_untouched || failpoint!(RemoveNamedCopy) || undo().is_ok() {
         return Err(abandon(error));
     }
@@ -103,22 +105,16 @@ fn switch_by(
 
 /// Makes `number` the environment of a store that has none yet. The change is durable on return.
 pub(crate) fn write(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
-    write_temporary(dir, number)?;
-    rename_into_place(dir)
+    Ok(write_temporary(dir, number)?.commit()?)
 }
 
 /// Writes `CURRENT` under its temporary name and syncs the directory.
-pub(crate) fn write_temporary(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
-    let mut file = File::create(dir.join(POINTER_TMP))?;
-    writeln!(file, "{}", number.name())?;
-    keystead_platform::sync_all(&file)?;
-    sync_dir(dir)
-}
-
-/// Renames the temporary file to `CURRENT` and syncs the directory.
-pub(crate) fn rename_into_place(dir: &Path) -> Result<(), StorageError> {
-    fs::rename(dir.join(POINTER_TMP), dir.join(POINTER))?;
-    sync_dir(dir)
+pub(crate) fn write_temporary(dir: &Path, number: EnvNumber) -> Result<Staged, StorageError> {
+    let draft = Draft::kept_at(&dir.join(POINTER_TMP), &dir.join(POINTER), DEFAULT_MODE)?;
+    writeln!(draft.file(), "{}", number.name())?;
+    let staged = draft.sync()?;
+    sync_dir(dir)?;
+    Ok(staged)
 }
 
 /// Removes what a crash has left: environments other than `current`, and temporary files.
@@ -181,8 +177,8 @@ mod tests {
             write(dir, old.number()).expect("written");
             new.retire();
             let mut renames = 0;
-            let switched = switch_by(dir, old.number(), &new, |dir| {
-                rename_into_place(dir)?;
+            let switched = switch_by(dir, old.number(), &new, |staged| {
+                staged.commit()?;
                 renames += 1;
                 (renames > failures).then_some(()).ok_or(StorageError::Full)
             });

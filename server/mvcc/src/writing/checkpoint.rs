@@ -15,6 +15,8 @@ use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
+use keystead_atomic_file::{DEFAULT_MODE, Draft};
+
 use super::checkpoint_state::{Checkpoints, PartialCheckpoint, WrittenCheckpoint};
 use super::flush::Flusher;
 use crate::StorageError;
@@ -110,6 +112,7 @@ impl Flusher {
         self.checkpoints.waiting = Some(WrittenCheckpoint {
             revision: writing.revision,
             depends_on,
+            staged: writing.draft.sync()?,
         });
         self.replace_checkpoint()?;
         AtomicCounters::add(&self.shared.counters.checkpoints, 1);
@@ -120,10 +123,12 @@ impl Flusher {
         let revision = self.durable.revision;
         self.checkpoints.waiting = None;
         self.checkpoints.rows_since = 0;
+        let [path, target] =
+            [INDEX_CHECKPOINT_TMP, INDEX_CHECKPOINT].map(|it| self.shared.dir.join(it));
         Ok(PartialCheckpoint {
             revision,
             frames: Checkpoint::new(revision),
-            file: File::create(self.shared.dir.join(INDEX_CHECKPOINT_TMP))?,
+            draft: Draft::kept_at(&path, &target, DEFAULT_MODE)?,
         })
     }
 
@@ -138,12 +143,11 @@ impl Flusher {
             let newest = state.index.newest();
             drop(state);
             if frames.len() >= CHUNK_BYTES.min(left_bytes) || !more {
-                pacer.write_synced(&writing.file, &frames)?;
+                pacer.write_synced(writing.draft.file(), &frames)?;
                 left_bytes = left_bytes.saturating_sub(frames.len());
                 frames.clear();
             }
             if !more {
-                keystead_platform::sync_all(&writing.file)?;
                 return Ok(Some(newest));
             }
         }
@@ -160,9 +164,7 @@ impl Flusher {
         else {
             return Ok(());
         };
-        let dir = &self.shared.dir;
-        fs::rename(dir.join(INDEX_CHECKPOINT_TMP), dir.join(INDEX_CHECKPOINT))?;
-        sync_dir(dir)?;
+        waiting.staged.commit()?;
         self.checkpoints.in_use = waiting.revision;
         Ok(())
     }

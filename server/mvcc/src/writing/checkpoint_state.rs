@@ -1,6 +1,6 @@
 //! What the flusher remembers about index checkpoints between two calls.
 
-use std::fs::File;
+use keystead_atomic_file::{Draft, Staged};
 
 use crate::index::Checkpoint;
 
@@ -52,7 +52,7 @@ impl Checkpoints {
 pub(crate) struct PartialCheckpoint {
     pub revision: i64,
     pub frames: Checkpoint,
-    pub file: File,
+    pub draft: Draft,
 }
 
 /// A written checkpoint that is not in use yet.
@@ -60,4 +60,5 @@ pub(crate) struct WrittenCheckpoint {
     pub revision: i64,
     /// The revision that must be durable before the checkpoint may be used.
     pub depends_on: i64,
+    pub staged: Staged,
 }

@@ -5,7 +5,8 @@ use std::io::{self, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
 
-use keystead_platform::{overwrite_in_place, sync_all, sync_dir};
+use keystead_atomic_file::{Draft, PRIVATE};
+use keystead_platform::{overwrite_in_place, sync_dir};
 use rustix::fs::{FlockOperation, flock};
 
 use super::error::DataDirError;
@@ -51,17 +52,9 @@ fn make_level_by_level(path: &Path) -> io::Result<bool> {
 
 /// Writes the file `name` in `subdir` atomically and durably: the synced file `draft` is renamed.
 pub(super) fn replace(subdir: &Path, draft: &str, name: &str, text: &str) -> io::Result<()> {
-    let draft = subdir.join(draft);
-    let mut file = OpenOptions::new()
-        .create(true)
-        .truncate(true)
-        .write(true)
-        .mode(0o600)
-        .open(&draft)?;
-    file.write_all(text.as_bytes())?;
-    sync_all(&file)?;
-    fs::rename(draft, subdir.join(name))?;
-    sync_dir(subdir)
+    let draft = Draft::kept_at(&subdir.join(draft), &subdir.join(name), PRIVATE)?;
+    draft.file().write_all(text.as_bytes())?;
+    draft.sync()?.commit()
 }
 
 /// Whether there is a file, a directory or a link of this name. An error is not taken for absence.

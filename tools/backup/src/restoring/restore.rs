@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use keystead_atomic_file::{Draft, PRIVATE};
 use keystead_server::snapshot::{Origin, Replay, ReplayError};
-use tempfile::NamedTempFile;
 
 use super::on_thread;
 use super::replayer::{Ended, Limit, Reading, Replayer};
@@ -172,12 +172,11 @@ pub(super) async fn replay(
 }
 
 /// A private file beside `path`, which must not exist.
-fn draft(path: &Path) -> io::Result<NamedTempFile> {
+fn draft(path: &Path) -> io::Result<Draft> {
     if path.symlink_metadata().is_ok() {
         return Err(io::Error::new(io::ErrorKind::AlreadyExists, "it exists"));
     }
-    let path = std::path::absolute(path)?;
-    NamedTempFile::new_in(path.parent().unwrap_or(&path))
+    Draft::new(path, PRIVATE)
 }
 
 fn save(
@@ -185,16 +184,13 @@ fn save(
     origin: Origin,
     path: &Path,
 ) -> io::Result<keystead_server::snapshot::Restored> {
-    let mut draft = draft(path)?;
+    let draft = draft(path)?;
     let saved = replay
-        .save(origin, &mut draft)
+        .save(origin, &mut draft.file())
         .map_err(|error| match error {
             ReplayError::Io(error) => error,
             other => io::Error::other(other),
         })?;
-    keystead_platform::sync_all(draft.as_file())?;
-    let dir = draft.path().with_file_name("");
-    draft.persist_noclobber(path)?;
-    keystead_platform::sync_dir(&dir)?;
+    draft.sync()?.commit_new()?;
     Ok(saved)
 }
