@@ -14,10 +14,11 @@ use crate::counters::AtomicCounters;
 use crate::hashing::compaction_hash::{HashedRows, KeptHashes};
 use crate::index::Index;
 use crate::lmdb::durable_state::{DurableError, DurableState, FORMAT};
-use crate::lmdb::env::{EnvNumber, Environment, Snapshot, sync_dir};
+use crate::lmdb::env::{DATA_FILE, EnvNumber, Environment, Snapshot, sync_dir};
 use crate::lmdb::long_read::LongReads;
 use crate::lmdb::page_cache::PageCache;
 use crate::lmdb::store_dir::{self, Pointer};
+use crate::lmdb::truncation;
 use crate::recent_rows::RecentRows;
 use crate::shared::{Shared, State};
 use crate::writing::checkpoint;
@@ -109,6 +110,7 @@ impl Store {
             Pointer::Missing => return Err(OpenError::NotAStore(dir.to_owned())),
             Pointer::Broken => return Err(OpenError::BrokenPointer(dir.join("CURRENT"))),
         };
+        truncation::check(&dir.join(number.name()).join(DATA_FILE)).map_err(failed)?;
         // The last process may have renamed `CURRENT` and ended before its sync. A power cut must not undo that any more.
         sync_dir(dir).map_err(failed)?;
         store_dir::remove_leftovers(dir, number).map_err(failed)?;

@@ -23,6 +23,21 @@ pub enum StorageError {
     /// LMDB reported an error.
     #[error("LMDB: {0}")]
     Lmdb(String),
+    /// LMDB found a page that does not fit into its tree.
+    #[error(
+        "a page of the store is damaged ({0}). Restore the member's data from a snapshot or its peers"
+    )]
+    DamagedPage(String),
+    /// The data file lacks pages that are in use.
+    #[error(
+        "{file} is truncated: it ends after {size_bytes} bytes. Restore the member's data from a snapshot or its peers"
+    )]
+    Truncated {
+        /// The data file.
+        file: PathBuf,
+        /// Its size.
+        size_bytes: u64,
+    },
     /// An entry of a small table is damaged.
     #[error(
         "an entry of table {table} in {dir} is damaged. Restore the member's data from a snapshot or its peers"
@@ -39,6 +54,12 @@ impl From<heed::Error> for StorageError {
     fn from(error: heed::Error) -> Self {
         match error {
             heed::Error::Mdb(MdbError::MapFull) => Self::Full,
+            heed::Error::Mdb(
+                cause @ (MdbError::Corrupted
+                | MdbError::PageNotFound
+                | MdbError::Invalid
+                | MdbError::CursorFull),
+            ) => Self::DamagedPage(cause.to_string()),
             heed::Error::Io(error) => error.into(),
             other => Self::Lmdb(other.to_string()),
         }

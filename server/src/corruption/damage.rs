@@ -1,5 +1,5 @@
-//! Raises the alarm CORRUPT for this member when a read finds a row whose checksum is wrong. The
-//! read itself fails.
+//! Raises the alarm CORRUPT for this member when a read finds a wrong checksum or a damaged page.
+//! The read itself fails.
 
 use std::time::Duration;
 

@@ -119,7 +119,7 @@ fn operations(member: &LocalMember, calls: &[Arc<ShardCalls>], families: &mut Fa
         ),
         (
             "keystead_damaged_reads_total",
-            "Reads of rows whose checksum was wrong. The member's data must be replaced.",
+            "Reads that found a wrong checksum or a damaged page. The member's data must be replaced.",
             store.damaged_reads,
         ),
     ] {

@@ -32,6 +32,7 @@ pub struct Disk {
     next: u64,
     operations: u64,
     fault: Option<Fault>,
+    pub(crate) failed_syncs_drop_pages: bool,
     pub(crate) census: Census,
 }
 
@@ -73,6 +74,7 @@ impl Default for Disk {
             next: ROOT + 1,
             operations: 0,
             fault: None,
+            failed_syncs_drop_pages: false,
             census: Census::default(),
         }
     }
@@ -183,7 +185,14 @@ impl Disk {
         if let Node::Dir(_) = self.node(ino)? {
             self.census.syncs_directory(self.operations);
         }
-        self.count()?;
+        if let Err(errno) = self.count() {
+            if self.failed_syncs_drop_pages
+                && let Ok(file) = self.file(ino)
+            {
+                file.dirty.clear();
+            }
+            return Err(errno);
+        }
         match self.nodes.get_mut(&ino).ok_or(Errno::ENOENT)? {
             Node::File(file) => file.sync(),
             Node::Dir(dir) => dir.sync(),
@@ -396,6 +405,21 @@ mod tests {
             ];
             assert_eq!(found.iter().filter(|found| **found == Ok(ino)).count(), 1);
         }
+    }
+
+    #[test]
+    fn a_second_sync_does_not_save_dropped_pages() {
+        let (mut disk, ino) = disk_with_synced_file();
+        disk.failed_syncs_drop_pages = true;
+        disk.write(ino, 0, &[2; 2048], false).expect("written");
+        disk.fail(Some(Fault {
+            after: 0,
+            errno: Errno::EIO,
+            lasting: false,
+        }));
+        assert!(disk.sync(ino).is_err() && disk.sync(ino).is_ok());
+        disk.cut(&mut SmallRng::seed_from_u64(0));
+        assert_eq!(disk.file(ino).expect("there").content, [1; 2048]);
     }
 
     #[test]

@@ -76,6 +76,11 @@ impl LossyFs {
         self.disk.lock().fail(fault);
     }
 
+    /// Lets a failed sync mark the file's pages as clean, as Linux does. They stay readable, but no later sync saves them.
+    pub fn drop_pages_of_failed_syncs(&self) {
+        self.disk.lock().failed_syncs_drop_pages = true;
+    }
+
     /// Delays every sync, also those that wait already. Other operations are not delayed, even during a sync.
     pub fn slow_syncs(&self, delay: Duration) {
         self.sync_millis

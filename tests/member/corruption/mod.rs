@@ -21,6 +21,7 @@ use tonic::{Code, Status};
 const WRITTEN: &[u8] = b"as it was written";
 const ALTERED: &[u8] = b"as it was altered";
 const KEY: &str = "k";
+const DATA_FILE: &str = "member/store/env-00000001/data.mdb";
 
 /// Runs a test on a new cluster of three members of each of the [`kinds`].
 async fn on_each(arguments: &[&str], test: impl AsyncFn(&mut Cluster)) {
@@ -309,16 +310,27 @@ async fn a_corrupt_member_does_not_start_with_the_initial_check() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_row_with_a_wrong_checksum_is_refused_and_raises_an_alarm() {
+    expect_reported_damage(|_, data| alter_bytes(&data.join(DATA_FILE))).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_lost_page_is_refused_and_raises_an_alarm() {
+    expect_reported_damage(|_, data| {
+        let mut content = fs::read(data.join(DATA_FILE)).expect("the file is readable");
+        for page in content.chunks_mut(rustix::param::page_size()) {
+            if page.windows(WRITTEN.len()).any(|it| it == WRITTEN) {
+                page.fill(0);
+            }
+        }
+        fs::write(data.join(DATA_FILE), content).expect("the file is writable");
+    })
+    .await;
+}
+
+async fn expect_reported_damage(alter: fn(Kind, &Path)) {
     let mut cluster = Cluster::start(Kind::Keystead, 3, &[])
         .await
         .expect("Keystead is always built");
-    let alter = |_, data: &Path| {
-        let environments = fs::read_dir(data.join("member/store")).expect("a store");
-        let files = environments.map(|it| it.expect("readable").path().join("data.mdb"));
-        files
-            .filter(|it| it.exists())
-            .for_each(|it| alter_bytes(&it));
-    };
     let (other, altered, id) = alter_a_follower(&mut cluster, alter).await;
     cluster.member(altered).launch();
     cluster.ready().await;
@@ -329,6 +341,12 @@ async fn a_row_with_a_wrong_checksum_is_refused_and_raises_an_alarm() {
     let error = (refused.code(), refused.message());
     assert_eq!(error, (Code::DataLoss, "etcdserver: corrupt cluster"));
     expect_alarm(&cluster, other, id).await;
+    eventually("a line in the log", async || {
+        cluster.members()[altered]
+            .log()
+            .find("the store is damaged")
+    })
+    .await;
     assert_eq!(
         stored(&cluster, other)
             .await

@@ -4,6 +4,7 @@
 //! filled. LMDB's flag WRITEMAP must not be set, nor NOSYNC for a store in use: with them a crash can corrupt the data
 //! without notice.
 
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::ops::Bound;
@@ -31,7 +32,7 @@ type Database = heed::Database<'static, heed::types::Bytes, heed::types::Bytes>;
 
 const ENV_PREFIX: &str = "env-";
 /// LMDB's name for the data file.
-const DATA_FILE: &str = "data.mdb";
+pub(crate) const DATA_FILE: &str = "data.mdb";
 /// A temporary file that tests whether there is free space.
 const PROBE_FILE: &str = "room";
 /// What a commit writes beside its rows: branch pages and the list of free pages.
@@ -117,7 +118,7 @@ pub(crate) struct Environment {
     /// The size of the file's pages, which depends on the machine that created it. A change of one entry may write a whole page.
     page_bytes: u64,
     retired: AtomicBool,
-    /// How many damaged or missing rows were read.
+    /// How many reads have found damage.
     damaged_reads: AtomicU64,
 }
 
@@ -209,11 +210,37 @@ impl Environment {
             Some((crc, value)) if u32::from_be_bytes(*crc) == table_checksum(key, value) => {
                 Ok(value)
             }
-            _ => Err(StorageError::DamagedTable {
+            _ => Err(self.count_damage(StorageError::DamagedTable {
                 dir: self.dir.clone(),
                 table: key.first().copied().unwrap_or(0),
-            }),
+            })),
         }
+    }
+
+    /// Converts an error of LMDB, and counts it if it means damage.
+    fn error(&self, error: heed::Error) -> StorageError {
+        match error.into() {
+            damage @ StorageError::DamagedPage(_) => self.count_damage(damage),
+            other => other,
+        }
+    }
+
+    /// Like [`error`](Self::error), for an access to a row. A damaged page is then the same as a wrong checksum.
+    fn row_error(&self, error: heed::Error, revision: Revision) -> ReadError {
+        match self.error(error) {
+            StorageError::DamagedPage(_) => DamagedRow { revision }.into(),
+            other => other.into(),
+        }
+    }
+
+    /// The member raises the alarm CORRUPT when the count rises. Repeated damage is logged less and less often.
+    fn count_damage<E: Display>(&self, error: E) -> E {
+        let count = self.damaged_reads.fetch_add(1, Ordering::Relaxed) + 1;
+        if count.is_power_of_two() {
+            let file = self.dir.join(DATA_FILE);
+            tracing::error!(%error, file = %file.display(), count, "the store is damaged");
+        }
+        error
     }
 
     /// The environment's directory.
@@ -226,7 +253,7 @@ impl Environment {
         self.number
     }
 
-    /// How many damaged or missing rows were read.
+    /// How many reads have found damage.
     pub(crate) fn damaged_reads(&self) -> u64 {
         self.damaged_reads.load(Ordering::Relaxed)
     }
@@ -340,22 +367,23 @@ impl Snapshot {
         revision: Revision,
         admit: impl FnOnce(usize) -> Result<(), ReadError>,
     ) -> Result<Option<Row>, ReadError> {
-        let key = row::revision_key(revision);
-        let value = self
-            .env
-            .history
-            .get(&self.txn, &key)
-            .map_err(StorageError::from)?;
+        let value = self.stored(revision)?;
         admit(value.map_or(0, <[u8]>::len))?;
         let row = value.map(|value| Row::decode(revision, value)).transpose();
         row.map_err(|_| self.damaged(revision))
     }
 
     /// The stored size of a row, 0 if there is none. A large row's own pages are not touched.
-    pub(crate) fn row_bytes(&self, revision: Revision) -> Result<usize, StorageError> {
-        let key = row::revision_key(revision);
-        let value = self.env.history.get(&self.txn, &key)?;
-        Ok(value.map_or(0, <[u8]>::len))
+    pub(crate) fn row_bytes(&self, revision: Revision) -> Result<usize, ReadError> {
+        Ok(self.stored(revision)?.map_or(0, <[u8]>::len))
+    }
+
+    fn stored(&self, revision: Revision) -> Result<Option<&[u8]>, ReadError> {
+        let found = self
+            .env
+            .history
+            .get(&self.txn, &row::revision_key(revision));
+        found.map_err(|error| self.env.row_error(error, revision))
     }
 
     /// The pages of the history. `None` if there are none or they cannot be found.
@@ -367,8 +395,7 @@ impl Snapshot {
 
     /// Counts a damaged or missing row and returns the error for it.
     pub(crate) fn damaged(&self, revision: Revision) -> ReadError {
-        self.env.damaged_reads.fetch_add(1, Ordering::Relaxed);
-        DamagedRow { revision }.into()
+        self.env.count_damage(DamagedRow { revision }).into()
     }
 
     /// Calls `each` for the rows from `from` to main revision `upto`, in order, until it returns false.
@@ -381,11 +408,9 @@ impl Snapshot {
         if from.main > upto {
             return Ok(());
         }
-        let (first, last) = (
-            row::revision_key(from),
-            row::revision_key(Revision::new(upto, u32::MAX)),
-        );
-        let range = (Bound::Included(&first[..]), Bound::Included(&last[..]));
+        let first = row::revision_key(from);
+        // With an upper bound, an invalid key from a damaged page could pass for the end of the range.
+        let range = (Bound::Included(&first[..]), Bound::Unbounded);
         let mut before = None;
         let mut ahead = ScanAhead::new(upto);
         for found in self
@@ -394,9 +419,13 @@ impl Snapshot {
             .range(&self.txn, &range)
             .map_err(StorageError::from)?
         {
-            let (key, value) = found.map_err(StorageError::from)?;
-            let key = key.try_into().map_err(|_| self.damaged(from))?;
+            let next = before.map_or(from, Revision::next);
+            let (key, value) = found.map_err(|error| self.env.row_error(error, next))?;
+            let key = key.try_into().map_err(|_| self.damaged(next))?;
             let revision = row::revision_of(key);
+            if revision.main > upto {
+                break;
+            }
             // A damaged branch page may lead to an intact row of another revision.
             if before.replace(revision).is_some_and(|it| it >= revision) {
                 return Err(self.damaged(revision));
@@ -417,7 +446,7 @@ impl Snapshot {
             .env
             .meta
             .get(&self.txn, DURABLE_KEY)
-            .map_err(StorageError::from)?;
+            .map_err(|error| self.env.error(error))?;
         bytes.map(DurableState::decode).transpose()
     }
 
@@ -425,9 +454,14 @@ impl Snapshot {
     pub(crate) fn table(&self, table: Table) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
         let prefix = [table.0];
         let mut entries = Vec::new();
-        for found in self.env.tables.prefix_iter(&self.txn, &prefix)? {
-            let (key, stored) = found?;
+        let range = (Bound::Included(&prefix[..]), Bound::Unbounded);
+        for found in self.env.tables.range(&self.txn, &range)? {
+            let (key, stored) = found.map_err(|error| self.env.error(error))?;
+            // The checksum comes first: a key from a damaged page must not pass for that of the next table.
             let value = self.env.checked_value(key, stored)?;
+            if !key.starts_with(&prefix) {
+                break;
+            }
             entries.push((
                 Bytes::copy_from_slice(&key[1..]),
                 Bytes::copy_from_slice(value),
@@ -443,7 +477,7 @@ impl Snapshot {
         mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
         for found in self.env.tables.iter(&self.txn)? {
-            let (key, stored) = found?;
+            let (key, stored) = found.map_err(|error| self.env.error(error))?;
             each(key, self.env.checked_value(key, stored)?)?;
         }
         Ok(())
@@ -502,12 +536,11 @@ impl WriteTxn<'_> {
     }
 
     /// Removes the row of `revision`. Returns whether it existed.
-    pub(crate) fn remove(&mut self, revision: Revision) -> Result<bool, StorageError> {
+    pub(crate) fn remove(&mut self, revision: Revision) -> Result<bool, ReadError> {
         self.touched_bytes += self.env.page_bytes;
-        Ok(self
-            .env
-            .history
-            .delete(&mut self.txn, &row::revision_key(revision))?)
+        let key = row::revision_key(revision);
+        let removed = self.env.history.delete(&mut self.txn, &key);
+        removed.map_err(|error| self.env.row_error(error, revision))
     }
 
     /// Writes or removes a table entry, given its stored key.

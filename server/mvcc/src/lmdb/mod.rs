@@ -7,3 +7,4 @@ pub(crate) mod page_cache;
 pub(crate) mod page_tree;
 pub(crate) mod read_ahead;
 pub(crate) mod store_dir;
+pub(crate) mod truncation;

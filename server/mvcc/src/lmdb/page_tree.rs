@@ -3,15 +3,18 @@
 //! LMDB can locate a row only by accessing one page after another. So this file reads the tree itself, level by
 //! level, and asks for all pages of a level before it waits for the first. It reads the file, not the map, and what it
 //! finds is only advice: if a page is damaged or LMDB's layout changes, reads are slower and stay correct.
+//! [`crate::lmdb::truncation`] reads the tree of free pages here too.
 //!
 //! ```text
 //! tree     unused 4 | flags 2 | depth 2 | branch pages 8 | leaf pages 8 | overflow pages 8 | entries 8 | root page 8
 //! page     number 8 | unused 2 | flags 2 | end of the offsets 2 | unused 2 | offsets of the nodes, 2 each
 //! branch   child page 6 | key length 2 | key                    the first node's key is empty
 //! leaf     value length 4 | flags 2 | key length 2 | key | value, or its first overflow page 8
+//! free     count 8 | page numbers, 8 each                       a value in the tree of free pages
 //! ```
 //! Numbers are little-endian, as are all supported machines.
 
+use std::collections::HashSet;
 use std::fs::File;
 use std::ops::RangeInclusive;
 use std::os::unix::fs::FileExt as _;
@@ -195,6 +198,47 @@ impl<'a> PageTree<'a> {
         Some(runs)
     }
 
+    /// The pages from `end` on that the tree of free pages lists. `None` if the tree is damaged or not wholly before `end`.
+    pub(crate) fn free_pages_from(&self, end: u64) -> Option<HashSet<u64>> {
+        let mut buffer = vec![0; self.page_bytes as usize];
+        let mut level = HashSet::from([self.root]);
+        for _ in 1..self.depth {
+            for branch in std::mem::take(&mut level) {
+                for node in self.nodes(branch, BRANCH_PAGE, &mut buffer)? {
+                    level.insert(number(node.header, 0, 6)?);
+                }
+            }
+        }
+        let mut free = HashSet::new();
+        for leaf in level {
+            for node in self.nodes(leaf, LEAF_PAGE, &mut buffer)? {
+                let list = self.value(&node, end)?;
+                for index in 1..=number(&list, 0, 8)? as usize {
+                    let page = number(&list, 8 * index, 8)?;
+                    if page >= end {
+                        free.insert(page);
+                    }
+                }
+            }
+        }
+        Some(free)
+    }
+
+    /// The value of a leaf's node, if it lies before the page `end`.
+    fn value(&self, node: &Node<'_>, end: u64) -> Option<Vec<u8>> {
+        let size_bytes = number(node.header, 0, 4)?;
+        if number(node.header, 4, 2)? & OVERFLOW_NODE == 0 {
+            return Some(node.rest.get(..size_bytes as usize)?.to_vec());
+        }
+        let offset = number(node.rest, 0, 8)?.min(end) * self.page_bytes + PAGE_HEADER_BYTES as u64;
+        if offset + size_bytes > end * self.page_bytes {
+            return None;
+        }
+        let mut value = vec![0; size_bytes as usize];
+        self.file.read_exact_at(&mut value, offset).ok()?;
+        Some(value)
+    }
+
     /// Reads a page of the given kind.
     fn nodes<'b>(&self, page: u64, kind: u64, buffer: &'b mut [u8]) -> Option<Vec<Node<'b>>> {
         let offset = page.checked_mul(self.page_bytes)?;
@@ -229,7 +273,7 @@ impl<'a> PageTree<'a> {
 }
 
 /// The number of `len` bytes at `at`.
-fn number(bytes: &[u8], at: usize, len: usize) -> Option<u64> {
+pub(super) fn number(bytes: &[u8], at: usize, len: usize) -> Option<u64> {
     let mut number = [0; 8];
     number[..len].copy_from_slice(bytes.get(at..at + len)?);
     Some(u64::from_le_bytes(number))

@@ -112,7 +112,7 @@ impl Scan<'_> {
     /// The size of the rows of `revisions`: that of their payloads, and up to 17 bytes more for each. It reads no value.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] and [`ReadError::Storage`].
+    /// [`ReadError::Compacted`], [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn size_bytes(&self, revisions: &[Revision]) -> Result<usize, ReadError> {
         let mut bytes = 0;
         for some in revisions.chunks(KEYS_PER_LOCK) {

@@ -27,7 +27,7 @@ impl Store {
     /// it calls `goes_on`. Returns false if that callback stopped the scan. It may wait for the disk.
     ///
     /// # Errors
-    /// [`ReadError::Storage`].
+    /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn version_sizes(
         &self,
         key: &[u8],

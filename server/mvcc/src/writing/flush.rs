@@ -154,14 +154,20 @@ impl Flusher {
     }
 
     /// Runs a transaction, and runs it again after an I/O error. LMDB reports a full disk as an I/O error too, and
-    /// other files may have been deleted since. It also runs again if it lacked space that long reads have kept. A failed
-    /// transaction leaves nothing behind.
+    /// other files may have been deleted since. It also runs again if it lacked space that long reads have kept.
+    ///
+    /// After a failed sync the kernel may drop the written pages, so a second sync alone would prove nothing. The retry
+    /// does not depend on them: no meta page refers to the failed transaction, and the new one writes all its pages again
+    /// from the rows in memory. If the write of the meta page itself failed, LMDB refuses the retry.
     pub(crate) fn retry_once<T>(
         &mut self,
         transaction: impl Fn(&mut Self) -> Result<T, FlushError>,
     ) -> Result<T, FlushError> {
         match transaction(self) {
-            Err(FlushError::Storage(StorageError::Io(_))) => transaction(self),
+            Err(FlushError::Storage(StorageError::Io(error))) => {
+                tracing::warn!(%error, "could not write or sync the store; writing the transaction again");
+                transaction(self)
+            }
             Err(FlushError::Full) if self.take_space_from_long_reads() => transaction(self),
             done => done,
         }

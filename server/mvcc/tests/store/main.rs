@@ -3,6 +3,7 @@
 mod compaction;
 mod compaction_hashes;
 mod copies;
+mod damaged_pages;
 mod defragmentation;
 mod durability;
 mod full_map;

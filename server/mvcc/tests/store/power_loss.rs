@@ -97,3 +97,49 @@ fn a_first_start_interrupted_by_a_power_failure_can_be_repeated() {
         });
     }
 }
+
+#[test]
+fn a_flush_that_is_retried_after_an_io_error_is_logged_and_needs_no_dropped_page() {
+    let at = tempfile::tempdir().expect("a directory");
+    let mut outcomes = Vec::new();
+    for after in 0.. {
+        let disk = LossyFs::default();
+        disk.drop_pages_of_failed_syncs();
+        let log = tempfile::NamedTempFile::new().expect("a file");
+        let logger = tracing_subscriber::fmt().with_writer(log.reopen().expect("opens"));
+        let _logging = tracing::subscriber::set_default(logger.finish());
+        let flush = || {
+            let mut opened = Store::open(at.path(), &tiny()).expect("a new store");
+            flush_one(&mut opened, b"first", 1);
+            let mut txn = opened.writer.begin();
+            txn.put(b"second", &[7; 20_000], 0);
+            txn.commit();
+            opened.writer.seal(2, Bytes::new());
+            let failing = disk.operations() + after;
+            disk.fail(Some(Fault {
+                after,
+                errno: Errno::EIO,
+                lasting: false,
+            }));
+            (opened.flusher.flush(2).is_ok(), disk.operations() > failing)
+        };
+        let Some((is_flushed, was_hit)) = mounted(&disk, &at, flush) else {
+            return;
+        };
+        if !was_hit {
+            break;
+        }
+        let log = std::fs::read_to_string(&log).expect("readable");
+        assert!(log.contains("(os error 5)"), "operation {after}: {log}");
+        disk.cut(after);
+        mounted(&disk, &at, || {
+            let store = Store::open(at.path(), &tiny()).expect("opens").store;
+            assert!(holds(&store, b"first"), "operation {after}");
+            assert!(holds(&store, b"second") || !is_flushed, "operation {after}");
+        });
+        outcomes.push(is_flushed);
+    }
+    // The writes of the pages and their sync are retried. The write of the meta page is not.
+    outcomes.dedup();
+    assert_eq!(outcomes, [true, false]);
+}

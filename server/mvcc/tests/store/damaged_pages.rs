@@ -1,0 +1,129 @@
+//! Damage to the data file that no checksum covers: lost pages and truncation.
+
+use std::fs;
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use keystead_mvcc::{
+    FlushError, OpenError, Opened, Options, Query, Read, ReadError, StorageError, Store, Table,
+};
+use tempfile::TempDir;
+
+use crate::harness::{Harness, named, store_dir};
+
+const KEYS: usize = 40;
+
+/// A closed store with several pages of rows and of table entries, compacted up to its last revision.
+struct Closed {
+    dir: TempDir,
+    file: PathBuf,
+    intact: Vec<u8>,
+    position: u64,
+}
+
+impl Closed {
+    fn new() -> Closed {
+        let mut harness = Harness::new(Options::default());
+        let value = "v".repeat(rustix::param::page_size() / 8);
+        for number in 0..KEYS {
+            harness.set(
+                Table(1),
+                format!("lease{number:02}").as_bytes(),
+                Some(value.as_bytes()),
+            );
+            harness.put(&format!("key{number:02}"), &value);
+        }
+        harness.compact_entry(harness.model.revision());
+        harness.flush(0);
+        harness.compact_physically();
+        assert!(harness.flusher.checkpoint().expect("written").in_use);
+        let file = store_dir(harness.dir.path()).join("env-00000001/data.mdb");
+        Closed {
+            intact: fs::read(&file).expect("readable"),
+            file,
+            position: harness.model.position,
+            dir: harness.dir,
+        }
+    }
+
+    fn open_with(&self, content: &[u8]) -> Result<Opened, OpenError> {
+        fs::write(&self.file, content).expect("written");
+        Store::open(&store_dir(self.dir.path()), &Options::default())
+    }
+
+    /// Opens the store with zeros in the pages that contain `text`.
+    fn open_without(&self, text: &[u8]) -> Opened {
+        let mut content = self.intact.clone();
+        for page in content.chunks_mut(rustix::param::page_size()) {
+            if page.windows(text.len()).any(|it| it == text) {
+                page.fill(0);
+            }
+        }
+        self.open_with(&content)
+            .expect("the start does not read it")
+    }
+}
+
+fn read(store: &Store, key: &[u8]) -> Result<usize, &'static str> {
+    let query = Query {
+        key,
+        ..Query::default()
+    };
+    named(store.read(&query)).map(|page| page.rows.len())
+}
+
+#[test]
+fn a_lost_page_counts_as_damage_for_reads_hashes_and_compaction() {
+    let closed = Closed::new();
+    let Opened {
+        store,
+        mut writer,
+        mut flusher,
+        ..
+    } = closed.open_without(b"key00");
+    assert_eq!(read(&store, b"key20"), Ok(1));
+    assert_eq!(read(&store, b"key00"), Err("corrupt"));
+    assert_eq!(named(store.hash_kv(0)), Err("corrupt"));
+    assert_eq!(
+        named(store.version_sizes(b"key00", b"key01", |_| (), || true)),
+        Err("corrupt")
+    );
+    assert_eq!(store.counters().damaged_reads, 3);
+
+    let mut txn = writer.begin();
+    txn.put(b"key00", b"new", 0);
+    let revision = txn.commit();
+    writer.compact(revision).expect("compacted");
+    writer.seal(closed.position + 1, Bytes::new());
+    flusher.flush(closed.position + 1).expect("flushed");
+    // Any other error would stop the member, again after each start.
+    assert!(matches!(
+        flusher.compact_step(),
+        Err(FlushError::Corrupt(_))
+    ));
+}
+
+#[test]
+fn a_lost_page_of_a_table_counts_as_damage() {
+    let closed = Closed::new();
+    let store = closed.open_without(b"lease00").store;
+    assert!(matches!(
+        store.table(Table(1)),
+        Err(ReadError::Storage(StorageError::DamagedPage(_)))
+    ));
+    assert_eq!(store.counters().damaged_reads, 1);
+}
+
+#[test]
+fn a_truncated_file_is_refused_and_left_as_it_is() {
+    let closed = Closed::new();
+    for size_bytes in (0..closed.intact.len()).step_by(rustix::param::page_size() / 2) {
+        let refusal = closed.open_with(&closed.intact[..size_bytes]).err();
+        let refusal = refusal.expect("a refusal").to_string();
+        assert!(
+            refusal.contains("data.mdb is truncated"),
+            "{size_bytes}: {refusal}"
+        );
+        assert_eq!(fs::read(&closed.file).expect("readable").len(), size_bytes);
+    }
+}
