@@ -108,6 +108,8 @@ pub struct Config {
     pub watch_progress_interval: Duration,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
+    /// Whether the member disarms its alarm NOSPACE when it has room again.
+    pub auto_disarm_nospace: bool,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
     /// How idle connections are checked with pings.
@@ -320,6 +322,7 @@ impl Default for Config {
             max_concurrent_streams: u32::MAX,
             watch_progress_interval: Duration::from_secs(600),
             auto_compaction: AutoCompaction::Off,
+            auto_disarm_nospace: false,
             reported_version: REPORTED_VERSION.into(),
             keepalive: Keepalive::default(),
             grpc_gateway: true,

@@ -15,6 +15,7 @@ macro_rules! failpoint {
 }
 
 pub mod auth;
+mod auto_disarm;
 pub mod budget;
 mod certificates;
 mod cluster;

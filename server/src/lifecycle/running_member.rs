@@ -54,7 +54,7 @@ use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
 use crate::watch::{HubQueue, Publisher, SharedEvents};
-use crate::{compactor, corruption, history_warning};
+use crate::{auto_disarm, compactor, corruption, history_warning};
 
 /// How long open calls may continue after the member was asked to stop.
 const DRAIN: Duration = Duration::from_secs(2);
@@ -441,6 +441,7 @@ fn start_background(
         auto_promotion::run(member.clone()).boxed(),
         member.certificates.clone().warn_in_time().boxed(),
         compactor::run(member.clone()).boxed(),
+        auto_disarm::run(member.clone()).boxed(),
         history_warning::run(member.clone()).boxed(),
         member.load.clone().run().boxed(),
         memory::trim().boxed(),

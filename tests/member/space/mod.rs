@@ -2,6 +2,7 @@
 //! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
 
 mod auto_defrag;
+mod auto_disarm;
 mod readers;
 
 use std::fs::File;

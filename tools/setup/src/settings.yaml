@@ -4,6 +4,8 @@ paths-from-this-file: true
 data-dir: data
 auto-compaction-mode: periodic
 auto-compaction-retention: 1h
+# After the store or the disk was full, writes resume as soon as every member has room.
+auto-disarm-nospace: true
 # The member turns authentication on before it serves a client. The user root has no password.
 require-auth: true
 # A member that joins as a learner requests its promotion when it has caught up.

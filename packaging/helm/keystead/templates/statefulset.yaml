@@ -93,6 +93,10 @@ spec:
             {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            {{- if not (contains "-auto-disarm-nospace" (join " " .Values.args)) }}
+            # Not a flag, because an image that does not know a flag refuses to start.
+            - { name: ETCD_AUTO_DISARM_NOSPACE, value: "true" }
+            {{- end }}
             # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
             - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }
             - { name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379" }

@@ -82,6 +82,11 @@ pub const FLAGS: &[Flag] = &[
         "How often to save the key index, for a fast restart",
     ),
     field(
+        "auto-disarm-nospace",
+        |config| &mut config.auto_disarm_nospace,
+        "Disarms the alarm NOSPACE when a tenth of the quota is free and the disk has room. Set it on all members",
+    ),
+    field(
         "auto-defrag",
         |config| &mut config.consensus.auto_defrag.enabled,
         "Defragments the store when at least half of its file has stayed free",

@@ -20,6 +20,8 @@ pub struct Metrics {
     pub turns: Activity,
     /// The commits of the store's transactions. Their size is limited, unlike that of a flush, so they measure the disk.
     pub commits: Histogram,
+    /// 1 while the reserves for a full disk and a full store are in place.
+    pub has_reserves: Gauge,
     /// Defragmentations.
     pub defragmentations: Histogram,
     /// 1 while the store is being defragmented.
@@ -52,6 +54,7 @@ impl Default for Metrics {
         Self {
             turns: Activity::default(),
             commits: Histogram::new(&COMMITS),
+            has_reserves: Gauge::default(),
             defragmentations: Histogram::new(&DEFRAGMENTATIONS),
             defragmenting: Gauge::default(),
             auto_defrag: AutoDefragCounts::default(),

@@ -164,7 +164,12 @@ pub fn start(
             options.wal_segment_bytes,
             purge_before.min(flushed),
         ),
-        space: Space::new(ballast, options.reserve_bytes, host.clone()),
+        space: Space::new(
+            ballast,
+            options.reserve_bytes,
+            host.clone(),
+            metrics.clone(),
+        ),
         options,
         store,
         wal,

@@ -7,12 +7,14 @@ use std::sync::Arc;
 use keystead_mvcc as mvcc;
 
 use super::host::Host;
+use super::metrics::Metrics;
 use crate::data_dir::Ballast;
 
 /// Watches the free space; see the module's documentation.
 pub(super) struct Space {
     ballast: Ballast,
     host: Arc<dyn Host>,
+    metrics: Arc<Metrics>,
     /// Whether a write failed for lack of space and none succeeded since.
     writes_fail: bool,
     /// Whether space ran out and the reserves are not restored yet.
@@ -24,10 +26,16 @@ pub(super) struct Space {
 }
 
 impl Space {
-    pub(super) fn new(ballast: Ballast, min_free_bytes: u64, host: Arc<dyn Host>) -> Self {
+    pub(super) fn new(
+        ballast: Ballast,
+        min_free_bytes: u64,
+        host: Arc<dyn Host>,
+        metrics: Arc<Metrics>,
+    ) -> Self {
         let mut space = Self {
             ballast,
             host,
+            metrics,
             writes_fail: false,
             scarce: false,
             alarm_pending: false,
@@ -49,6 +57,7 @@ impl Space {
         let ballast = self.ballast.release();
         let reserve = flusher.open_reserve();
         self.scarce = true;
+        self.metrics.has_reserves.set(0);
         if !std::mem::replace(&mut self.writes_fail, true) {
             tracing::error!(
                 ballast,
@@ -72,6 +81,7 @@ impl Space {
     /// Checks the free space again without a write.
     pub(super) fn refresh(&mut self, flusher: &mvcc::Flusher) {
         let to_spare = self.reserve() && !flusher.reserve_is_open();
+        self.metrics.has_reserves.set(to_spare.into());
         // The alarm may have been raised before the last restart.
         self.scarce = !to_spare && (self.scarce || self.host.alarm_is_raised());
         // If an operator disarms the alarm while there is too little space, it must be raised again: the next writes would
