@@ -89,7 +89,7 @@ fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
 fn role(cluster: &Cluster, member: &Member) -> &'static str {
     match member.is_learner {
         true => "learner",
-        false if member.id == cluster.status.answer.leader => "leader",
+        false if cluster.leader() == Some(member.id) => "leader",
         false => "follower",
     }
 }
@@ -146,7 +146,7 @@ fn cluster_json(cluster: &Cluster) -> Value {
         "role": cluster.status.role.name(),
         "revision": status.header.revision,
         "compared_revision": cluster.compared_revision(),
-        "leader": (status.leader != 0).then(|| cluster.name_of(status.leader)),
+        "leader": cluster.leader().map(|id| cluster.name_of(id)),
         "alarms": Vec::from_iter(cluster.status.alarms.iter().map(|alarm| &alarm.kind)),
         "space": {
             "file_bytes": space.file_bytes,

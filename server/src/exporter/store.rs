@@ -74,6 +74,11 @@ fn contents(member: &LocalMember, families: &mut Families) {
             member.consensus.counters().log.bytes as f64,
         ),
         (
+            "keystead_history_fills_quota",
+            "1 if automatic compaction is off and history takes more of the quota than is free.",
+            member.metrics.history_fills_quota.get() as f64,
+        ),
+        (
             "keystead_index_bytes",
             "Memory used by the key index.",
             store.index_bytes() as f64,

@@ -14,7 +14,7 @@ mod slow_request;
 
 use std::sync::Arc;
 
-use keystead_metrics::{Histogram, SharedCounter, doubling};
+use keystead_metrics::{Gauge, Histogram, SharedCounter, doubling};
 
 use crate::lease::Lessor;
 use crate::rpc::Rpc;
@@ -48,6 +48,8 @@ pub struct Metrics {
     pub(crate) snapshots: Histogram,
     /// The ranges that got fewer keys than their limit because of the memory budget.
     pub(crate) shortened_pages: SharedCounter,
+    /// 1 while the member warns that history is filling the quota.
+    pub(crate) history_fills_quota: Gauge,
     /// The streams of backups and standbys.
     pub(crate) changes: ChangeStreams,
 }
@@ -69,6 +71,7 @@ impl Metrics {
             revision_hashes: Histogram::new(&HASHES),
             snapshots: Histogram::new(&SNAPSHOTS),
             shortened_pages: SharedCounter::default(),
+            history_fills_quota: Gauge::default(),
             changes: ChangeStreams::default(),
         }
     }

@@ -41,6 +41,16 @@ async fn the_history_of_one_key_is_named_and_warned_of_until_it_is_compacted() {
     assert!((5_900_000..5_910_000).contains(&history_bytes), "{seen}");
     logs(&server, &[WARNING, "status/heartbeat"]).await;
     assert!(!without_history.log().contains(WARNING));
+    let until_status_warns = async |warns| {
+        eventually("the finding of `status`", async || {
+            let mut status = tokio::process::Command::new(keystead_tests::keystead());
+            status.args(["status", "--endpoints", &server.address().to_string()]);
+            let text = String::from_utf8(status.output().await.ok()?.stdout).ok()?;
+            text.find(if warns { WARNING } else { "is healthy" })
+        })
+        .await
+    };
+    until_status_warns(true).await;
 
     let compacted = run(&server, &format!("compaction {revision}")).await;
     compacted.expect("a compaction");
@@ -49,6 +59,7 @@ async fn the_history_of_one_key_is_named_and_warned_of_until_it_is_compacted() {
         (seen["space"]["largest"][0]["path"] == "images/").then_some(())
     })
     .await;
+    until_status_warns(false).await;
     let seen = sample(&server, "top --prefix status/").await;
     assert_eq!(seen["space"]["total"]["keys"], 1);
 }

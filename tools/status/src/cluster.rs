@@ -81,6 +81,13 @@ impl Cluster {
         member.map_or_else(|| format!("{id:x}"), |member| member.name.clone())
     }
 
+    /// The id of the leader. `None` also if it is down, because its followers still report it for a while.
+    pub fn leader(&self) -> Option<u64> {
+        let id = self.status.answer.leader;
+        let is_down = |it: &Member| it.id == id && it.state == State::Down;
+        (id != 0 && !self.members.iter().any(is_down)).then_some(id)
+    }
+
     /// The revision at which the members' data was hashed for a comparison, if it was.
     pub fn compared_revision(&self) -> Option<i64> {
         let first = self.endpoints.first()?;

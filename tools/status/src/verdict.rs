@@ -38,6 +38,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(cluster.members.iter().filter_map(absence));
     problems.extend(certificates::findings(cluster, now_secs));
     problems.extend(space(cluster));
+    problems.extend(history(cluster));
     problems.extend(cluster.members.iter().filter_map(lag));
     problems.extend(versions(cluster));
     problems.sort_by_key(|problem| problem.severity);
@@ -256,6 +257,13 @@ fn space(cluster: &Cluster) -> Option<Finding> {
     let advice =
         "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.";
     Some(shrink(finding.advise(advice), cluster))
+}
+
+fn history(cluster: &Cluster) -> Option<Finding> {
+    let sentence = "History is filling the quota, and automatic compaction is off.";
+    let advice = "Set --auto-compaction-retention on all members, for example to 1h.";
+    (cluster.highest("keystead_history_fills_quota")? > 0.0)
+        .then(|| Finding::new(Warning, sentence).advise(advice))
 }
 
 fn shrink(finding: Finding, cluster: &Cluster) -> Finding {

@@ -156,3 +156,28 @@ fn the_verdict_is_that_of_the_table() {
         assert_eq!(found, case.findings, "{}", case.name);
     }
 }
+
+#[test]
+fn a_member_that_is_down_is_not_the_leader_although_its_follower_says_so() {
+    let table: Table = serde_json::from_str(include_str!("verdicts.json")).expect("the table");
+    let member = |id, state: &str| {
+        let facts = serde_json::from_value(table.defaults.clone().into()).expect("a member");
+        member(
+            id,
+            Facts {
+                state: state.to_owned(),
+                leader: 2,
+                ..facts
+            },
+        )
+    };
+    for (state, leader) in [("up", Some(2)), ("connected", Some(2)), ("down", None)] {
+        let cluster = Cluster {
+            status: member(1, "up").status.expect("m1 is up"),
+            members: vec![member(1, "up"), member(2, state)],
+            endpoints: Vec::new(),
+            silent: Vec::new(),
+        };
+        assert_eq!(cluster.leader(), leader, "{state}");
+    }
+}

@@ -220,6 +220,15 @@ export function assemble(status, members, metrics, isComplete = true) {
   };
 }
 
+/**
+ * The id of the leader. 0 also if it is down, because its followers still report it for a while.
+ * @param {Member[]} members
+ * @param {Status} status
+ */
+export function leaderOf(members, { leader }) {
+  return members.some(({ id, state }) => id === leader && state === "down") ? 0n : leader;
+}
+
 /** @param {Metrics} metrics */
 export function isKeystead(metrics) {
   return metrics.sum("keystead_cluster_format") !== undefined;

@@ -51,6 +51,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...availability(cluster),
     ...certificates(cluster, nowSecs),
     ...space(cluster),
+    ...history(cluster),
     ...speed(cluster, rates),
     ...versions(cluster),
   ];
@@ -254,6 +255,19 @@ function* space({ space: { countedBytes, quotaBytes }, status }) {
     sentence,
     advice: "Delete keys or raise --quota-backend-bytes, or else compact the history and defragment.",
     commands: shrink(status.revision),
+  };
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* history({ members }) {
+  if (!highest(members, "keystead_history_fills_quota")) return;
+  yield {
+    tone: "warning",
+    sentence: "History is filling the quota, and automatic compaction is off.",
+    advice: "Set --auto-compaction-retention on all members, for example to 1h.",
   };
 }
 

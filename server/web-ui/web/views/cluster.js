@@ -5,7 +5,7 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href } from "../dom/route.js";
 import { count, hexId, latency, number, percent, rate, size } from "../formats/units.js";
-import { clusterSource, isKeystead, releaseOf } from "../model/cluster.js";
+import { clusterSource, isKeystead, leaderOf, releaseOf } from "../model/cluster.js";
 import { recentRates } from "../model/rates.js";
 import { FAR_BEHIND_ENTRIES, findings, nameOf, NEARLY_FULL } from "../model/verdict.js";
 import { chart } from "../widgets/chart.js";
@@ -79,7 +79,7 @@ function tiles({ status, members, metrics, space }, keys, isLimited) {
     "div.tiles",
     tile(
       "Leader",
-      status.leader ? nameOf(members, status.leader) : "None",
+      leaderOf(members, status) ? nameOf(members, status.leader) : "None",
       note(`Term ${number(status.term)}, ${alarms.length > 0 ? `alarm ${alarms.join(" and ")}` : "no alarms"}`),
     ),
     tile(
@@ -108,12 +108,13 @@ function tiles({ status, members, metrics, space }, keys, isLimited) {
 
 /** @param {Cluster} cluster */
 function members({ members, status: own }) {
+  const leader = leaderOf(members, own);
   return table("Members", members, ({ id }) => `${id}`, [
     { title: "Member", cell: ({ name, id }) => [h("strong.name", name), " ", h("span.id.muted.below", hexId(id))] },
     { title: "State", cell: state },
     {
       title: "Role",
-      cell: ({ id, isLearner }) => (id === own.leader ? badge("accent", "Leader") : isLearner ? "Learner" : "Follower"),
+      cell: ({ id, isLearner }) => (id === leader ? badge("accent", "Leader") : isLearner ? "Learner" : "Follower"),
     },
     { title: "Address", cell: ({ urls }) => urls.map((url) => h("span.name.below", url)) },
     { title: "Version", cell: version },
