@@ -127,3 +127,15 @@ fn a_truncated_file_is_refused_and_left_as_it_is() {
         assert_eq!(fs::read(&closed.file).expect("readable").len(), size_bytes);
     }
 }
+
+#[test]
+fn a_scan_does_not_take_a_lost_page_for_its_end() {
+    let closed = Closed::new();
+    let hash = closed.open_without(b"key20").store.hash_kv(0);
+    assert_eq!(named(hash), Err("corrupt"));
+    let leases = closed.open_without(b"lease20").store.table(Table(1));
+    assert!(matches!(
+        leases,
+        Err(ReadError::Storage(StorageError::DamagedTable { .. }))
+    ));
+}
