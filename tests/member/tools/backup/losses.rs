@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 use keystead_tests::{Server, eventually};
 
 use super::{Place, assert_says};
+use crate::nameserver::process::get;
 
 const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
 
@@ -67,6 +68,29 @@ async fn a_recorder_that_starts_without_its_cluster_shows_the_lag_of_what_is_sto
     let empty = Place::new();
     let recorder = empty.record_at(&endpoints, &[]).await;
     assert_eq!(recorder.metric("lag_seconds").await, f64::INFINITY);
+}
+
+#[tokio::test]
+async fn an_agent_is_ready_only_after_it_has_stored_a_restorable_state() {
+    let (place, mut source) = (Place::new(), Server::keystead().await);
+    let agent = place.recording(&source, &[]).await;
+    let is_ready = async || (get(agent.http, "/readyz").await.0 == 200).then_some(());
+    eventually("its readiness", is_ready).await;
+    agent.stop().await;
+    source.kill();
+
+    for (place, cause) in [
+        (place, "stored nothing"),
+        (Place::new(), "no restorable state"),
+    ] {
+        let agent = place.record_at(&source.address().to_string(), &[]).await;
+        eventually(cause, async || {
+            let (status, text) = get(agent.http, "/readyz").await;
+            assert_eq!(status, 503);
+            text.contains(cause).then_some(())
+        })
+        .await;
+    }
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! Serves `/metrics`.
+//! Serves `/metrics` and `/readyz`.
 
 use std::convert::Infallible;
 use std::future::ready;
@@ -11,21 +11,28 @@ use keystead_listener::{accept, serve_http};
 use keystead_metrics::SharedCounter;
 use tokio::net::TcpListener;
 
-use super::metrics::Metrics;
+use super::Backup;
 
 /// Each Prometheus keeps one connection.
 const MAX_CONNECTIONS: usize = 64;
 
-pub(super) async fn serve(listener: TcpListener, metrics: &Metrics) -> Infallible {
-    let serve = |stream, _| serve_http(stream, move |request| ready(respond(&request, metrics)));
+pub(super) async fn serve(listener: TcpListener, backup: &Backup) -> Infallible {
+    let serve = |stream, _| serve_http(stream, move |request| ready(respond(&request, backup)));
     accept(listener, MAX_CONNECTIONS, &SharedCounter::default(), serve).await
 }
 
-fn respond<B>(request: &Request<B>, metrics: &Metrics) -> Response<Full<Bytes>> {
+fn respond<B>(request: &Request<B>, backup: &Backup) -> Response<Full<Bytes>> {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let (status, text) = match reads && request.uri().path() == "/metrics" {
-        true => (StatusCode::OK, metrics.text()),
-        false => (StatusCode::NOT_FOUND, "use GET /metrics\n".to_owned()),
+    let (status, text) = match request.uri().path() {
+        "/metrics" if reads => (StatusCode::OK, backup.metrics.text()),
+        "/readyz" if reads => match backup.metrics.readiness(backup.options.write_interval) {
+            Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
+            Err(cause) => (StatusCode::SERVICE_UNAVAILABLE, format!("{cause}\n")),
+        },
+        _ => (
+            StatusCode::NOT_FOUND,
+            "use GET /metrics or /readyz\n".to_owned(),
+        ),
     };
     let mut response = Response::new(Full::from(text));
     *response.status_mut() = status;

@@ -1,4 +1,4 @@
-//! The metrics of a running backup.
+//! The metrics and the readiness of a running backup.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -10,6 +10,9 @@ use super::queue::State;
 use crate::error::Error;
 use crate::layout::{ChainDir, Head};
 use crate::time::Time;
+
+/// The lag that a ready agent may have beyond its write interval. The alerting rules have the same threshold.
+const MAX_READY_LAG: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Metrics {
@@ -73,11 +76,23 @@ impl Metrics {
         errors.add(1);
     }
 
+    /// Whether the backup works. The error is the reason why it does not.
+    pub(super) fn readiness(&self, write_interval: Duration) -> Result<(), &'static str> {
+        readiness(self.lag(), self.written_bytes.get(), write_interval)
+    }
+
+    fn restorable(&self) -> Option<(ChainDir, Head)> {
+        self.promised().filter(|_| !self.is_withheld.get())
+    }
+
+    fn lag(&self) -> Option<Duration> {
+        let known = self.restorable().and(self.known_lag.get());
+        known.map(|(lag, at)| lag + at.elapsed())
+    }
+
     /// All metrics in Prometheus's text format.
     pub(super) fn text(&self) -> String {
-        let promised = self.promised().filter(|_| !self.is_withheld.get());
-        let lag = promised.and(self.known_lag.get());
-        let lag = lag.map(|(lag, at)| lag + at.elapsed());
+        let (promised, lag) = (self.restorable(), self.lag());
         let mut families = Families::default();
         let errors = [
             ("cluster", &self.cluster_errors),
@@ -120,5 +135,35 @@ impl Metrics {
             lag.map_or(f64::INFINITY, |lag| lag.as_secs_f64()),
         );
         families.text()
+    }
+}
+
+fn readiness(
+    lag: Option<Duration>,
+    written_bytes: u64,
+    write_interval: Duration,
+) -> Result<(), &'static str> {
+    match lag {
+        None => Err("the backup has no restorable state"),
+        // A recent state from an earlier agent does not prove that this one may write.
+        Some(_) if written_bytes == 0 => Err("this agent has stored nothing yet"),
+        Some(lag) if lag.saturating_sub(write_interval) > MAX_READY_LAG => {
+            Err("the backup lags behind the cluster")
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_agent_is_ready_until_its_lag_exceeds_the_write_interval_by_a_minute() {
+        let secs = Duration::from_secs;
+        for (lag, interval, is_ready) in [(61, 1, true), (62, 1, false), (300, 300, true)] {
+            let found = readiness(Some(secs(lag)), 1, secs(interval));
+            assert_eq!(found.is_ok(), is_ready, "a lag of {lag} s");
+        }
     }
 }

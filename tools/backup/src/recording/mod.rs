@@ -60,7 +60,7 @@ pub struct Options {
     pub snapshot_interval: Duration,
     /// The least time between two pieces, unless one is full.
     pub write_interval: Duration,
-    /// Where `/metrics` is served.
+    /// Where `/metrics` and `/readyz` are served.
     pub http: Option<SocketAddr>,
     /// The keys to which the data are encrypted.
     pub recipients: Recipients,
@@ -115,7 +115,7 @@ pub async fn run(
     };
     let serving = async {
         match listener {
-            Some(listener) => http::serve(listener, &backup.metrics).await,
+            Some(listener) => http::serve(listener, &backup).await,
             None => pending::<Infallible>().await,
         }
     };
