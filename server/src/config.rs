@@ -82,6 +82,8 @@ pub struct Config {
     pub discovery: Option<Discovery>,
     /// Whether a new member creates its cluster or joins it.
     pub cluster_state: ClusterState,
+    /// Where a new member in the start mode `auto` looks for a cluster, in addition to the initial members.
+    pub join_peer_urls: Vec<String>,
     /// Whether the member, if it is a learner, asks for a vote as soon as it has caught up.
     pub auto_promote: bool,
     /// Distinguishes clusters whose members have the same URLs.
@@ -280,6 +282,7 @@ impl Config {
             initial_cluster: self.initial_cluster.clone(),
             discovery: self.discovery.clone(),
             state: self.cluster_state,
+            join_peer_urls: self.join_peer_urls.clone(),
             was_removed: false,
             cluster_token: self.cluster_token.clone(),
         }
@@ -310,6 +313,7 @@ impl Default for Config {
             initial_cluster: bootstrap.initial_cluster,
             discovery: bootstrap.discovery,
             cluster_state: bootstrap.state,
+            join_peer_urls: bootstrap.join_peer_urls,
             auto_promote: false,
             cluster_token: bootstrap.cluster_token,
             corrupt_check_interval: None,

@@ -21,6 +21,8 @@ pub struct Config {
     pub discovery: Option<Discovery>,
     /// Whether the member creates the cluster or joins it.
     pub state: ClusterState,
+    /// The value of `--join-peer-urls`.
+    pub join_peer_urls: Vec<String>,
     /// Whether the data directory keeps the data of a removed member, which must not bootstrap a second cluster.
     pub was_removed: bool,
     /// The value of `--initial-cluster-token`, from which the ids are derived.
@@ -97,6 +99,7 @@ impl Default for Config {
             initial_cluster: None,
             discovery: None,
             state: ClusterState::New,
+            join_peer_urls: Vec::new(),
             was_removed: false,
             cluster_token: "etcd-cluster".into(),
         }

@@ -85,6 +85,7 @@ fn as_initial_member(
             cluster_id: bootstrap.identity.cluster_id,
             initial_members: &bootstrap.initial_members,
             peer_urls: &bootstrap.initial_members[0].peer_urls,
+            join_peer_urls: &[],
             was_removed: false,
             listeners: ports.listeners,
             tls: ports.tls,
@@ -110,6 +111,7 @@ fn automatically(
         peer_urls: named
             .get(&config.name)
             .unwrap_or(&config.advertise_peer_urls),
+        join_peer_urls: &config.join_peer_urls,
         was_removed: config.was_removed,
         listeners: ports.listeners,
         tls: ports.tls,

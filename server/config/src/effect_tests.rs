@@ -10,7 +10,7 @@ use super::value::Kind;
 use super::{config, value};
 
 /// Sets of other flags, which some flags need and others cannot be used with.
-const CONTEXTS: [&str; 10] = [
+const CONTEXTS: [&str; 11] = [
     "",
     "cert-file=a key-file=a peer-cert-file=a peer-key-file=a",
     "cert-file=a key-file=a client-cert-auth=true",
@@ -22,6 +22,7 @@ const CONTEXTS: [&str; 10] = [
      discovery-insecure-transport=false",
     "feature-gates=CompactHashCheck=true,LeaseCheckpoint=true enable-distributed-tracing=true \
      enable-log-rotation=true auto-compaction-retention=1 advertise-client-urls=http://a:1",
+    "initial-cluster-state=auto",
     "standby-of=a:1",
     "standby-of=a:1 standby-cert=a standby-key=a standby-user=a standby-password=a",
 ];

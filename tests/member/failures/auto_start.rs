@@ -160,3 +160,25 @@ async fn a_member_that_lists_only_itself_joins_the_cluster_that_dials_it() {
     first.restart().await;
     assert_eq!(read(&cluster, 0).await.as_deref(), Some("kept"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_lists_only_itself_joins_the_cluster_at_its_join_urls() {
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 1, 1, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let urls = [0, 1].map(|it| {
+        cluster
+            .member(it)
+            .flag("--initial-advertise-peer-urls")
+            .to_owned()
+    });
+    // Nothing responds to the first member, so it bootstraps. Its cluster never dials the second one.
+    for index in 0..2 {
+        let member = cluster.member(index);
+        let alone = format!("{}={}", member.flag("--name"), urls[index]);
+        member.set_flag("--initial-cluster", &alone);
+        member.set_flag("--initial-cluster-state", "auto");
+        member.set_flag("--join-peer-urls", &urls[1 - index]);
+        member.launch();
+        voters(&cluster, index + 1).await;
+    }
+}

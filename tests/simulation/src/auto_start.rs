@@ -292,6 +292,7 @@ async fn configure(world: &World, plan: &Plan, dir: &Path, at: usize) -> turmoil
                 cluster_id: planned.identity.cluster_id,
                 initial_members: &listed,
                 peer_urls: &[Plan::url(at, PORTS[0])],
+                join_peer_urls: &[],
                 was_removed: false,
                 listeners: &[PeerListener::Simulated(PORTS[0])],
                 tls: None,

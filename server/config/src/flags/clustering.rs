@@ -34,6 +34,12 @@ pub const FLAGS: &[Flag] = &[
         "new",
         "new, existing to join a running cluster, or auto to bootstrap, join or replace this member as needed",
     ),
+    flag(
+        "join-peer-urls",
+        Kind::Urls,
+        "",
+        "With the state auto: peer URLs outside --initial-cluster at which to look for an existing cluster",
+    ),
     field(
         "initial-cluster-token",
         |config| &mut config.cluster_token,
@@ -87,6 +93,10 @@ pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), C
             );
         }
         config.auto_promote = true;
+        config.join_peer_urls = advertised(flags, "join-peer-urls")?;
+    } else if flags.text("join-peer-urls").is_some() {
+        let message = "--join-peer-urls needs --initial-cluster-state=auto";
+        return Err(ConfigError::Invalid(message.to_owned()));
     }
     let lacks_advertised_urls =
         flags.get("listen-client-urls").is_some() && flags.get("advertise-client-urls").is_none();

@@ -38,6 +38,8 @@ pub struct EmptyMember<'a> {
     pub initial_members: &'a [Member],
     /// The member's sorted peer URLs. It need not be an initial member.
     pub peer_urls: &'a [String],
+    /// Where members may run that are not initial members. Only those that respond and have a cluster count.
+    pub join_peer_urls: &'a [String],
     /// Whether it keeps the data of a cluster from which it was removed.
     pub was_removed: bool,
     /// Its peer ports.
@@ -74,7 +76,8 @@ impl EmptyMember<'_> {
             let listed = self
                 .initial_members
                 .iter()
-                .flat_map(|it| it.peer_urls.clone());
+                .flat_map(|it| it.peer_urls.clone())
+                .chain(self.join_peer_urls.iter().cloned());
             let mut urls = Vec::from_iter(BTreeSet::from_iter(listed.chain(learned)));
             urls.retain(|url| !self.peer_urls.contains(url));
             let rosters = ask_each(&urls, self.tls, Some(&candidate), DIAL_TIMEOUT).await;
@@ -180,9 +183,14 @@ impl EmptyMember<'_> {
         let me = me.ok_or(
             "no cluster exists yet, and only the members in --initial-cluster bootstrap one",
         )?;
+        let is_initial = |url| {
+            self.initial_members
+                .iter()
+                .any(|it| it.peer_urls.contains(url))
+        };
         if let Some((url, _)) = rosters
             .iter()
-            .find(|(_, it)| it.cluster_id != self.cluster_id)
+            .find(|(url, it)| is_initial(url) && it.cluster_id != self.cluster_id)
         {
             return Err(format!(
                 "the member at {url} has another --initial-cluster or --initial-cluster-token"
@@ -249,6 +257,7 @@ mod tests {
             cluster_id: CLUSTER,
             initial_members: &members(&[]),
             peer_urls: &[url(me)],
+            join_peer_urls: &[],
             was_removed: false,
             listeners: &[],
             tls: None,
