@@ -7,6 +7,7 @@ mod command_error;
 mod command_groups;
 mod command_line;
 mod commands;
+mod container_pre_stop;
 mod context;
 mod data_owner;
 mod error_output;
@@ -21,6 +22,7 @@ mod output;
 mod pflag;
 mod progress_bar;
 mod revision_or_time;
+mod scratch;
 mod serve;
 mod service_log;
 mod terminal;
@@ -67,6 +69,7 @@ fn run(mut args: Vec<OsString>) -> ExitCode {
         (_, "serve") if args.get(2).and_then(etcd_program).is_some() => run(args.split_off(2)),
         (_, "serve") => serve::main("keystead serve", rest(2)),
         (_, serve::container_health::COMMAND) => serve::container_health::check(),
+        (_, container_pre_stop::COMMAND) => container_pre_stop::run(&args[1..]),
         // Scripts ask etcd for its version like this.
         (_, "--version" | "-version") => output::print(version::text(None).as_bytes()),
         _ => command_line::run(program, args),

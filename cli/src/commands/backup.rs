@@ -7,8 +7,8 @@ use std::time::Duration;
 use chrono::Utc;
 use clap::{Args, Subcommand};
 use keystead_backup::{
-    self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Scratch,
-    Storage, Target,
+    self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Storage,
+    Target,
 };
 use keystead_server::{Config, snapshot};
 use keystead_supervisor::StopSignals;
@@ -19,6 +19,7 @@ use crate::context::Context;
 use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::response::Response;
+use crate::scratch::with_scratch;
 use crate::service_log;
 use crate::terminal::report;
 use crate::timestamp::{self, Timestamp};
@@ -81,7 +82,7 @@ pub struct Run {
     /// Encrypt the data to this age public key, which begins with age1. May be repeated
     #[arg(long, value_name = "RECIPIENT", value_delimiter = ',')]
     encrypt_to: Vec<Recipient>,
-    /// The IP address and port for /metrics
+    /// The IP address and port for /metrics and /readyz
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
 }
@@ -174,7 +175,7 @@ impl Restore {
             return Ok(());
         }
         let bump = self.member.bump()?;
-        let Some(config) = self.member.config(program)? else {
+        let Some(config) = self.member.config(program).await? else {
             return Ok(());
         };
         if has_peers(&config)
@@ -251,19 +252,6 @@ async fn verify(from: &Source, printer: Printer, scratch: &Path) -> Result<()> {
         CommandError::new(Exit::Error, problem.to_string()).report(&[]);
     }
     Err(CommandError::already_reported())
-}
-
-/// Runs `work` with a private temporary directory, which is also removed after a signal.
-pub async fn with_scratch(work: impl AsyncFnOnce(&Path) -> Result<()>) -> Result<()> {
-    let mut signals = StopSignals::listen()?;
-    let scratch = Scratch::new()?;
-    tokio::select! {
-        done = work(scratch.path()) => return done,
-        () = signals.next() => {}
-    }
-    drop(scratch);
-    // The runtime would wait for the thread that replays.
-    std::process::exit(Exit::Interrupted.code().into())
 }
 
 fn has_peers(config: &Config) -> bool {

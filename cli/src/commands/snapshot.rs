@@ -2,11 +2,13 @@
 //! any server, as in etcdutl.
 
 use std::ffi::OsString;
-use std::io;
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, IsTerminal as _, Write as _};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use keystead_client::{Client, ConnectOptions, Kind, SnapshotProgress};
 use keystead_config::{parse_urls, read_config_file};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
@@ -20,10 +22,13 @@ use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::response::Response;
 use crate::progress_bar::{bytes_bar, with_bar};
+use crate::scratch::with_scratch;
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The file name that means stdout or stdin.
+const STREAM: &str = "-";
 
 /// Saves the data of a member, and restores members from a file
 #[derive(Subcommand)]
@@ -34,7 +39,7 @@ pub enum Snapshot {
         after_help = "Example: keystead snapshot save /backup/$(date +%F).db && keystead snapshot status /backup/$(date +%F).db"
     )]
     Save {
-        /// Name of the file. It appears only when the snapshot is complete
+        /// Name of the file, or - for stdout. The file appears only when the snapshot is complete
         #[arg(value_name = "FILE", num_args = 0..)]
         args: Vec<String>,
     },
@@ -46,7 +51,7 @@ pub enum Snapshot {
 #[derive(Args)]
 #[command(after_help = "Example: keystead snapshot status backup.db -w table")]
 pub struct Status {
-    /// Name of the file, or the data directory of an etcd member
+    /// Name of the file, - for stdin, or the data directory of an etcd member
     #[arg(value_name = "FILE", num_args = 0..)]
     args: Vec<String>,
 }
@@ -57,7 +62,7 @@ pub struct Status {
     after_help = "Example: keystead snapshot restore backup.db --data-dir m1.keystead && keystead serve --data-dir m1.keystead"
 )]
 pub struct Restore {
-    /// Name of the file, or the data directory of a stopped etcd member
+    /// Name of the file, - for stdin, or the data directory of a stopped etcd member
     #[arg(value_name = "FILE", num_args = 0..)]
     args: Vec<String>,
     #[command(flatten)]
@@ -83,6 +88,9 @@ pub struct NewMember {
     /// Do nothing if the data directory has been used, as an init container must
     #[arg(long)]
     skip_if_exists: bool,
+    /// Do nothing if the cluster of this profile serves clients, so that the member joins it instead of forming a second one
+    #[arg(long, value_name = "PROFILE", env = "KEYSTEAD_SKIP_IF_SERVING")]
+    skip_if_serving: Option<PathBuf>,
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
@@ -136,6 +144,9 @@ async fn save(args: &[String], context: Context) -> Result<()> {
             "snapshot save expects one argument <filename>",
         ));
     };
+    if path == STREAM && io::stdout().is_terminal() {
+        return Err(terminal_error("stdout"));
+    }
     if context.has_profile_endpoints {
         // A linearizable read leaves the client connected to a member that is current.
         context.client.members().await?;
@@ -149,20 +160,28 @@ async fn save(args: &[String], context: Context) -> Result<()> {
     let client = context
         .client
         .with_deadline(context.explicit_timeout.unwrap_or(IDLE_TIMEOUT));
-    let saving = client.save_snapshot(path, |progress| {
+    let show = |progress: SnapshotProgress| {
         bar.set_length(progress.received_bytes + progress.remaining_bytes);
         bar.set_position(progress.received_bytes);
-    });
+    };
+    let saving = async {
+        match path.as_str() {
+            STREAM => save_to_stdout(&client, show).await.map(|()| None),
+            _ => Ok(Some(client.save_snapshot(path, show).await?)),
+        }
+    };
     let limit = context.explicit_timeout.unwrap_or(Duration::MAX);
     let saved = match tokio::time::timeout(limit, saving).await {
-        Ok(saved) => saved.map_err(|error| CommandError::from(error).exit(Exit::Interrupted)),
+        Ok(saved) => saved.map_err(|error| error.exit(Exit::Interrupted)),
         Err(_) => {
             let message = "the snapshot was not complete within --command-timeout";
             Err(CommandError::new(Exit::Interrupted, message))
         }
     };
     bar.finish_and_clear();
-    let saved = saved?;
+    let Some(saved) = saved? else {
+        return Ok(());
+    };
     context
         .printer
         .etcdctl_line(&format!("Snapshot saved at {path}"))?;
@@ -174,6 +193,17 @@ async fn save(args: &[String], context: Context) -> Result<()> {
         .etcdctl_line(&format!("Server version {}", saved.version))
 }
 
+/// Needs no temporary file, because a member's container has no space for one.
+async fn save_to_stdout(client: &Client, show: impl Fn(SnapshotProgress)) -> Result<()> {
+    let mut snapshot = client.snapshot().await?;
+    while let Some(chunk) = snapshot.next().await? {
+        show(snapshot.progress());
+        // A slow reader must not block the thread that responds to the connection's pings.
+        blocking(move || io::stdout().write_all(&chunk)).await?;
+    }
+    Ok(io::stdout().flush()?)
+}
+
 impl Status {
     pub async fn run(self, printer: Printer) -> Result<()> {
         let [path] = &self.args[..] else {
@@ -181,10 +211,44 @@ impl Status {
                 "snapshot status requires exactly one argument",
             ));
         };
-        let path = snapshot_file(path)?;
-        let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
-        printer.print(&Response::FileStatus(&status))
+        with_input(snapshot_file(path)?, async |path| {
+            let status = with_bar(move |progress| snapshot::status(&path, progress)).await?;
+            printer.print(&Response::FileStatus(&status))
+        })
+        .await
     }
+}
+
+/// Runs `work` on a snapshot file. A snapshot is not read in order, so stdin is first copied to a temporary file.
+async fn with_input(path: PathBuf, work: impl AsyncFnOnce(PathBuf) -> Result<()>) -> Result<()> {
+    if path.as_os_str() != STREAM {
+        return work(path).await;
+    }
+    if io::stdin().is_terminal() {
+        return Err(terminal_error("stdin"));
+    }
+    with_scratch(async |scratch| {
+        let path = scratch.join("stdin");
+        let mut file = File::create(&path)?;
+        let copied = blocking(move || io::copy(&mut io::stdin(), &mut file)).await;
+        copied.map_err(|error| {
+            CommandError::new(Exit::Io, format!("cannot copy stdin to TMPDIR: {error}"))
+        })?;
+        work(path).await
+    })
+    .await
+}
+
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> io::Result<T> + Send + 'static,
+) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await?
+}
+
+fn terminal_error(stream: &str) -> CommandError {
+    CommandError::arguments(format!(
+        "{stream} is a terminal, which would corrupt the snapshot: redirect it, and run kubectl or docker without -t"
+    ))
 }
 
 /// Refuses a Keystead member in the place of a file. Runbooks for etcd pass a member's database.
@@ -215,16 +279,20 @@ impl Restore {
                 "Warning: --initial-memory-map-size is ignored: the store sets the size itself"
             );
         }
-        let what = snapshot::Restore {
-            file: snapshot_file(file)?,
-            skip_hash_check: self.skip_hash_check,
-            bump,
-            keep_leases: self.member.keep_leases,
+        let file = snapshot_file(file)?;
+        let Some(config) = self.member.config(program).await? else {
+            return Ok(());
         };
-        match self.member.config(program)? {
-            Some(config) => self.member.restore(program, config, what).await,
-            None => Ok(()),
-        }
+        with_input(file, async |file| {
+            let what = snapshot::Restore {
+                file,
+                skip_hash_check: self.skip_hash_check,
+                bump,
+                keep_leases: self.member.keep_leases,
+            };
+            self.member.restore(program, config, what).await
+        })
+        .await
     }
 }
 
@@ -315,7 +383,7 @@ impl NewMember {
     }
 
     /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no restore.
-    pub fn config(&self, program: &str) -> Result<Option<Config>> {
+    pub async fn config(&self, program: &str) -> Result<Option<Config>> {
         let failed = |message| CommandError::new(Exit::Error, message);
         let config = match &self.config_file {
             Some(file) => read_config_file(file).map_err(failed)?,
@@ -339,6 +407,10 @@ impl NewMember {
             && snapshot::was_used(&config.data_dir).map_err(|it| failed(it.to_string()))?
         {
             "the data directory has been used"
+        } else if let Some(profile) = &self.skip_if_serving
+            && is_serving(profile).await?
+        {
+            "the cluster is serving clients, and this member gets its data from there"
         } else {
             return Ok(Some(config));
         };
@@ -368,5 +440,15 @@ impl NewMember {
             advertise_peer_urls: urls.iter().map(ToString::to_string).collect(),
             ..Config::default()
         })
+    }
+}
+
+/// Whether the cluster of a profile has a quorum. A refusal is an error, because it may come from such a cluster.
+async fn is_serving(profile: &Path) -> Result<bool> {
+    let client = Client::lazy(ConnectOptions::from_profile(profile)?)?;
+    match client.members().await {
+        Ok(_) => Ok(true),
+        Err(error) if matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded) => Ok(false),
+        Err(error) => Err(error.into()),
     }
 }

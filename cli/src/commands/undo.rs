@@ -9,10 +9,10 @@ use keystead_client::Kind;
 use keystead_history::{self as history, Action, Error, Prefix, When};
 
 use crate::command_error::{CommandError, Exit, Result};
-use crate::commands::backup::with_scratch;
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
 use crate::revision_or_time::RevisionOrTime;
+use crate::scratch::with_scratch;
 use crate::terminal::report;
 
 /// Reverts the changes of a revision, or restores a prefix to an earlier state

@@ -1,6 +1,7 @@
-//! What the binary does for the container image: its default address, its health check, signals as PID 1, and a
-//! read-only file system.
+//! What the binary does for the container image: its default address, its health check, signals as PID 1, a
+//! read-only file system, and snapshots without a shell.
 
+use std::fs::{self, File};
 use std::time::Duration;
 
 use keystead_tests::{Kind, Server, eventually, free_address, keystead, skip};
@@ -109,4 +110,73 @@ async fn snapshot_status_blames_an_unusable_tmpdir_and_not_the_file() {
     let mut status = command(&server, ["snapshot", "status", file]);
     let (code, _, errors) = finish(status.env("TMPDIR", "/dev/null")).await;
     assert!(code != 0 && errors.contains("set TMPDIR"), "{errors}");
+}
+
+#[tokio::test]
+async fn a_snapshot_leaves_through_stdout_and_returns_through_stdin() {
+    let mut server = Server::keystead().await;
+    assert_eq!(run(&server, "put k saved").await.0, 0);
+    let mut save = command(&server, ["snapshot", "save", "-"]);
+    let saved = save
+        .env("TMPDIR", "/missing")
+        .output()
+        .await
+        .expect("it starts");
+    assert!(saved.status.success(), "{:?}", saved.status);
+    server.kill();
+    server.wipe();
+
+    let (file, data) = (server.directory().join("input"), saved.stdout);
+    let piped = async |mut command: Command, input: &[u8]| {
+        fs::write(&file, input).expect("written");
+        finish(command.stdin(File::open(&file).expect("it exists"))).await
+    };
+    assert_eq!(
+        piped(command(&server, ["snapshot", "status", "-"]), &data)
+            .await
+            .0,
+        0
+    );
+    for (size, expected) in [(0, 1), (data.len() - 1, 1), (data.len(), 0)] {
+        let (code, _, errors) = piped(restore(&server, "-"), &data[..size]).await;
+        assert_eq!(code, expected, "{size} bytes: {errors}");
+    }
+    server.restart().await;
+    assert_eq!(run(&server, "get k").await.1, "k\nsaved\n");
+}
+
+#[tokio::test]
+async fn an_init_container_restores_nothing_while_its_cluster_is_serving() {
+    let mut serving = Server::keystead().await;
+    let profile = tempfile::tempdir().expect("a directory");
+    let endpoint = format!("http://{}", serving.address());
+    fs::write(profile.path().join("endpoints"), endpoint).expect("written");
+    let file = serving.directory().join("saved.db").display().to_string();
+    assert_eq!(
+        finish(&mut command(&serving, ["snapshot", "save", &file]))
+            .await
+            .0,
+        0
+    );
+
+    let empty = Server::prepare(Kind::Keystead, &[], &[]).expect("only etcd may be missing");
+    let mut init = restore(&empty, &file);
+    init.arg("--skip-if-serving").arg(profile.path());
+    for expected in [
+        "Nothing was restored: the cluster is serving",
+        "Restored 0 keys",
+    ] {
+        let (code, _, errors) = finish(&mut init).await;
+        assert!(code == 0 && errors.contains(expected), "{errors}");
+        serving.kill();
+    }
+}
+
+/// The command that restores the data directory of a stopped server.
+fn restore(server: &Server, file: &str) -> Command {
+    let mut restore = command(server, ["snapshot", "restore", file]);
+    for flag in ["--name", "--data-dir", "--initial-advertise-peer-urls"] {
+        restore.args([flag, server.flag(flag)]);
+    }
+    restore
 }
