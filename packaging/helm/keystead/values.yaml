@@ -1,19 +1,31 @@
+# values.schema.json refuses unknown keys, except top-level ones that begin with `x-`, as for YAML anchors.
+
 image:
   # The image that you built from packaging/Containerfile. Required.
   repository: ""
-  # Defaults to the chart's appVersion.
+  # Defaults to the chart's appVersion. Quote a tag such as "1.10", which YAML would read as 1.1.
   tag: ""
   pullPolicy: IfNotPresent
   pullSecrets: []
+
+# The names of all resources begin with RELEASE-keystead, or with RELEASE if that contains "keystead". nameOverride
+# replaces "keystead", also in the labels, and fullnameOverride the whole prefix. Do not change them after the
+# installation: other names mean other volumes.
+nameOverride: ""
+fullnameOverride: ""
 
 # 1, 3 or 5. A cluster cannot shrink to 1.
 replicas: 3
 
 # More flags for `keystead serve`, such as --quota-backend-bytes=4294967296.
 args: []
+# More environment variables for the members, as in a container's `env`.
+env: []
 
 # Each name gets a Secret RELEASE-user-NAME with a profile. The profile of root is always in RELEASE-admin.
 users: []
+# Creates the Secret RELEASE-gateway, with a client certificate that identifies no user, as the JSON gateway requires.
+gatewayCertificate: false
 
 # Kubernetes does not allow changes of these after the installation.
 storage:
@@ -30,8 +42,15 @@ antiAffinity:
   # If true, a member stays pending instead of sharing a node (or zone) with another member.
   required: false
   topologyKey: kubernetes.io/hostname
+# For the members. A constraint without a labelSelector gets that of the members.
+topologySpreadConstraints: []
+
+# For all pods.
 nodeSelector: {}
 tolerations: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
 
 # For all pods. On OpenShift, set the three ids to null.
 podSecurityContext:
@@ -46,6 +65,31 @@ podSecurityContext:
 serviceAccountName: ""
 
 clusterDomain: cluster.local
+
+# The Service for clients.
+service:
+  # ClusterIP, NodePort or LoadBalancer.
+  type: ClusterIP
+  annotations: {}
+  # More names for the server certificate, such as that of a load balancer.
+  dnsNames: []
+
+# Restricts incoming connections: the peer port to this cluster's pods, and the other ports to the lists below. Each is
+# the `from` of an ingress rule; an empty one means all pods in the namespace.
+networkPolicy:
+  enabled: false
+  clients: []
+  metrics: []
+
+# The names of your own Secrets, each with ca.crt, tls.crt and tls.key. Set all three at the installation; the chart
+# then issues no certificates.
+existingSecrets:
+  # For *.RELEASE-members.NAMESPACE.svc.cluster.local, as a server and a client. Its CA must sign nothing else.
+  peer: ""
+  # For the same wildcard, RELEASE.NAMESPACE.svc.cluster.local and localhost. Its ca.crt is the CA of the clients.
+  server: ""
+  # A client certificate with the common name root.
+  admin: ""
 
 # Lets cert-manager issue and renew the certificates. Each issuer is an issuerRef, such as {name: keystead-peers}.
 # They must be two separate CAs that sign nothing else.
@@ -68,9 +112,12 @@ backup:
   volumeMounts: []
   resources: {}
 
-# Runs `keystead backup restore URL ARGS...` on empty volumes if the URL is set. Unset it once the cluster is ready.
+# Fills empty volumes from one of two sources, unless the cluster is serving. Unset the source once the cluster is ready.
 restore:
+  # Runs `keystead backup restore URL ARGS...`.
   url: ""
+  # Runs `keystead snapshot restore FILE ARGS...`, with a file in volumeMounts, or "-" for `kubectl attach`.
+  snapshot: ""
   args: []
   env: []
   volumes: []

@@ -1,14 +1,53 @@
+{{/*
+`helm upgrade --reuse-values` keeps the defaults of the installed chart, so a value that an earlier chart lacks may be nil.
+*/}}
+
 {{- define "keystead.name" -}}
-{{- $name := contains .Chart.Name .Release.Name | ternary .Release.Name (print .Release.Name "-" .Chart.Name) -}}
+{{- $chart := .Values.nameOverride | default .Chart.Name -}}
+{{- $name := contains $chart .Release.Name | ternary .Release.Name (print .Release.Name "-" $chart) -}}
 {{- /* Kubernetes appends a hash to the name of a StatefulSet, and the result must fit in a label. */ -}}
-{{- $name | trunc 52 | trimSuffix "-" -}}
+{{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
 {{- end -}}
 
-{{/* Takes (list ROOT COMPONENT). Selectors use these labels, so they must never change. */}}
+{{/*
+Takes (list ROOT COMPONENT). Selectors use these labels, so they must never change. The name differs between aliases of
+the chart, except that an alias which was installed with the name "keystead" keeps it.
+*/}}
 {{- define "keystead.labels" -}}
-app.kubernetes.io/name: keystead
-app.kubernetes.io/instance: {{ (first .).Release.Name | quote }}
+{{- $root := first . -}}
+{{- $name := $root.Values.nameOverride | default $root.Chart.Name -}}
+{{- if ne $name "keystead" -}}
+{{- $installed := lookup "apps/v1" "StatefulSet" $root.Release.Namespace (include "keystead.name" $root) -}}
+{{- $name = dig "spec" "selector" "matchLabels" "app.kubernetes.io/name" $name $installed -}}
+{{- end -}}
+app.kubernetes.io/name: {{ quote $name }}
+app.kubernetes.io/instance: {{ quote $root.Release.Name }}
 app.kubernetes.io/component: {{ last . }}
+{{- end -}}
+
+{{/* A scalar as text. Helm reads the numbers in a file as floats, which would print as 2.0261229e+07. */}}
+{{- define "keystead.text" -}}
+{{ kindIs "float64" . | ternary (toJson .) . }}
+{{- end -}}
+
+{{/* Labels or annotations, whose values must be strings. */}}
+{{- define "keystead.textMap" -}}
+{{- $map := dict -}}
+{{- range $key, $value := . -}}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $map $key (include "keystead.text" $value) }}{{ end -}}
+{{- end -}}
+{{ toYaml $map }}
+{{- end -}}
+
+{{/* "helm", "certManager" or "existingSecrets". */}}
+{{- define "keystead.issuer" -}}
+{{- if (.Values.existingSecrets).peer }}existingSecrets{{ else if .Values.certManager.enabled }}certManager{{ else }}helm{{ end -}}
+{{- end -}}
+
+{{/* Takes (list ROOT SUFFIX). The name of the Secret with a certificate. */}}
+{{- define "keystead.secret" -}}
+{{- $existing := (first .).Values.existingSecrets | default dict -}}
+{{ get $existing (last .) | default (print (include "keystead.name" (first .)) "-" (last .)) | quote }}
 {{- end -}}
 
 {{/* The domain of the pods' DNS names. */}}
@@ -21,6 +60,13 @@ app.kubernetes.io/component: {{ last . }}
 {{- range $index := until (min .Values.replicas 3 | int) -}}
 {{- $pod := printf "%s-%d" (include "keystead.name" $) $index -}}
 {{ if $index }},{{ end }}{{ $pod }}=https://{{ $pod }}.{{ include "keystead.domain" $ }}:2380
+{{- end -}}
+{{- end -}}
+
+{{/* The other pods. They may have the cluster whatever `replicas` is, as after `kubectl scale` or a recovery. */}}
+{{- define "keystead.joinPeerUrls" -}}
+{{- range $position, $index := untilStep (min .Values.replicas 3 | int) 5 1 -}}
+{{ if $position }},{{ end }}https://{{ include "keystead.name" $ }}-{{ $index }}.{{ include "keystead.domain" $ }}:2380
 {{- end -}}
 {{- end -}}
 
@@ -56,10 +102,18 @@ server:
     - {{ $service }}.svc
     - {{ $service }}.svc.{{ .Values.clusterDomain }}
     - localhost
+    {{- range (.Values.service).dnsNames }}
+    - {{ quote . }}
+    {{- end }}
   usages: [digital signature, server auth]
 admin: { ca: client, commonName: root, usages: [digital signature, client auth] }
+{{- if .Values.gatewayCertificate }}
+{{- /* A certificate without a subject needs an alternative name. */}}
+gateway: { ca: client, dnsNames: [gateway-client.invalid], usages: [digital signature, client auth] }
+{{- end }}
 {{- range .Values.users }}
-user-{{ . }}: { ca: client, commonName: {{ quote . }}, usages: [digital signature, client auth] }
+{{- $user := include "keystead.text" . }}
+user-{{ $user }}: { ca: client, commonName: {{ quote $user }}, usages: [digital signature, client auth] }
 {{- end }}
 {{- end -}}
 
@@ -69,8 +123,8 @@ user-{{ . }}: { ca: client, commonName: {{ quote . }}, usages: [digital signatur
   projected:
     sources:
       - secret:
-          name: {{ $name }}-admin
-          {{- if .Values.certManager.enabled }}
+          name: {{ include "keystead.secret" (list . "admin") }}
+          {{- if ne (include "keystead.issuer" .) "helm" }}
           items:
             - { key: ca.crt, path: ca.crt }
             - { key: tls.crt, path: client.crt }
@@ -78,6 +132,15 @@ user-{{ . }}: { ca: client, commonName: {{ quote . }}, usages: [digital signatur
       - configMap:
           name: {{ $name }}-endpoints
           {{- end }}
+{{- end -}}
+
+{{/* Takes (list ROOT COMPONENT). */}}
+{{- define "keystead.podMetadata" -}}
+{{- $values := (first .).Values -}}
+labels: {{- include "keystead.textMap" (merge (include "keystead.labels" . | fromYaml) ($values.podLabels | default dict)) | nindent 2 }}
+{{- with $values.podAnnotations }}
+annotations: {{- include "keystead.textMap" . | nindent 2 }}
+{{- end }}
 {{- end -}}
 
 {{/* What all pods have in common. */}}
@@ -89,12 +152,15 @@ securityContext: {{ toJson .Values.podSecurityContext }}
 imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
 nodeSelector: {{ toJson .Values.nodeSelector }}
 tolerations: {{ toJson .Values.tolerations }}
+{{- with .Values.priorityClassName }}
+priorityClassName: {{ quote . }}
+{{- end }}
 {{- end -}}
 
 {{/* What all containers have in common. */}}
 {{- define "keystead.container" -}}
 {{- $repository := required "set image.repository to the image that you built from packaging/Containerfile" .Values.image.repository -}}
-image: {{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+image: {{ $repository }}:{{ .Values.image.tag | default .Chart.AppVersion | include "keystead.text" }}
 imagePullPolicy: {{ .Values.image.pullPolicy }}
 command: [keystead]
 terminationMessagePolicy: FallbackToLogsOnError

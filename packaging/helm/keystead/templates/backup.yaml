@@ -12,7 +12,7 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- $labels | nindent 8 }}
+      {{- include "keystead.podMetadata" (list . "backup") | nindent 6 }}
     spec:
       {{- include "keystead.pod" . | nindent 6 }}
       containers:
@@ -25,11 +25,15 @@ spec:
             - --profile=/etc/keystead/admin
             - --http=0.0.0.0:2381
             {{- range .Values.backup.args }}
-            - {{ quote . }}
+            - {{ include "keystead.text" . | quote }}
             {{- end }}
           env: {{ toJson .Values.backup.env }}
           ports:
             - { name: metrics, containerPort: 2381 }
+          readinessProbe:
+            httpGet: { path: /readyz, port: metrics }
+            periodSeconds: 3
+            timeoutSeconds: 3
           resources: {{ toJson .Values.backup.resources }}
           volumeMounts:
             - { name: admin, mountPath: /etc/keystead/admin }

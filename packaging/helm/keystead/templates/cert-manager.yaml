@@ -5,13 +5,6 @@
 {{- if or (not $issuers.client) (not $issuers.peer) (deepEqual $issuers.client $issuers.peer) }}
 {{- fail "certManager needs a clientIssuer and a different peerIssuer: any certificate of the peer CA has full access" }}
 {{- end }}
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $name }}-endpoints
-  labels: {{- $labels | nindent 4 }}
-data:
-  endpoints: {{ include "keystead.endpoints" . | quote }}
 {{- range $suffix, $certificate := include "keystead.certificates" . | fromYaml }}
 ---
 apiVersion: cert-manager.io/v1

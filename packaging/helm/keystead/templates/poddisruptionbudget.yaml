@@ -5,6 +5,7 @@ metadata:
   name: {{ include "keystead.name" . }}
   labels: {{- $labels | nindent 4 }}
 spec:
+  # During a scale-down, the preStop hook keeps an evicted member running while the quorum needs it.
   maxUnavailable: 1
   selector:
     matchLabels: {{- $labels | nindent 6 }}

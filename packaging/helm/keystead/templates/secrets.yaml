@@ -1,5 +1,5 @@
 {{- /* Generates only the Secrets that do not exist yet, so an upgrade keeps every certificate and key. */}}
-{{- if not .Values.certManager.enabled }}
+{{- if eq (include "keystead.issuer" .) "helm" }}
 {{- $name := include "keystead.name" . }}
 {{- $labels := include "keystead.labels" (list . "certificate") }}
 {{- $days := 3650 }}
@@ -27,9 +27,11 @@ data: {{- toYaml $data | nindent 2 }}
 {{- $ca := get $authorities $certificate.ca }}
 {{- $isProfile := not $certificate.dnsNames }}
 {{- $file := ternary "client" "tls" $isProfile }}
-{{- $data := (lookup "v1" "Secret" $.Release.Namespace $secret).data | default dict }}
-{{- if ne (get $data "ca.crt") (b64enc $ca.Cert) }}
-{{- $new := genSignedCertWithKey $certificate.commonName nil ($certificate.dnsNames | default list) $days $ca (genPrivateKey "ecdsa") }}
+{{- $installed := lookup "v1" "Secret" $.Release.Namespace $secret }}
+{{- $data := $installed.data | default dict }}
+{{- $moreNames := eq $suffix "server" | ternary (join "," ($.Values.service).dnsNames) "" }}
+{{- if or (ne (get $data "ca.crt") (b64enc $ca.Cert)) (ne (dig "metadata" "annotations" "keystead/dns-names" "" $installed) $moreNames) }}
+{{- $new := genSignedCertWithKey (get $certificate "commonName") nil ($certificate.dnsNames | default list) $days $ca (genPrivateKey "ecdsa") }}
 {{- $data = dict "ca.crt" (b64enc $ca.Cert) (print $file ".crt") (b64enc $new.Cert) (print $file ".key") (b64enc $new.Key) }}
 {{- end }}
 {{- if $isProfile }}
@@ -41,6 +43,9 @@ kind: Secret
 metadata:
   name: {{ $secret }}
   labels: {{- $labels | nindent 4 }}
+  {{- with $moreNames }}
+  annotations: { keystead/dns-names: {{ quote . }} }
+  {{- end }}
 data: {{- toYaml $data | nindent 2 }}
 {{- end }}
 {{- end }}

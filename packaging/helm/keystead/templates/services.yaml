@@ -19,7 +19,13 @@ kind: Service
 metadata:
   name: {{ include "keystead.name" . }}
   labels: {{- $labels | nindent 4 }}
+  {{- with (.Values.service).annotations }}
+  annotations: {{- include "keystead.textMap" . | nindent 4 }}
+  {{- end }}
 spec:
+  {{- with (.Values.service).type }}
+  type: {{ . }}
+  {{- end }}
   selector: {{- $labels | nindent 4 }}
   ports:
     - { name: client, port: 2379 }

@@ -1,16 +1,7 @@
 {{- $name := include "keystead.name" . }}
 {{- $labels := include "keystead.labels" (list . "member") }}
 {{- $replicas := int .Values.replicas }}
-{{- if not (has $replicas (list 1 3 5)) }}
-{{- fail "replicas must be 1, 3 or 5" }}
-{{- end }}
-{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
-{{- if le (mul $replicas 2) $running }}
-{{- fail (printf "scaling from %d to %d members would lose the quorum; restore a backup into a new release instead" $running $replicas) }}
-{{- end }}
-{{- if and .Values.restore.url (gt $replicas 3) }}
-{{- fail "restore into 1 or 3 replicas, unset restore.url, and then scale up" }}
-{{- end }}
+{{- $restore := or .Values.restore.url .Values.restore.snapshot }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -25,9 +16,17 @@ spec:
     matchLabels: {{- $labels | nindent 6 }}
   template:
     metadata:
-      labels: {{- $labels | nindent 8 }}
+      {{- include "keystead.podMetadata" (list . "member") | nindent 6 }}
     spec:
       {{- include "keystead.pod" . | nindent 6 }}
+      # The preStop hook may wait for the end of a scale-down, which takes a minute after the last leader election.
+      terminationGracePeriodSeconds: 150
+      {{- with .Values.topologySpreadConstraints }}
+      topologySpreadConstraints:
+        {{- range . }}
+        - {{ .labelSelector | default (dict "matchLabels" (fromYaml $labels)) | set (deepCopy .) "labelSelector" | toJson }}
+        {{- end }}
+      {{- end }}
       affinity:
         podAntiAffinity:
           {{- $term := dict "topologyKey" .Values.antiAffinity.topologyKey "labelSelector" (dict "matchLabels" (fromYaml $labels)) }}
@@ -36,27 +35,34 @@ spec:
           {{- else }}
           preferredDuringSchedulingIgnoredDuringExecution: [{ weight: 100, podAffinityTerm: {{ toJson $term }} }]
           {{- end }}
-      {{- if .Values.restore.url }}
+      {{- if $restore }}
       initContainers:
         - name: restore
           {{- include "keystead.container" . | nindent 10 }}
+          {{- if eq $restore "-" }}
+          stdin: true
+          stdinOnce: true
+          {{- end }}
           args:
-            - backup
+            - {{ if .Values.restore.url }}backup{{ else }}snapshot{{ end }}
             - restore
-            - {{ quote .Values.restore.url }}
+            - {{ quote $restore }}
             - --skip-if-exists
             {{- include "keystead.memberFlags" . | nindent 12 }}
             {{- range .Values.restore.args }}
-            - {{ quote . }}
+            - {{ include "keystead.text" . | quote }}
             {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            # An earlier image would refuse the flag.
+            - { name: KEYSTEAD_SKIP_IF_SERVING, value: /etc/keystead/admin }
             {{- range .Values.restore.env }}
             - {{ toJson . }}
             {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
+            - { name: admin, mountPath: /etc/keystead/admin }
             - { name: tmp, mountPath: /tmp }
             {{- range .Values.restore.volumeMounts }}
             - {{ toJson . }}
@@ -89,7 +95,7 @@ spec:
             # A browser has no client certificate; `keystead ui` serves the web UI.
             - --enable-ui=false
             {{- range .Values.args }}
-            - {{ quote . }}
+            - {{ include "keystead.text" . | quote }}
             {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
@@ -100,6 +106,10 @@ spec:
             # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
             - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }
             - { name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379" }
+            - { name: ETCD_JOIN_PEER_URLS, value: {{ include "keystead.joinPeerUrls" . | quote }} }
+            {{- range .Values.env }}
+            - {{ toJson . }}
+            {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
@@ -112,9 +122,17 @@ spec:
             httpGet: { path: /readyz, port: metrics }
             periodSeconds: 3
             timeoutSeconds: 3
-          # The Service still sends new connections to a pod for a moment after its deletion.
           lifecycle:
-            preStop: { sleep: { seconds: 3 } }
+            preStop:
+              exec:
+                command:
+                  - keystead
+                  - container-pre-stop
+                  - --profile=/etc/keystead/admin
+                  - --endpoint=https://localhost:2379
+                  {{- range until (min $replicas 3 | int) }}
+                  - --permanent={{ $name }}-{{ . }}
+                  {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
@@ -122,10 +140,10 @@ spec:
             - { name: peer, mountPath: /etc/keystead/peer }
             - { name: admin, mountPath: /etc/keystead/admin }
       volumes:
-        - { name: server, secret: { secretName: {{ $name }}-server } }
-        - { name: peer, secret: { secretName: {{ $name }}-peer } }
+        - { name: server, secret: { secretName: {{ include "keystead.secret" (list . "server") }} } }
+        - { name: peer, secret: { secretName: {{ include "keystead.secret" (list . "peer") }} } }
         {{- include "keystead.adminVolume" . | nindent 8 }}
-        {{- if .Values.restore.url }}
+        {{- if $restore }}
         - { name: tmp, emptyDir: {} }
         {{- range .Values.restore.volumes }}
         - {{ toJson . }}

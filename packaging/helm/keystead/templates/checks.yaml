@@ -1,0 +1,39 @@
+{{- /* Refuses the values that values.schema.json cannot refuse with a reason. Creates nothing. */}}
+{{- $name := include "keystead.name" . }}
+{{- $replicas := int .Values.replicas }}
+{{- if not (has $replicas (list 1 3 5)) }}
+{{- fail "replicas must be 1, 3 or 5" }}
+{{- end }}
+{{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int }}
+{{- if le (mul $replicas 2) $running }}
+{{- fail (printf "scaling from %d to %d members would lose the quorum; restore a backup into a new release instead" $running $replicas) }}
+{{- end }}
+
+{{- if and .Values.restore.url .Values.restore.snapshot }}
+{{- fail "set either restore.url or restore.snapshot" }}
+{{- end }}
+{{- if and (or .Values.restore.url .Values.restore.snapshot) (gt $replicas 3) }}
+{{- fail "restore into 1 or 3 replicas, unset the restore's source, and then scale up" }}
+{{- end }}
+
+{{- $defaultName := include "keystead.name" (dict "Values" dict "Chart" .Chart "Release" .Release) }}
+{{- $default := lookup "apps/v1" "StatefulSet" .Release.Namespace $defaultName }}
+{{- $isRenamed := not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
+{{- if and $isRenamed (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" $default) .Release.Name) }}
+{{- fail (printf "renaming %s to %s would start an empty cluster; unset nameOverride and fullnameOverride" $defaultName $name) }}
+{{- end }}
+
+{{- with .Values.existingSecrets | default dict | values | compact }}
+{{- if ne (uniq . | len) 3 }}
+{{- fail "existingSecrets needs three different Secrets: peer, server and admin" }}
+{{- end }}
+{{- if or $.Values.certManager.enabled $.Values.users $.Values.gatewayCertificate ($.Values.service).dnsNames }}
+{{- fail "with existingSecrets the chart issues no certificates: unset certManager.enabled, users, gatewayCertificate and service.dnsNames" }}
+{{- end }}
+{{- end }}
+
+{{- range $key, $_ := include "keystead.labels" (list . "member") | fromYaml }}
+{{- if hasKey ($.Values.podLabels | default dict) $key }}
+{{- fail (printf "podLabels cannot set %s, which the selectors use" $key) }}
+{{- end }}
+{{- end }}
