@@ -1,171 +1,54 @@
-"""Installs the Helm chart and operates the cluster while an application holds a lock and writes.
+"""Installs, operates, recovers and restores releases of the Helm chart. No step runs a membership command.
 
-Then restores the backup into a new release. No step runs a membership command. `tests/kubernetes/run` starts this on a node.
+`tests/kubernetes/run` starts this on a node. Arguments select some of the `PARTS`.
 """
 
-import contextlib
-import itertools
+import base64
+import http.client
 import json
+import os
+import re
 import shlex
+import socket
+import ssl
 import subprocess
+import sys
 import time
-from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-HERE = Path(__file__).resolve().parent
-CHART = HERE.parents[1] / "packaging/helm/keystead"
+from application import acknowledged_writes, start_application, step
+from release import CHART, ROOT, Release, assert_refused, get, run, wait_until
+
+WORK = Path(os.environ["WORK"])
 BACKUP_URL = "/backup/keystead"
-# Far above what any step takes on a busy machine.
-TIMEOUT_SECS = 420
+# The commit of the chart from which releases are upgraded.
+EARLIER_COMMIT = "37e7fae"
+# Twice the locks' TTL, and less than the liveness probe tolerates.
+FREEZE_SECS = 20
 
 
-class CommandFailed(Exception):
-    """A command exited with an error. The message has its stderr."""
+def earlier_chart() -> str:
+    run(f"git -C {shlex.quote(str(ROOT))} archive {EARLIER_COMMIT} packaging/helm | tar -x -C {WORK}")
+    return f"{WORK}/packaging/helm/keystead"
 
 
-def run(command: str) -> str:
-    result = subprocess.run(shlex.split(command), cwd=HERE, capture_output=True, text=True, timeout=TIMEOUT_SECS)
-    if result.returncode != 0:
-        raise CommandFailed(f"{command}: {result.stderr.strip()}")
-    return result.stdout
-
-
-def assert_refused(command: str, cause: str) -> None:
-    try:
-        outcome = f"success: {run(command)}"
-    except CommandFailed as error:
-        outcome = str(error)
-    assert cause in outcome, f"{command} must fail with {cause!r}, but got {outcome}"
-
-
-def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    last_error = None
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except CommandFailed as error:
-            last_error = error
-        time.sleep(2)
-    raise TimeoutError(f"gave up waiting until {what}") from last_error
-
-
-def get(resource: str) -> Any:
-    return json.loads(run(f"kubectl get {resource} --output json"))
-
-
-class Release:
-    """An installation of the chart."""
-
-    def __init__(self, name: str, options: str) -> None:
-        self.name = name
-        self.pods = f"pods --selector app.kubernetes.io/instance={name},app.kubernetes.io/component=member"
-        run(f"helm install {name} {shlex.quote(str(CHART))} --values values.yaml {options}")
-        self.wait_for_members(3)
-
-    def upgrade(self, options: str) -> None:
-        run(self.upgrade_command(options))
-
-    def upgrade_command(self, options: str) -> str:
-        return f"helm upgrade {self.name} {shlex.quote(str(CHART))} --reuse-values {options}"
-
-    def keystead(self, arguments: str, index: int = 0) -> str:
-        return run(f"kubectl exec {self.name}-{index} --container member -- keystead {arguments}")
-
-    def wait_for_members(self, count: int) -> None:
-        """Waits until `count` pods are ready and up to date, and exactly these are the voting members."""
-        names = [f"{self.name}-{index}" for index in range(count)]
-
-        def is_complete() -> bool:
-            workload = get(f"statefulset {self.name}")
-            status = workload["status"]
-            if status.get("observedGeneration") != workload["metadata"]["generation"]:
-                return False
-            pods = get(self.pods)["items"]
-            if len(pods) != count or not all(is_ready(pod, status["updateRevision"]) for pod in pods):
-                return False
-            members = self.members()
-            voters = sorted(member.get("name", "") for member in members if not member.get("isLearner"))
-            return voters == names and len(members) == count
-
-        wait_until(f"{names} are ready and the only members", is_complete)
-        for pod in get(self.pods)["items"]:
-            restarts = pod["status"]["containerStatuses"][0]["restartCount"]
-            assert restarts == 0, f"{pod['metadata']['name']} crashed or failed its liveness probe"
-
-    def members(self) -> Any:
-        return json.loads(self.keystead("member list -w json"))["members"]
-
-    def pod_ids(self) -> set[str]:
-        return {pod["metadata"]["uid"] for pod in get(self.pods)["items"]}
-
-    def secrets(self) -> dict[str, Any]:
-        secrets = get(f"secrets --selector app.kubernetes.io/instance={self.name}")["items"]
-        return {secret["metadata"]["name"]: secret["data"] for secret in secrets}
-
-    def assert_has(self, writes: set[int]) -> None:
-        """Checks each member's own copy of the data."""
-        for index in range(len(self.members())):
-            stored = self.keystead("get app/writes/ --prefix --print-value-only", index)
-            lost = writes - set(map(int, stored.split()))
-            assert not lost, f"{self.name}-{index} lacks the acknowledged writes {sorted(lost)}"
-
-
-def is_ready(pod: Any, revision: str) -> bool:
-    metadata = pod["metadata"]
-    is_current = metadata["labels"]["controller-revision-hash"] == revision and "deletionTimestamp" not in metadata
-    return is_current and any(
-        it["type"] == "Ready" and it["status"] == "True" for it in pod["status"].get("conditions", [])
-    )
-
-
-def acknowledged_writes() -> dict[int, float]:
-    """The application's writes so far, with the time at which each began."""
-    lines = (line.split() for line in run("kubectl logs application").splitlines())
-    return {int(words[0]): float(words[1]) for words in lines if len(words) == 2 and words[0].isdigit()}
-
-
-def start_application() -> None:
-    run("kubectl create --filename application.yaml")
-    wait_until("the application writes", lambda: bool(acknowledged_writes()))
-
-
-def lock_keys(release: Release) -> list[str]:
-    return release.keystead("get app/lock/ --prefix --keys-only").split()
-
-
-@contextlib.contextmanager
-def step(title: str, release: Release, members: int) -> Iterator[None]:
-    """Checks that the cluster recovers from the block, and that the application keeps its lock and its writes."""
-    print(title)
-    began, lock, earlier = time.monotonic(), lock_keys(release), len(acknowledged_writes())
-    yield
-    release.wait_for_members(members)
-    goal = len(acknowledged_writes()) + 3
-
-    def writes_again() -> bool:
-        assert get("pod application")["status"]["phase"] == "Running", "the application lost its lock"
-        return len(acknowledged_writes()) >= goal
-
-    wait_until("the application writes again", writes_again)
-    writes = acknowledged_writes()
-    release.assert_has(set(writes))
-    assert lock_keys(release) == lock != [], "the lock changed hands"
-    pause = max(later - first for first, later in itertools.pairwise(list(writes.values())[earlier - 1 :]))
-    print(f"  took {time.monotonic() - began:.0f} s; the longest pause between two writes was {pause:.1f} s")
+def guide(heading: str) -> list[str]:
+    """The shell blocks in a section of the manual. They run in `WORK`."""
+    section = (ROOT / "docs/kubernetes.md").read_text().split(f"## {heading}\n")[1].split("\n## ")[0]
+    return [f"cd {WORK}\n{block}" for block in re.findall(r"```sh\n(.*?)```", section, re.DOTALL)]
 
 
 def install() -> Release:
-    print("install")
-    run("kubectl create --filename backup-claim.yaml")
-    release = Release("keystead", f"--set backup.url={BACKUP_URL}")
+    print("install the earlier chart")
+    release = Release("keystead")
+    release.install(f"--set backup.url={BACKUP_URL}", earlier_chart())
+    release.wait_for_members(3)
     release.keystead("role add app")
     release.keystead("role grant-permission app readwrite app/ --prefix")
     release.keystead("user add worker --no-password")
     release.keystead("user grant-role worker app")
-    start_application()
+    start_application(release)
 
     assert_refused("kubectl exec application -- keystead put other value", "permission denied")
     run("kubectl exec keystead-0 -- keystead container-health")
@@ -173,18 +56,37 @@ def install() -> Release:
 
 
 def operate(release: Release) -> None:
-    secrets, pods = release.secrets(), release.pod_ids()
-    with step("upgrade", release, 3):
-        release.upgrade("--set args={--quota-backend-bytes=1000000000}")
-    assert pods.isdisjoint(release.pod_ids()), "the upgrade did not replace every pod"
+    secrets = release.secrets()
+    for title, options in [("upgrade the chart", ""), ("change the pods' settings", "--values settings.yaml")]:
+        pods = release.pod_ids()
+        with step(title, release, 3):
+            release.upgrade(options)
+        assert pods.isdisjoint(release.pod_ids()), "the upgrade did not replace every pod"
+
+    with step("freeze the leader's pod", release, 3):
+        container = get(f"pod {release.leader()}")["status"]["containerStatuses"][0]["containerID"].split("/")[-1]
+        run(f"ctr --namespace k8s.io tasks pause {container}")
+        time.sleep(FREEZE_SECS)
+        run(f"ctr --namespace k8s.io tasks resume {container}")
 
     pods = release.pod_ids()
     with step("scale from 3 to 5", release, 5):
         release.upgrade("--set replicas=5")
-    with step("scale from 5 to 3", release, 3):
-        release.upgrade("--set replicas=3")
-    assert release.pod_ids() == pods, "scaling restarted a permanent member"
+    with step("roll back from 5 to 3, and evict a pod at once", release, 3):
+        # As in a drain, the evicted pod cannot return. Only a quorum can remove the two members.
+        run("kubectl cordon node")
+        run(f"helm rollback {release.name}")
+        eviction = json.dumps({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": "keystead-1"}})
+        evict = (
+            f"kubectl create --raw /api/v1/namespaces/default/pods/keystead-1/eviction --filename - <<< '{eviction}'"
+        )
+        wait_until("the eviction is allowed", lambda: bool(run(evict)))
+        wait_until("the pod has stopped", lambda: get("pod keystead-1")["status"]["phase"] == "Pending")
+        assert len(release.members()) == 3
+        run("kubectl uncordon node")
+    assert len(release.pod_ids() & pods) == 2, "scaling restarted a permanent member"
     assert_refused(release.upgrade_command("--set replicas=1"), "would lose the quorum")
+    assert_refused(release.upgrade_command("--set fullnameOverride=other"), "would start an empty cluster")
     assert release.secrets() == secrets, "an upgrade regenerated a certificate"
 
     volume = get("pvc data-keystead-0")["spec"]["volumeName"]
@@ -192,45 +94,183 @@ def operate(release: Release) -> None:
         run("kubectl delete pvc/data-keystead-0 pod/keystead-0")
     assert get("pvc data-keystead-0")["spec"]["volumeName"] != volume
 
-    # The cluster may be without a quorum for longer than the lock's TTL, so only the writes must survive.
+
+def lose_quorum(release: Release) -> set[int]:
+    """The outages are longer than the locks' TTL, so only the writes must survive. Returns them."""
     print("delete all pods")
     run(f"kubectl delete {release.pods}")
     release.wait_for_members(3)
     writes = set(acknowledged_writes())
     release.assert_has(writes)
     run("kubectl delete pod application")
-    start_application()
+
+    print("lose two volumes, and recover as the manual says")
+    run("kubectl delete pvc/data-keystead-0 pvc/data-keystead-2 pod/keystead-0 pod/keystead-2")
+    wait_until("the log has the advice", lambda: "keystead recover" in run("kubectl logs keystead-0"))
+    stop, recover, start, grow = guide("Recover from quorum loss")
+    run(stop)
+    run(recover)
+    assert_refused(recover, "there is nothing to recover")
+    run(start)
+    run(grow)
+    release.wait_for_members(3)
+    release.assert_has(writes)
+    return writes
 
 
-def restore(source: Release) -> None:
+def back_up(release: Release) -> int:
+    """Writes a key, and waits until the backup can restore it. Returns its revision."""
+    revision = int(json.loads(release.keystead("put backed-up yes -w json"))["header"]["revision"])
+    run(f"kubectl wait --for condition=Available deployment/{release.name}-backup --timeout 5m")
+    restore = f"keystead backup restore {BACKUP_URL} --snapshot-file /tmp/newest.db"
+    command = f"kubectl exec deployment/{release.name}-backup -- {restore} --revision {revision} 2>&1"
+    wait_until(f"the backup has revision {revision}", lambda: "Saved" in run(command))
+    return revision
+
+
+def restore(source: Release, writes: set[int]) -> None:
     print("restore the backup into a new release")
-    writes = set(acknowledged_writes())
-    revision = json.loads(source.keystead("get app/ -w json"))["header"]["revision"]
-    run("kubectl delete pod application")
-    agent = get("pods --selector app.kubernetes.io/component=backup")["items"][0]["metadata"]["name"]
-
-    def backup_has_revision() -> bool:
-        metrics = run(f"kubectl get --raw /api/v1/namespaces/default/pods/{agent}:2381/proxy/metrics").splitlines()
-        return any(
-            line.startswith("keystead_backup_revision ") and float(line.split()[1]) > revision for line in metrics
-        )
-
-    source.keystead("put end-of-test yes")
-    wait_until(f"the backup is past revision {revision}", backup_has_revision)
-    run(f"helm uninstall {source.name} --wait")
-
+    revision = back_up(source)
+    source.uninstall()
+    run(f"kubectl delete pvc --selector app.kubernetes.io/instance={source.name}")
     arguments = f"--revision={revision},--bump-to-revision={int(time.time())}0000"
-    release = Release("keystead-restored", f"--set restore.url={BACKUP_URL} --set restore.args={{{arguments}}}")
+    release = Release("keystead-restored")
+    assert "SKIPPED" not in release.install(f"--set restore.url={BACKUP_URL} --set restore.args={{{arguments}}}")
+    release.wait_for_members(3)
     release.assert_has(writes)
 
-    print("restart a restored pod, and finish the restore")
+    print("restart a restored pod")
     release.keystead("put app/writes/0 0")
     run("kubectl delete pod keystead-restored-1")
     release.wait_for_members(3)
-    release.upgrade("--set restore.url=")
+    assert "Nothing was restored" in run("kubectl logs keystead-restored-1 --container restore")
+    assert "SKIPPED" in release.upgrade("")
+
+    print("back up to an unreachable bucket, then finish the restore and back up again")
+    assert_refused(release.upgrade_command("--values unreachable-bucket.yaml --wait --timeout 20s"), "not ready")
+    wait_until("the agent fails", lambda: "storage failed" in run(f"kubectl logs deployment/{release.name}-backup"))
+    assert not get(f"deployment {release.name}-backup")["status"].get("readyReplicas")
+    release.upgrade(f"--set restore.url=,backup.url={BACKUP_URL} --wait")
     release.wait_for_members(3)
     release.assert_has(writes | {0})
+    back_up(release)
     print(f"  all {len(writes)} acknowledged writes are present")
+    release.uninstall()
+
+
+def lifecycle() -> None:
+    release = install()
+    operate(release)
+    restore(release, lose_quorum(release))
+
+
+def snapshots() -> None:
+    print("start from a snapshot of etcd")
+    oracle = shlex.quote(os.environ["KEYSTEAD_ORACLE"])
+    url, peer_url = "http://127.0.0.1:12379", "http://127.0.0.1:12380"
+    run(f"""cd {WORK}
+        {oracle}/etcd --listen-client-urls {url} --advertise-client-urls {url} --listen-peer-urls {peer_url} &
+        trap 'kill $!' EXIT
+        {oracle}/etcdctl --endpoints {url} --command-timeout 1m put app/writes/1 1
+        {oracle}/etcdctl --endpoints {url} snapshot save snapshot.db""")
+    save, send = guide("Export and import a snapshot")
+    release = Release("keystead")
+    release.install("--set restore.snapshot=-")
+    wait_until("the pods exist", lambda: len(release.pod_ids()) == 3)
+    run(send)
+    release.wait_for_members(3)
+    release.assert_has({1})
+    log_in_to_gateway(release)
+
+    print("move its snapshot to a single member, and grow that while the restore is still set")
+    run(save)
+    release.uninstall()
+    release = Release("keystead-single")
+    release.install("--set restore.snapshot=-,replicas=1")
+    started = f"kubectl get pod {release.name}-0 --output 'jsonpath={{.status.initContainerStatuses[*].started}}'"
+    wait_until("the restore has started", lambda: run(started) == "true")
+    run(f"kubectl attach {release.name}-0 --container restore --stdin < {WORK}/snapshot.db")
+    release.wait_for_members(1)
+    release.keystead("put app/writes/2 2")
+    release.upgrade("--set replicas=3")
+    release.wait_for_members(3)
+    release.assert_has({1, 2})
+    release.uninstall()
+
+
+def log_in_to_gateway(release: Release) -> None:
+    print("log in to the JSON gateway, under a new name of the Service")
+    release.upgrade("--set gatewayCertificate=true,service.dnsNames={store.test}")
+    # A change of a pod makes the kubelet refresh its Secrets.
+    run(f"kubectl annotate {release.pods} refreshed=yes")
+    (WORK / "password").write_text("secret\n")
+    run(*guide("Connect a client of the JSON gateway"))
+    release.keystead("user grant-role patroni root")
+    for name, content in get(f"secret {release.name}-gateway")["data"].items():
+        (WORK / name).write_bytes(base64.b64decode(content))
+    address = get(f"pod {release.name}-0")["status"]["podIP"]
+    show = f"(openssl s_client -connect {address}:2379 || true) | openssl x509 -text"
+    wait_until("the certificate has the name", lambda: "store.test" in run(show))
+    tls = ssl.create_default_context(cafile=WORK / "ca.crt")
+    tls.load_cert_chain(WORK / "tls.crt", WORK / "tls.key")
+    connection = http.client.HTTPConnection("store.test")
+    connection.sock = tls.wrap_socket(socket.create_connection((address, 2379), 60), server_hostname="store.test")
+
+    def post(path: str, body: dict[str, str], **headers: str) -> Any:
+        connection.request("POST", f"/v3/{path}", json.dumps(body), headers)
+        return json.load(connection.getresponse())
+
+    read = {"key": base64.b64encode(b"app/writes/1").decode()}
+    assert "kvs" not in post("kv/range", read), "the certificate alone grants access"
+    token = post("auth/authenticate", {"name": "patroni", "password": "secret"})["token"]
+    assert post("kv/range", read, Authorization=token)["count"] == "1"
+    connection.close()
+
+
+def unguarded_scaling() -> None:
+    print("apply `helm template` with existing Secrets, and grow a single member with kubectl")
+    release = Release("keystead-applied")
+    template = f"helm template {release.name} {CHART} --values values.yaml --set users=null"
+    # The chart's certificates stand in for the user's own.
+    rename = rf"sed 's/ client\./ tls./; s/name: {release.name}/name: own/'"
+    run(f"{template} --show-only templates/secrets.yaml | {rename} | kubectl create --filename -")
+    template += "".join(f",existingSecrets.{name}=own-{name}" for name in ["peer", "server", "admin"])
+    run(f"{template},replicas=1 | kubectl apply --filename -")
+    release.wait_for_members(1)
+    release.keystead("put app/writes/1 1")
+    release.scale(3)
+    release.wait_for_members(3)
+
+    print("delete the volume of the only listed member")
+    run(f"kubectl delete pvc/data-{release.name}-0 pod/{release.name}-0")
+    release.wait_for_members(3)
+    release.assert_has({1})
+
+    print("lose the quorum by applying 1 replica, and regain it with 3")
+    run(f"{template},replicas=1 | kubectl apply --filename -")
+    wait_until("one pod is left", lambda: len(release.pod_ids()) == 1)
+    assert_refused(f"kubectl exec {release.name}-0 -- keystead get app/writes/1", "Error:")
+    run(f"{template},replicas=3 | kubectl apply --filename -")
+    release.wait_for_members(3)
+    release.assert_has({1})
+    release.scale(0)
+
+
+def aliases() -> None:
+    print("upgrade an alias of the earlier chart, and add two more")
+    parent = WORK / "parent"
+    values = {"image": {"repository": "localhost/keystead", "tag": "test"}, "replicas": 1, "enabled": True}
+    for chart, names in [(earlier_chart(), ["one"]), (CHART, ["one", "two", "three"])]:
+        run(f"rm -rf {parent}; mkdir -p {parent}/charts; cp -r {chart} {parent}/charts")
+        dependencies = [{"name": "keystead", "version": "*", "alias": it, "condition": f"{it}.enabled"} for it in names]
+        metadata = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": dependencies}
+        (parent / "Chart.yaml").write_text(json.dumps(metadata))
+        (parent / "values.yaml").write_text(json.dumps(dict.fromkeys(names, values)))
+        run(f"helm upgrade --install parent {parent} --wait")
+    for name in names:
+        selector = ",".join(map("=".join, get(f"service parent-{name}")["spec"]["selector"].items()))
+        Release(f"parent-{name}", selector).wait_for_members(1)
+    run("helm uninstall parent --wait")
 
 
 def print_diagnostics() -> None:
@@ -240,11 +280,13 @@ def print_diagnostics() -> None:
         subprocess.run(["kubectl", "logs", pod, "--all-containers", "--tail=40"], check=False)
 
 
+PARTS = {part.__name__: part for part in [lifecycle, snapshots, unguarded_scaling, aliases]}
+
 if __name__ == "__main__":
     try:
-        installed = install()
-        operate(installed)
-        restore(installed)
+        run("kubectl apply --filename backup-claim.yaml")
+        for selected in sys.argv[1:] or PARTS:
+            PARTS[selected]()
     except Exception:
         print_diagnostics()
         raise
