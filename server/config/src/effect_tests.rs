@@ -22,7 +22,7 @@ const CONTEXTS: [&str; 11] = [
      discovery-insecure-transport=false",
     "feature-gates=CompactHashCheck=true,LeaseCheckpoint=true enable-distributed-tracing=true \
      enable-log-rotation=true auto-compaction-retention=1 advertise-client-urls=http://a:1",
-    "initial-cluster-state=auto",
+    "initial-cluster-state=auto auto-promote=true",
     "standby-of=a:1",
     "standby-of=a:1 standby-cert=a standby-key=a standby-user=a standby-password=a",
 ];
