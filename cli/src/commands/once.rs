@@ -9,6 +9,7 @@ use std::pin::pin;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
+use chrono::{DateTime, SecondsFormat, Utc};
 use clap::{Args, value_parser};
 use keystead_client::{Client, Cron, Job, JobRun, Kind, Tick};
 use keystead_supervisor::{
@@ -27,6 +28,9 @@ use crate::timestamp;
 
 /// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then it is killed.
 const MAX_GRACE: Duration = Duration::from_secs(5);
+
+/// The environment variable in which the program gets its scheduled time.
+const TICK_VARIABLE: &str = "KEYSTEAD_TICK";
 
 const USAGE: &str =
     "once takes --cron EXPRESSION or --every DURATION, the name of a job, `--` and a program";
@@ -102,6 +106,9 @@ impl Once {
         let job = self.job(&client, name)?;
         // A host that lacks the program must not use up the run.
         check_installed(program)?;
+        if let Some(warning) = job.schedule_warning(self.named_tick()) {
+            report(&format!("Warning: {warning}"));
+        }
         let mut signals = StopSignals::listen()?;
         let mut start = pin!(async {
             match self.named_tick() {
@@ -125,6 +132,13 @@ impl Once {
         };
         let mut command = Command::new(program);
         command.args(arguments);
+        match run.tick().map(DateTime::<Utc>::from) {
+            Some(tick) => command.env(
+                TICK_VARIABLE,
+                tick.to_rfc3339_opts(SecondsFormat::Secs, true),
+            ),
+            None => command.env_remove(TICK_VARIABLE),
+        };
         let executed = execute(command, &run, Duration::from_secs(self.ttl), &mut signals).await;
         let outcome = executed.unwrap_or_else(RunOutcome::not_started);
         if let Err(error) = run.finish(i32::from(outcome.code), outcome.output).await {

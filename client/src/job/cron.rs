@@ -3,12 +3,16 @@
 
 use std::fmt;
 use std::iter;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use croner::parser::{CronParser, FixedTimeRule, Year};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
 use crate::error::{Error, Result};
+
+/// A job that starts this long after its tick causes a warning. Two crontab schedules differ by at least a minute.
+const MISMATCH_SECS: i64 = 60;
 
 /// The schedule of a job as a cron expression in a time zone, for [`Client::cron_job`](crate::Client::cron_job).
 ///
@@ -56,6 +60,26 @@ impl Cron {
         cron.after(0)
             .ok_or_else(|| invalid(&"it matches no date"))?;
         Ok(cron)
+    }
+
+    /// The first scheduled time after `time`. A scheduler that sleeps until then cannot disagree with the job.
+    pub fn next_after(&self, time: SystemTime) -> Option<SystemTime> {
+        let next = self.after(Timestamp::try_from(time).ok()?.as_second())?;
+        Some(UNIX_EPOCH + Duration::from_secs(next.try_into().ok()?))
+    }
+
+    /// Describes a firing that is so long after its tick that the scheduler probably has another schedule.
+    pub(super) fn mismatch(&self, fired: i64, tick: i64) -> Option<String> {
+        if fired - tick < MISMATCH_SECS {
+            return None;
+        }
+        let show = |time| Some(self.local(time)?.strftime("%a %F %T %Z").to_string());
+        Some(format!(
+            "fired at {}, but the latest tick of {self} is {}, and each tick runs only once; \
+             check that the scheduler uses the same schedule, weekday numbers and time zone",
+            show(fired)?,
+            show(tick)?
+        ))
     }
 
     /// The first scheduled time after `time`.

@@ -132,14 +132,27 @@ impl Job {
         self.claim(Some(tick)).await
     }
 
+    /// The warning that a start logs if it is a minute or more after its cron tick, for callers that have no log.
+    #[doc(hidden)]
+    pub fn schedule_warning(&self, tick: Option<Tick>) -> Option<String> {
+        let tick = tick.unwrap_or(Tick::clock(Duration::ZERO));
+        let mismatch = self.definition.schedule.mismatch(tick, SystemTime::now())?;
+        let name = String::from_utf8_lossy(&self.definition.key[PREFIX.len()..]);
+        Some(format!("the job {name:?} {mismatch}"))
+    }
+
     async fn claim(&self, tick: Option<Tick>) -> Result<Option<JobRun>> {
         let key = &self.definition.key;
         if key == PREFIX {
             return Err(Error::invalid("a job needs a name"));
         }
+        if let Some(warning) = self.schedule_warning(tick) {
+            tracing::warn!(target: "keystead_client::job::schedule", "{warning}");
+        }
         let claimed = protocol::start(&self.client, &self.definition, tick).await;
-        let session = claimed.map_err(|error| self.name_key(error))?;
-        Ok(session.map(|session| JobRun::new(self.client.clone(), key.clone(), session)))
+        let claimed = claimed.map_err(|error| self.name_key(error))?;
+        Ok(claimed
+            .map(|(session, tick)| JobRun::new(self.client.clone(), key.clone(), session, tick)))
     }
 
     /// Adds the job's key to a refusal, because the caller has not chosen that key and cannot know what to permit.

@@ -41,13 +41,13 @@ pub(super) struct Definition {
     pub earlier_ticks: Vec<i64>,
 }
 
-/// Claims the run of `tick`, or without one the next run. Returns the session that keeps the run alive, or `None`
-/// if there is nothing to do.
+/// Claims the run of `tick`, or without one the next run. Returns the session that keeps the run alive and the run's
+/// tick, or `None` if there is nothing to do.
 pub(super) async fn start<S: Store>(
     store: &S,
     job: &Definition,
     tick: Option<Tick>,
-) -> Result<Option<S::Session>> {
+) -> Result<Option<(S::Session, Option<i64>)>> {
     let (tick, every) = match (tick, &job.schedule) {
         (None, Schedule::Every(every)) => (None, *every),
         (tick, schedule) => {
@@ -75,7 +75,7 @@ pub(super) async fn start<S: Store>(
         yields_until: Instant::now(),
     };
     match caller.run(tick).await {
-        Ok(true) => Ok(caller.session),
+        Ok(true) => Ok(caller.session.map(|session| (session, tick))),
         not_claimed => {
             caller.release().await;
             not_claimed.map(|_| None)

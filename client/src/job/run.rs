@@ -1,6 +1,6 @@
 //! A run of a job: it keeps a lease alive while the job runs, and records the result.
 
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
@@ -22,6 +22,7 @@ pub struct JobRun {
     session: Session,
     ownership: Ownership,
     began: Instant,
+    tick: Option<i64>,
 }
 
 impl JobRun {
@@ -29,7 +30,7 @@ impl JobRun {
     pub const TTL: Duration = DEFAULT_TTL;
 
     /// The run that `session` has claimed.
-    pub(super) fn new(client: Client, key: Bytes, session: Session) -> JobRun {
+    pub(super) fn new(client: Client, key: Bytes, session: Session, tick: Option<i64>) -> JobRun {
         // Its work may still go on when the client is closed, so the next run must not start at once.
         session.handle().set_expires_on_close(true);
         let run = JobRun {
@@ -38,6 +39,7 @@ impl JobRun {
             ownership: Ownership::new(session.handle().clone()),
             session,
             began: Instant::now(),
+            tick,
         };
         run.watch_record();
         run
@@ -53,6 +55,11 @@ impl JobRun {
         let (client, key) = (self.client.clone(), self.key.clone());
         let watch = self.ownership.clone().watch(client, key, judge);
         self.session.handle().run(watch);
+    }
+
+    /// The scheduled time that this run is for. `None` for a job with a period that was started without a tick.
+    pub fn tick(&self) -> Option<SystemTime> {
+        Some(UNIX_EPOCH + Duration::from_secs(self.tick?.try_into().ok()?))
     }
 
     /// Whether this process still has the job to itself, according to the local clock. Makes no call to the server.

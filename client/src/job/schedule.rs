@@ -71,6 +71,15 @@ impl Schedule {
         })
     }
 
+    /// Describes a firing that is far from every scheduled time. A period allows any time.
+    pub(super) fn mismatch(&self, tick: Tick, now: SystemTime) -> Option<String> {
+        let Source::Fired { time, .. } = tick.0 else {
+            return None;
+        };
+        let fired = secs(since_epoch(time.unwrap_or(now)).ok()?);
+        self.cron()?.mismatch(fired, self.due(tick, now).ok()?.tick)
+    }
+
     fn period_after(&self, tick: i64) -> Result<Duration> {
         match self {
             Schedule::Every(every) => Ok(*every),
@@ -152,6 +161,26 @@ mod tests {
         ] {
             let fired = Tick::fired(UNIX_EPOCH + MINUTE * fired, MINUTE * offset);
             assert_eq!(tick_of(MINUTE * every, fired), Some(tick * 60));
+        }
+    }
+
+    #[test]
+    fn a_firing_far_from_every_tick_is_described_with_both_times() {
+        let cron = Cron::new("0 9 * * 0-4", Some("UTC")).expect("it is valid");
+        let schedule = Schedule::Cron(Box::new(cron));
+        let at = |time| schedule.mismatch(Tick::clock(Duration::ZERO), time);
+        let sunday = UNIX_EPOCH + MINUTE * 60 * (3 * 24 + 9);
+        assert_eq!(
+            (at(sunday - MINUTE / 20), at(sunday + MINUTE / 2)),
+            (None, None)
+        );
+        assert!(at(sunday + MINUTE).is_some());
+        let friday = sunday + MINUTE * 60 * 24 * 5;
+        let text = at(friday).expect("Friday has no tick");
+        assert!(text.contains("Fri 1970-01-09 09:00:00 UTC"), "{text}");
+        assert!(text.contains("Thu 1970-01-08 09:00:00 UTC"), "{text}");
+        for queued in [Tick::fired(sunday, Duration::ZERO), Tick::scheduled(sunday)] {
+            assert_eq!(schedule.mismatch(queued, friday), None);
         }
     }
 

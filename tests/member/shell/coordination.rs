@@ -144,7 +144,16 @@ async fn once_follows_a_cron_schedule_and_lists_the_times_that_it_skipped() {
         let (code, _, errors) = run(server, "once --every 30d --tick older -- true").await;
         assert!(code == 0 && errors.contains("use --cron"), "{errors}");
         let by_clock = format!("{once} other -- echo ran");
-        assert_eq!(run(server, &by_clock).await, line(0, "ran\n", ""));
+        let (code, output, _) = run(server, &by_clock).await;
+        assert_eq!((code, output.as_str()), (0, "ran\n"));
+        let tick = format!("{once} --scheduled 2026-02-01T00:00:00+01:00 third -- printenv KEYSTEAD_TICK");
+        assert_eq!(run(server, &tick).await, line(0, "2026-01-31T23:00:00Z\n", ""));
+        // At any time, at least one of the two zones is far from its midnight.
+        let mut warnings = String::new();
+        for zone in ["UTC", "Asia/Tokyo"] {
+            warnings += &run(server, &format!("once --cron @daily --zone {zone} late -- true")).await.2;
+        }
+        assert!(warnings.contains("the latest tick of @daily"), "{warnings}");
     })
     .await;
 }

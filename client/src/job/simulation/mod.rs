@@ -201,7 +201,7 @@ impl Call<'_> {
         let started = protocol::start(host, self.job, None).await;
         self.checker.borrow_mut().stop_waiting(self.time, began);
         let session = match started {
-            Ok(Some(session)) => session,
+            Ok(Some((session, _))) => session,
             Ok(None) => return self.checker.borrow_mut().see_nothing_to_do(self),
             Err(error) => return self.checker.borrow_mut().see_error(self, host, &error),
         };
@@ -354,7 +354,7 @@ async fn order_of_runs(cluster: &Cluster, ticks: [i64; 4]) -> Vec<i64> {
         let host = cluster.host(Duration::ZERO);
         let tick = Tick::scheduled(UNIX_EPOCH + secs(NEW_YEAR + 1800 + hour * 3600));
         let session = protocol::start(&host, &job, Some(tick)).await;
-        let session = session.expect("no error").expect("the tick is free");
+        let (session, _) = session.expect("no error").expect("the tick is free");
         ran.borrow_mut().push(hour);
         sleep(secs(15)).await;
         let result = JobResult::new(0, Duration::ZERO, b"");
