@@ -107,6 +107,15 @@ pub struct CacheView {
     pub kvs: Vec<KeyValue>,
 }
 
+impl CacheView {
+    /// Returns the key, or `None` when this view does not have it. Unlike calls of [`Cache::get`], all calls see the
+    /// same revision.
+    pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&KeyValue> {
+        let found = self.kvs.binary_search_by(|kv| kv.key[..].cmp(key.as_ref()));
+        self.kvs.get(found.ok()?)
+    }
+}
+
 impl Client {
     /// Caches `keys`. They have been loaded when this method returns.
     ///

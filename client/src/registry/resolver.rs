@@ -266,8 +266,7 @@ impl Resolver {
                 }
                 CacheNotice::State(state) => {
                     state.kvs.iter().for_each(set);
-                    let is_gone =
-                        |key: &&Bytes| state.kvs.binary_search_by(|kv| kv.key.cmp(key)).is_err();
+                    let is_gone = |key: &&Bytes| state.get(key).is_none();
                     for key in Vec::from_iter(decoded.entries.keys().filter(is_gone).cloned()) {
                         decoded.set(&key, None, &shared.tags);
                     }

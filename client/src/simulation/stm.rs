@@ -7,6 +7,7 @@ use super::cluster::{Cluster, HOSTS};
 use super::{assert_outage, cancellable, millis, secs, simulate, together, without_faults};
 use crate::error::{Kind, Result};
 use crate::txn::stm::{Isolation, Stm};
+use crate::txn::swap::Change;
 
 const ACCOUNTS: usize = 12;
 
@@ -69,5 +70,26 @@ fn a_slow_function_that_always_conflicts_runs_64_times() {
         let failed: Result<_> = client.stm(Isolation::default(), conflict).await;
         assert_eq!(failed.err().map(|it| it.kind), Some(Kind::CompareFailed));
         assert_eq!(cluster.store().keys[&b"key"[..]].version, 64);
+    });
+}
+
+#[test]
+fn an_update_returns_the_value_of_the_attempt_that_was_written() {
+    without_faults(async |cluster| {
+        let client = Cluster::client(0);
+        let counted = client.update_and_get("key", |current| {
+            if current.is_none() {
+                cluster.shared.write(|store| store.set("key", "41"));
+            }
+            let next = current.map_or(0, |kv| balance(&kv.value)) + 1;
+            Change::Put(next.to_string().into())
+        });
+        assert_eq!(counted.await, Ok(Some("42".into())));
+        for (change, value) in [(Change::Keep, Some("42".into())), (Change::Delete, None)] {
+            assert_eq!(
+                client.update_and_get("key", |_| change.clone()).await,
+                Ok(value)
+            );
+        }
     });
 }

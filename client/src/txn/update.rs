@@ -43,6 +43,30 @@ impl Client {
         }
     }
 
+    /// Like [`Client::update`], but returns the key's new value, such as the next number of a counter. `None` when the
+    /// key does not exist afterwards.
+    ///
+    /// # Errors
+    /// See [`Client::update`].
+    pub async fn update_and_get(
+        &self,
+        key: impl Into<Bytes>,
+        mut decide: impl FnMut(Option<&KeyValue>) -> Change,
+    ) -> Result<Option<Bytes>> {
+        let mut new_value = None;
+        self.update(key, |current| {
+            let change = decide(current);
+            new_value = match &change {
+                Change::Put(value) | Change::PutLeased { value, .. } => Some(value.clone()),
+                Change::Delete => None,
+                Change::Keep => current.map(|kv| kv.value.clone()),
+            };
+            change
+        })
+        .await?;
+        Ok(new_value)
+    }
+
     /// Like [`Client::update`], one step at a time, for callers that cannot pass a closure. Reads the key.
     ///
     /// # Errors
