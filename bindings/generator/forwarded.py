@@ -40,7 +40,7 @@ _C: Imports = {
     "keystead_facade": "Alarm Compact Permission",
     "keystead_facade::arguments": "batch_size natural",
     "crate::arguments": "duration flag ks_bytes ks_keys optional_text required_path text texts ttl",
-    "crate::call": "ks_call prepare",
+    "crate::call": "ks_call prepare prepare_read",
     "crate::client": "ks_client",
     "crate::lock": "ks_guard",
     "crate": "handles",
@@ -147,13 +147,14 @@ def _c(methods: list[Method], code: str) -> str:
 
 def _c_function(method: Method) -> str:
     parameters, body = _parameters(method, "c.parameters"), f"Ok({_call(method, 'c.value')})"
+    prepare = "prepare_read" if method.is_read_only else "prepare"
     unsafe = safety = ""
     if re.search(r"\*const|ks_bytes|ks_keys", parameters):
         unsafe, body = "unsafe ", f"unsafe {{ {body} }}"
         safety = "// SAFETY: the program passes valid pointers, as the header says.\n"
     return (
         f'{method.comment}#[unsafe(no_mangle)]\npub {unsafe}extern "C" fn {method.c}({parameters}) -> *mut ks_call {{\n'
-        f"{safety}prepare(|| {body})\n}}\n"
+        f"{safety}{prepare}(|| {body})\n}}\n"
     )
 
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 from .kinds import KINDS, OBJECTS, Kind
 from .source import BINDINGS, Refused
 
-_METHOD = re.compile(r"(\w+)\.(\w+)\((.*)\)(?: -> (\S+))?(?: as (\w+))?")
+_METHOD = re.compile(r"(readonly )?(\w+)\.(\w+)\((.*)\)(?: -> (\S+))?(?: as (\w+))?")
 
 
 class Method(NamedTuple):
@@ -20,6 +20,7 @@ class Method(NamedTuple):
     arguments: dict[str, Kind]
     result: str | None
     c: str | None
+    is_read_only: bool
 
 
 def methods() -> Iterator[Method]:
@@ -40,8 +41,8 @@ def methods() -> Iterator[Method]:
 
 def _method(subject: str, comment: str, line: str) -> Method:
     if (found := _METHOD.fullmatch(line)) is None:
-        raise Refused("expected Object.method(name: Kind, ...) [-> Type] [as ks_name]")
-    owner, name, parameters, result, c = found.groups()
+        raise Refused("expected [readonly] Object.method(name: Kind, ...) [-> Type] [as ks_name]")
+    read_only, owner, name, parameters, result, c = found.groups()
     if result and owner != "Client":
         raise Refused("only a method of Client can be generated in the facade; leave out its type")
     if bool(comment) != bool(c):
@@ -52,7 +53,7 @@ def _method(subject: str, comment: str, line: str) -> Method:
         raise Refused(f"the functions of C for {owner} take options, and are written by hand")
     declared = (parameter.partition(": ") for parameter in parameters.split(", ") if parameter)
     arguments = {argument: _known(kind, KINDS) for argument, _, kind in declared}
-    return Method(subject, comment, _known(owner, OBJECTS), name, arguments, result, c)
+    return Method(subject, comment, _known(owner, OBJECTS), name, arguments, result, c, bool(read_only))
 
 
 def _known(name: str, kinds: dict[str, Kind]) -> Kind:

@@ -25,12 +25,16 @@ class Package:
     def __init__(self) -> None:
         self.modules = {path.stem: ast.parse(path.read_text()) for path in sorted(PACKAGE.glob("_[a-z]*.py"))}
         self.classes: dict[str, ast.ClassDef] = {}
+        self.type_variables: dict[str, str] = {}
         self.origins = dict(IMPORTS)
         for module, tree in self.modules.items():
             for node in tree.body:
                 if isinstance(node, ast.ClassDef):
                     self.classes[node.name] = node
                     self.origins[node.name] = f".{module}"
+                elif isinstance(node, ast.Assign) and re.search("TypeVar|ParamSpec", code := ast.unparse(node)):
+                    if self.type_variables.setdefault(ast.unparse(node.targets[0]), code) != code:
+                        raise Refused(f"{module}: another module defines this type variable differently: {code}")
                 elif isinstance(node, ast.ImportFrom):
                     self.origins |= {name.name: "." * node.level + (node.module or "") for name in node.names}
 
@@ -55,9 +59,9 @@ def _stub(package: Package, module: str) -> str:
     nodes = package.modules[module].body
     inherited = {base for name in package.classes for base in package.ancestors(name) if not package.has_face(base)}
     classes = [node.name for node in nodes if isinstance(node, ast.ClassDef) and node.name not in inherited]
-    assignments = [ast.unparse(node) for node in nodes if isinstance(node, ast.Assign)]
-    variables = [assignment for assignment in assignments if re.search("TypeVar|ParamSpec", assignment)]
-    code = "\n".join([*variables, *(_class(package, name) for name in classes)])
+    code = "\n".join(_class(package, name) for name in classes)
+    variables = [line for name, line in package.type_variables.items() if re.search(rf"\b{name}\b", code)]
+    code = "\n".join([*variables, code])
     imports = _imports(package, module, code)
     code = f"# bindings/generate writes this file from the annotations in {module}.py.\n\n{imports}{code}"
     name = f"--stdin-filename={PACKAGE / module}.pyi"

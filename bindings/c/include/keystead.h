@@ -2576,6 +2576,18 @@ bool ks_start(ks_call *call,
               ks_error **error);
 
 /**
+ * Like `ks_start`, for a callback that only passes its result on, for example by setting a flag or waking a thread. Use it to learn of a
+ * lost lock in time.
+ *
+ * These callbacks share a second thread, so they never wait for those of `ks_start`. They must not block: `ks_wait` fails there with
+ * `KS_ERROR_KIND_FAILED_PRECONDITION`.
+ */
+bool ks_start_nonblocking(ks_call *call,
+                          ks_callback callback,
+                          void *user,
+                          ks_error **error);
+
+/**
  * Starts a call and returns at once. `queue` gets the result with this `token`, unless `ks_cancel` returned true before.
  *
  * Returns false, with an error, if the call cannot run. Then the queue gets nothing, and the call's handle has ended too.
@@ -2774,6 +2786,11 @@ ks_call *ks_job_start_tick(ks_client *client,
 ks_state ks_job_run_state(ks_job_run *run);
 
 /**
+ * The scheduled time that the run is for, in seconds since 1970. -1 if it has no tick, or if there is no such run.
+ */
+int64_t ks_job_run_tick(ks_job_run *run);
+
+/**
  * Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.
  */
 KS_MUST_USE
@@ -2877,6 +2894,15 @@ ks_call *ks_scan_next(ks_scanner *scanner);
 KS_MUST_USE
 ks_call *ks_lease_grant(ks_client *client,
                                int64_t ttl_ms);
+
+/**
+ * Like `ks_lease_grant`, with an id that the application chooses; 0 lets the server choose. Result: a `ks_lease`. Fails with
+ * `KS_ERROR_KIND_FAILED_PRECONDITION` if that lease exists.
+ */
+KS_MUST_USE
+ks_call *ks_lease_grant_with_id(ks_client *client,
+                                       int64_t ttl_ms,
+                                       int64_t lease);
 
 /**
  * Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.

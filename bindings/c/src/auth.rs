@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Access, Error, Permission, Result};
 
 use crate::arguments::{ks_bytes, ks_keys, numbered, optional_text, text};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
@@ -156,7 +156,7 @@ pub extern "C" fn ks_auth_disable(client: *mut ks_client) -> *mut ks_call {
 /// Reads whether authentication is on. Result: a `ks_auth_state`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_auth_status(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.auth_status()))
+    prepare_read(|| Ok(handles::get(client)?.auth_status()))
 }
 
 /// Adds a user. Without a password (NULL) it can log in only with a TLS certificate. Result: a `ks_header`.
@@ -189,13 +189,13 @@ pub unsafe extern "C" fn ks_user_roles(
     name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.user(text(name, "the name")?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.user(text(name, "the name")?)) })
 }
 
 /// Lists the users. Result: a `ks_texts`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_user_list(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.users()))
+    prepare_read(|| Ok(handles::get(client)?.users()))
 }
 
 /// Changes the password of a user. Result: a `ks_header`.
@@ -262,13 +262,13 @@ pub unsafe extern "C" fn ks_role_permissions(
     name: *const c_char,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.role(text(name, "the name")?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.role(text(name, "the name")?)) })
 }
 
 /// Lists the roles. Result: a `ks_texts`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_role_list(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.roles()))
+    prepare_read(|| Ok(handles::get(client)?.roles()))
 }
 
 /// Grants a role access to keys; `access` is a `ks_access`. Result: a `ks_header`.

@@ -84,7 +84,7 @@ fn check() -> bool {
     });
     if stalled_secs == STALL_SECS {
         logs::warn(&format!(
-            "a callback or coroutine has blocked the library's only callback thread for {STALL_SECS} s while others wait; \
+            "a callback or coroutine has blocked the library's callback thread for {STALL_SECS} s while others wait; \
              start its calls asynchronously, or move its work to another thread"
         ));
     }

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{CacheNotice, CacheOptions, CacheView};
 
 use crate::arguments::{ks_bytes, ks_keys};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -27,7 +27,7 @@ pub unsafe extern "C" fn ks_cache_open(
     max_bytes: usize,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let options = CacheOptions::new(keys.read()?).with_max_bytes(max_bytes);
         Ok(handles::get(client)?.cache(options))
     })
@@ -234,13 +234,13 @@ use keystead_facade::arguments::{batch_size, natural};
 /// Waits until the cache has every write that completed before this call. Result: an `int64_t` with its revision.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_sync(cache: *mut ks_cache) -> *mut ks_call {
-    prepare(|| Ok(handles::get(cache)?.sync()))
+    prepare_read(|| Ok(handles::get(cache)?.sync()))
 }
 
 /// Waits until the cache has every write up to `revision`. No result.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_cache_reach(cache: *mut ks_cache, revision: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(cache)?.reach(natural(revision)?)))
+    prepare_read(|| Ok(handles::get(cache)?.reach(natural(revision)?)))
 }
 
 /// Waits for the next notices of a subscription and returns at most `max`. Result: a `ks_cache_notices`, or NULL without an error after
@@ -250,5 +250,5 @@ pub extern "C" fn ks_subscription_next(
     subscription: *mut ks_subscription,
     max: usize,
 ) -> *mut ks_call {
-    prepare(|| Ok(handles::get(subscription)?.next_batch(batch_size(max)?, None)))
+    prepare_read(|| Ok(handles::get(subscription)?.next_batch(batch_size(max)?, None)))
 }

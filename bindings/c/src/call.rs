@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use keystead_facade as facade;
 use keystead_facade::mutex::Mutex;
-use keystead_facade::{Bytes, Completions, Error, Guard, Op, Result};
+use keystead_facade::{Bytes, Completions, Error, Guard, Op, Outcome, Result};
 
 use crate::backlog::{self, STALL_SECS};
-use crate::callbacks::{self, Callback, ks_callback};
+use crate::callbacks::{self, Callback, Lane, ks_callback};
 use crate::delivery::{Delivery, Settle};
 use crate::error::{ks_error, now, tell};
 use crate::exit::Permit;
@@ -33,11 +33,18 @@ struct Shared {
     /// `None` once it was run.
     prepared: Mutex<Option<Box<dyn Prepared>>>,
     delivery: Delivery,
-    demand: Option<Demand>,
-    /// It was started with a callback.
+    effect: Effect,
+    /// It was started with a callback that waits for the earlier ones.
     calls_back: AtomicBool,
     /// It was cancelled to end a deadlock.
     refused: AtomicBool,
+}
+
+/// What a call does to the store.
+enum Effect {
+    Reads,
+    MayWrite,
+    Takes(Demand),
 }
 
 /// The lock, permit or leadership that a call takes.
@@ -73,7 +80,7 @@ fn is_taken_here(name: &Bytes) -> bool {
     let queue = [name, &b"/"[..]].concat();
     let holds = |guard: &Guard| !guard.is_released() && guard.key().starts_with(&queue);
     let takes = |Call(call): &Call| {
-        let same = call.demand.as_ref().is_some_and(|it| it.name == name);
+        let same = matches!(&call.effect, Effect::Takes(it) if it.name == name);
         same && call.calls_back.load(Ordering::Relaxed)
     };
     handles::any(holds) || handles::any(takes)
@@ -134,7 +141,20 @@ fn settle<T: Answer>(result: Result<T>) -> Settle {
 
 /// Makes the handle of a call. A wrong argument makes a call that fails, so that an application looks for errors in one place.
 pub(crate) fn prepare<T: Answer>(call: impl FnOnce() -> Result<facade::Call<T>>) -> *mut ks_call {
-    add(caught(call).unwrap_or_else(facade::Call::failed), None)
+    add(
+        caught(call).unwrap_or_else(facade::Call::failed),
+        Effect::MayWrite,
+    )
+}
+
+/// Like [`prepare`], for a call that changes nothing in the store.
+pub(crate) fn prepare_read<T: Answer>(
+    call: impl FnOnce() -> Result<facade::Call<T>>,
+) -> *mut ks_call {
+    add(
+        caught(call).unwrap_or_else(facade::Call::failed),
+        Effect::Reads,
+    )
 }
 
 /// Like [`prepare`], for a call that takes a lock.
@@ -142,16 +162,16 @@ pub(crate) fn prepare_demand<T: Answer>(
     call: impl FnOnce() -> Result<(facade::Call<T>, Demand)>,
 ) -> *mut ks_call {
     match caught(call) {
-        Ok((call, demand)) => add(call, Some(demand)),
-        Err(error) => add(facade::Call::<T>::failed(error), None),
+        Ok((call, demand)) => add(call, Effect::Takes(demand)),
+        Err(error) => add(facade::Call::<T>::failed(error), Effect::Reads),
     }
 }
 
-fn add<T: Answer>(call: facade::Call<T>, demand: Option<Demand>) -> *mut ks_call {
+fn add<T: Answer>(call: facade::Call<T>, effect: Effect) -> *mut ks_call {
     handles::add(Call(Arc::new(Shared {
         prepared: Mutex::new(Some(Box::new(call))),
         delivery: Delivery::default(),
-        demand,
+        effect,
         calls_back: AtomicBool::new(false),
         refused: AtomicBool::new(false),
     })))
@@ -184,8 +204,17 @@ pub unsafe extern "C" fn ks_wait(
     let limit = u64::try_from(timeout_ms).ok().map(Duration::from_millis);
     let done = caught(|| {
         let (running, prepared) = take(call)?;
-        let done = match &running.0.demand {
-            Some(demand) if limit.is_none() && !demand.has_timeout => {
+        let done = match &running.0.effect {
+            _ if callbacks::forbids_waiting() => Err(Error::deadlock(
+                "a callback of ks_start_nonblocking must not wait for a call",
+            )),
+            Effect::Reads => prepared
+                .wait(limit, &running.0.delivery)
+                .map_err(|error| Error {
+                    outcome: Outcome::NotApplied,
+                    ..error
+                }),
+            Effect::Takes(demand) if limit.is_none() && !demand.has_timeout => {
                 running.wait_for_lock(prepared, &demand.name)
             }
             _ => prepared.wait(limit, &running.0.delivery),
@@ -212,25 +241,48 @@ pub unsafe extern "C" fn ks_start(
     user: *mut c_void,
     error: *mut *mut ks_error,
 ) -> bool {
-    let start = || {
-        run(call, |prepared, running| {
-            let callback = Callback::new(callback, user)?;
-            let callbacks = callbacks::thread()?;
-            let Call(shared) = handles::get(call)?;
-            shared.calls_back.store(true, Ordering::Relaxed);
-            let permit = Permit::new();
-            prepared.start(Box::new(move |settle| {
-                running.delivery.settled(settle);
-                callbacks.queue(move || {
-                    permit.run(|| {
-                        running.deliver(|settle| callback.call(settle));
-                    });
-                });
-            }))
-        })
-    };
     // SAFETY: `error` is NULL or may be written to, as the header says.
-    unsafe { now(error, false, start) }
+    unsafe { now(error, false, || start(call, callback, user, Lane::MayBlock)) }
+}
+
+/// Like `ks_start`, for a callback that only passes its result on, for example by setting a flag or waking a thread. Use it to learn of a
+/// lost lock in time.
+///
+/// These callbacks share a second thread, so they never wait for those of `ks_start`. They must not block: `ks_wait` fails there with
+/// `KS_ERROR_KIND_FAILED_PRECONDITION`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_start_nonblocking(
+    call: *mut ks_call,
+    callback: ks_callback,
+    user: *mut c_void,
+    error: *mut *mut ks_error,
+) -> bool {
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe {
+        now(error, false, || {
+            start(call, callback, user, Lane::Nonblocking)
+        })
+    }
+}
+
+fn start(call: *mut ks_call, callback: ks_callback, user: *mut c_void, lane: Lane) -> Result<bool> {
+    run(call, |prepared, running| {
+        let callback = Callback::new(callback, user)?;
+        let callbacks = callbacks::thread(lane)?;
+        let Call(shared) = handles::get(call)?;
+        shared
+            .calls_back
+            .store(lane == Lane::MayBlock, Ordering::Relaxed);
+        let permit = Permit::new();
+        prepared.start(Box::new(move |settle| {
+            running.delivery.settled(settle);
+            callbacks.queue(move || {
+                permit.run(|| {
+                    running.deliver(|settle| callback.call(settle));
+                });
+            });
+        }))
+    })
 }
 
 /// Starts a call and returns at once. `queue` gets the result with this `token`, unless `ks_cancel` returned true before.

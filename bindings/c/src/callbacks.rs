@@ -1,5 +1,6 @@
-//! The thread that runs callbacks. A callback may block, so it must not run on the I/O thread.
+//! The two threads that run callbacks. Callbacks are the application's code, so none runs on the I/O thread.
 
+use std::cell::Cell;
 use std::ffi::c_void;
 use std::sync::OnceLock;
 use std::sync::mpsc::{Sender, channel};
@@ -43,33 +44,62 @@ impl Callback {
 
 type Job = Box<dyn FnOnce() + Send>;
 
-static THREAD: OnePerProcess<OnceLock<Thread>> = OnePerProcess::new();
+/// Which thread runs a callback.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Lane {
+    MayBlock,
+    /// For futures and stop signals, which a blocked callback may be waiting for.
+    Nonblocking,
+}
 
-/// The queue of the callback thread.
+static THREADS: OnePerProcess<[OnceLock<Thread>; 2]> = OnePerProcess::new();
+
+thread_local! {
+    static FORBIDS_WAITING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// The queue of a callback thread. It has at most one job for each running call.
 #[derive(Clone)]
-pub(crate) struct Thread(Sender<Job>);
+pub(crate) struct Thread {
+    jobs: Sender<Job>,
+    lane: Lane,
+}
 
 impl Thread {
     /// Runs `job` after the earlier ones.
     pub(crate) fn queue(&self, job: impl FnOnce() + Send + 'static) {
-        backlog::add();
+        if self.lane == Lane::MayBlock {
+            backlog::add();
+        }
         // The thread never ends.
-        let _ = self.0.send(Box::new(job));
+        let _ = self.jobs.send(Box::new(job));
     }
 }
 
-/// The callback thread. It starts with the first callback and runs until the process exits.
-pub(crate) fn thread() -> Result<Thread> {
-    THREAD.with(|thread| {
+/// The thread of `lane`. It starts with its first callback and runs until the process exits.
+pub(crate) fn thread(lane: Lane) -> Result<Thread> {
+    THREADS.with(|threads| {
+        let thread = &threads[lane as usize];
         if let Some(known) = thread.get() {
             return Ok(known.clone());
         }
         crate::exit::prepare();
-        let (sender, jobs) = channel::<Job>();
-        runtime::spawn("keystead-calls", move || {
-            jobs.into_iter().for_each(backlog::run)
-        })?;
+        let (jobs, queued) = channel::<Job>();
+        match lane {
+            Lane::MayBlock => runtime::spawn("keystead-calls", move || {
+                queued.into_iter().for_each(backlog::run);
+            }),
+            Lane::Nonblocking => runtime::spawn("keystead-notify", move || {
+                FORBIDS_WAITING.set(true);
+                queued.into_iter().for_each(|job| job());
+            }),
+        }?;
         // If another thread was faster, the new one ends because its sender is dropped.
-        Ok(thread.get_or_init(|| Thread(sender)).clone())
+        Ok(thread.get_or_init(|| Thread { jobs, lane }).clone())
     })
+}
+
+/// Whether this is the thread of the nonblocking callbacks.
+pub(crate) fn forbids_waiting() -> bool {
+    FORBIDS_WAITING.get()
 }

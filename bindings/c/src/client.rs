@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Connect, Error, Result, call_options};
 
 use crate::arguments::{Options, flag, ks_bytes, optional_text, path, text, texts, time};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::result;
@@ -74,7 +74,7 @@ pub unsafe extern "C" fn ks_connect(
     options: *const ks_connect_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let given = crate::arguments::options(options)?;
         let endpoints = optional_text(endpoints)?.map(|endpoints| vec![endpoints]);
         let connect = connect(endpoints, &given)?;
@@ -216,7 +216,7 @@ pub extern "C" fn ks_version() -> *const c_char {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_at(client: *mut ks_client, endpoint: *const c_char) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.at(text(endpoint, "the endpoint")?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.at(text(endpoint, "the endpoint")?)) })
 }
 
 /// Closes the client, also for its other handles, and releases its sessions and locks, which takes one second at most. Later calls fail with
@@ -229,5 +229,5 @@ pub extern "C" fn ks_close(client: *mut ks_client) -> *mut ks_call {
 /// Reads the members' client URLs from the cluster and uses them as endpoints from now on. Result: a `ks_texts` with them.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_sync_endpoints(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.sync_endpoints()))
+    prepare_read(|| Ok(handles::get(client)?.sync_endpoints()))
 }

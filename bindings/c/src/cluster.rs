@@ -5,7 +5,7 @@ use std::ffi::c_char;
 use keystead_facade as facade;
 
 use crate::arguments::{flag, texts};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
@@ -83,7 +83,7 @@ answers!(facade::Members, facade::AddedMember);
 /// Lists the members. With `linearizable` a quorum confirms the list; otherwise one member says what it knows. Result: a `ks_members`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_member_list(client: *mut ks_client, linearizable: flag) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.members(linearizable.is_set())))
+    prepare_read(|| Ok(handles::get(client)?.members(linearizable.is_set())))
 }
 
 /// Adds a member with `len` peer URLs; a learner has no vote. Result: a `ks_member`.

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::LeaderEvent;
 
 use crate::arguments::ks_bytes;
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -120,7 +120,7 @@ pub unsafe extern "C" fn ks_proclaim(guard: *mut ks_guard, value: ks_bytes) -> *
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_leader(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         Ok(handles::get(client)?
             .election(name.name()?, None, None)
             .leader())
@@ -131,5 +131,5 @@ pub unsafe extern "C" fn ks_leader(client: *mut ks_client, name: ks_bytes) -> *m
 /// cancellation loses no change.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_observe_next(observer: *mut ks_observer) -> *mut ks_call {
-    prepare(|| Ok(handles::get(observer)?.next(None)))
+    prepare_read(|| Ok(handles::get(observer)?.next(None)))
 }

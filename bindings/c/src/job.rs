@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{JobState, Result, StartJob, Tick, arguments};
 
 use crate::arguments::{Options, duration, flag, ks_bytes, ms, optional_text, options, time};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
 use crate::memory::Arena;
@@ -147,7 +147,7 @@ pub unsafe extern "C" fn ks_job_list_details(
     prefix: ks_bytes,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?).map(Detailed)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?).map(Detailed)) })
 }
 
 /// How to start a job. It needs either `cron` or `every_ms`.
@@ -289,6 +289,13 @@ pub extern "C" fn ks_job_run_state(run: *mut ks_job_run) -> ks_state {
     state_of(handles::with(run, |run| run.state())).into()
 }
 
+/// The scheduled time that the run is for, in seconds since 1970. -1 if it has no tick, or if there is no such run.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_job_run_tick(run: *mut ks_job_run) -> i64 {
+    let tick = handles::with(run, |run| run.tick());
+    tick.ok().flatten().map_or(-1, unix_time)
+}
+
 // From here on, bindings/generate writes the code.
 
 /// Records the result of a run: the exit code, 0 for success, and the last 4 KiB of `output`. The handle must still be freed. No result.
@@ -306,12 +313,12 @@ pub unsafe extern "C" fn ks_job_finish(
 /// `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_job_run_lost(run: *mut ks_job_run) -> *mut ks_call {
-    prepare(|| Ok(handles::get(run)?.lost(None)))
+    prepare_read(|| Ok(handles::get(run)?.lost(None)))
 }
 
 /// Lists the jobs whose names begin with `prefix`, with their last runs. Result: a `ks_jobs`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_job_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.jobs(prefix.read()?)) })
 }

@@ -4,7 +4,7 @@ use keystead_facade as facade;
 use keystead_facade::{Compact, Error, Range, Result, Scan, Sort, SortBy, arguments};
 
 use crate::arguments::{Options, flag, ks_bytes, ks_keys, numbered, options};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -102,7 +102,7 @@ pub unsafe extern "C" fn ks_range(
     options: *const ks_range_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.range(range(keys, options)?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.range(range(keys, options)?)) })
 }
 
 /// The options of a scan. What is 0 has its default.
@@ -369,7 +369,7 @@ use keystead_facade::arguments::natural;
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_get(client: *mut ks_client, key: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.get_key(key.one_key()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.get_key(key.one_key()?)) })
 }
 
 /// Compacts the history before `revision`. With `physical` the call waits until the space is free. Result: a `ks_header`.
@@ -390,5 +390,5 @@ pub extern "C" fn ks_compact(
 /// Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_scan_next(scanner: *mut ks_scanner) -> *mut ks_call {
-    prepare(|| Ok(handles::get(scanner)?.next_batch()))
+    prepare_read(|| Ok(handles::get(scanner)?.next_batch()))
 }

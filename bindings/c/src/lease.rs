@@ -3,7 +3,7 @@
 use keystead_facade as facade;
 
 use crate::arguments::{flag, ks_bytes, ms};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
@@ -99,6 +99,17 @@ pub extern "C" fn ks_lease_grant(client: *mut ks_client, ttl_ms: i64) -> *mut ks
     prepare(|| Ok(handles::get(client)?.grant(ttl(ttl_ms)?)))
 }
 
+/// Like `ks_lease_grant`, with an id that the application chooses; 0 lets the server choose. Result: a `ks_lease`. Fails with
+/// `KS_ERROR_KIND_FAILED_PRECONDITION` if that lease exists.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_lease_grant_with_id(
+    client: *mut ks_client,
+    ttl_ms: i64,
+    lease: i64,
+) -> *mut ks_call {
+    prepare(|| Ok(handles::get(client)?.grant_with_id(ttl(ttl_ms)?, natural(lease)?)))
+}
+
 /// Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_time_to_live(
@@ -106,13 +117,13 @@ pub extern "C" fn ks_lease_time_to_live(
     lease: i64,
     keys: flag,
 ) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.time_to_live(natural(lease)?, keys.is_set())))
+    prepare_read(|| Ok(handles::get(client)?.time_to_live(natural(lease)?, keys.is_set())))
 }
 
 /// Lists all leases. Result: a `ks_leases`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_lease_list(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.leases()))
+    prepare_read(|| Ok(handles::get(client)?.leases()))
 }
 
 /// Renews a lease once. Result: an `int64_t` with its remaining time in milliseconds.

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Bytes, Client, Result, Session, arguments};
 
 use crate::arguments::{NO_LEASE, Options, flag, ks_bytes, options, time};
-use crate::call::{Demand, in_background, ks_call, prepare, prepare_demand};
+use crate::call::{Demand, in_background, ks_call, prepare, prepare_demand, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -405,12 +405,12 @@ pub extern "C" fn ks_unlock(guard: *mut ks_guard) -> *mut ks_call {
 /// Waits until the lock is lost or released. Result: an `int64_t` with a `ks_loss`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_guard_lost(guard: *mut ks_guard) -> *mut ks_call {
-    prepare(|| Ok(handles::get(guard)?.lost(None)))
+    prepare_read(|| Ok(handles::get(guard)?.lost(None)))
 }
 
 /// Lists the held locks whose names begin with `prefix`, with the clients that hold them and wait for them. Result: a `ks_locks`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_lock_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.locks(prefix.read()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.locks(prefix.read()?)) })
 }

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Alarm, AlarmKind, Error, Result};
 
 use crate::arguments::numbered;
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
@@ -200,7 +200,7 @@ use crate::arguments::required_path;
 /// Reads the status of the member that responds. Result: a `ks_status`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_member_status(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.status()))
+    prepare_read(|| Ok(handles::get(client)?.status()))
 }
 
 /// Returns the unused space of a member's store to the file system. Result: a `ks_header`.
@@ -212,13 +212,13 @@ pub extern "C" fn ks_defragment(client: *mut ks_client) -> *mut ks_call {
 /// Computes the hash of a member's keys up to `revision`; 0 stands for the newest. Result: a `ks_hash_result`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_hash(client: *mut ks_client, revision: i64) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.hash(natural(revision)?)))
+    prepare_read(|| Ok(handles::get(client)?.hash(natural(revision)?)))
 }
 
 /// Lists the active alarms of all members. Result: a `ks_alarm_list`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_alarms(client: *mut ks_client) -> *mut ks_call {
-    prepare(|| Ok(handles::get(client)?.alarms()))
+    prepare_read(|| Ok(handles::get(client)?.alarms()))
 }
 
 /// Clears an alarm; `kind` is a `ks_alarm_kind`. Result: a `ks_alarm_list` with the cleared ones.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use keystead_facade::{Bytes, arguments};
 
 use crate::arguments::{duration, ks_bytes};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles;
@@ -113,7 +113,7 @@ pub unsafe extern "C" fn ks_barrier_wait_for(
 ) -> *mut ks_call {
     let limit = limit(timeout_ms);
     // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).wait(limit)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).wait(limit)) })
 }
 
 fn limit(timeout_ms: i64) -> Option<Duration> {
@@ -140,7 +140,7 @@ pub extern "C" fn ks_retry(guard: *mut ks_guard, delay_ms: i64) -> *mut ks_call 
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_item_count(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.queue(name.name()?).length()) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.queue(name.name()?).length()) })
 }
 
 /// Adds an item to the end of a queue in the store. No result.
@@ -179,5 +179,5 @@ pub unsafe extern "C" fn ks_barrier_release(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_barrier_wait(client: *mut ks_client, name: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).wait(None)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.barrier(name.name()?).wait(None)) })
 }

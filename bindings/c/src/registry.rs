@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Error, Loss, Register, RegistrationState, Result, arguments};
 
 use crate::arguments::{ks_bytes, numbered, optional_text, text, time};
-use crate::call::{in_background, ks_call, prepare};
+use crate::call::{in_background, ks_call, prepare, prepare_read};
 use crate::check::{self, CheckThread, ks_check};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
@@ -202,7 +202,7 @@ pub unsafe extern "C" fn ks_registration_changed(
     registration: *mut ks_registration,
     seen: *const ks_registration_status,
 ) -> *mut ks_call {
-    prepare(|| {
+    prepare_read(|| {
         // SAFETY: the program passes a status that this library gave it, or NULL.
         let seen = unsafe { seen.as_ref() };
         let seen = seen.ok_or_else(|| Error::invalid("the status is NULL"))?;
@@ -223,7 +223,7 @@ pub extern "C" fn ks_registration_state_changed(
     registration: *mut ks_registration,
     seen: i32,
 ) -> *mut ks_call {
-    prepare(|| {
+    prepare_read(|| {
         let seen = ks_endpoint_state::read(seen)? as i64;
         Ok(get(registration)?.changed_as(seen, |state| ks_endpoint_state::from(state) as i64))
     })

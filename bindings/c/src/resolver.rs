@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Pick, Result, arguments};
 
 use crate::arguments::{Options, flag, ks_bytes, optional_text, text, texts, time};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -22,7 +22,7 @@ answers_with_handle!(facade::Resolver => ks_resolver);
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_resolve(client: *mut ks_client, service: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid bytes, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let service = service.name()?;
         Ok(handles::get(client)?.resolve(service))
     })
@@ -59,7 +59,7 @@ pub unsafe extern "C" fn ks_resolve_with(
     options: *const ks_resolve_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let options = crate::arguments::options(options)?;
         let (zone, avoid_for) = (optional_text(options.zone)?, time(options.avoid_for_ms)?);
         let resolve = arguments::resolve(service.read()?, options.exact.is_set(), zone, avoid_for)?;
@@ -145,7 +145,7 @@ pub unsafe extern "C" fn ks_resolver_changed(
     seen: *const ks_service_endpoints,
 ) -> *mut ks_call {
     // SAFETY: the program passes endpoints that this library gave it, or NULL.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let mut known = Vec::new();
         if let Some(seen) = seen.as_ref() {
             for endpoint in crate::arguments::array(seen.endpoints, seen.len)? {
@@ -184,5 +184,5 @@ pub extern "C" fn ks_resolver_close(resolver: *mut ks_resolver) -> bool {
 /// Waits until the resolver knows every registration that completed before this call. Result: an `int64_t` with its revision.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_resolver_sync(resolver: *mut ks_resolver) -> *mut ks_call {
-    prepare(|| Ok(handles::get(resolver)?.sync()))
+    prepare_read(|| Ok(handles::get(resolver)?.sync()))
 }

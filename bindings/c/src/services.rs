@@ -5,7 +5,7 @@ use std::ffi::c_char;
 use keystead_facade as facade;
 
 use crate::arguments::ks_bytes;
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
@@ -115,5 +115,5 @@ answers!(Vec<facade::Service>);
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_service_list(client: *mut ks_client, prefix: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(client)?.services(prefix.read()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(client)?.services(prefix.read()?)) })
 }

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Bytes, Isolation, Put};
 
 use crate::arguments::{ks_bytes, ks_keys, numbered};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -149,21 +149,21 @@ pub extern "C" fn ks_stm_is_outdated(run: *mut ks_stm_run) -> bool {
 /// Begins a run. Result: a `ks_stm_run`.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_stm_begin(stm: *mut ks_stm) -> *mut ks_call {
-    prepare(|| Ok(handles::get(stm)?.begin()))
+    prepare_read(|| Ok(handles::get(stm)?.begin()))
 }
 
 /// Reads a key, including the run's own writes. Result: a `ks_bytes` with the value, or NULL without an error if the key does not exist.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_stm_get(run: *mut ks_stm_run, key: ks_bytes) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(run)?.get(key.one_key()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(run)?.get(key.one_key()?)) })
 }
 
 /// Reads a range of keys, including the run's own writes. Result: a `ks_pairs`.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_stm_range(run: *mut ks_stm_run, keys: ks_keys) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe { Ok(handles::get(run)?.range(keys.read()?)) })
+    prepare_read(|| unsafe { Ok(handles::get(run)?.range(keys.read()?)) })
 }
 
 /// Commits a run if nothing that it read has changed, and ends it. Result: an `int64_t`: 1 if it was committed; 0 if another run must begin.

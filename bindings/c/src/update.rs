@@ -4,7 +4,7 @@ use keystead_facade as facade;
 use keystead_facade::Change;
 
 use crate::arguments::ks_bytes;
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -61,5 +61,5 @@ pub unsafe extern "C" fn ks_update_current(
 /// Reads the key. Result: a `ks_kv`, or NULL without an error if it does not exist.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_update_read(update: *mut ks_update) -> *mut ks_call {
-    prepare(|| Ok(handles::get(update)?.read()))
+    prepare_read(|| Ok(handles::get(update)?.read()))
 }

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Error, Lag, Notice, OnGap, Result, Watch, arguments};
 
 use crate::arguments::{Options, flag, ks_keys, ms, numbered};
-use crate::call::{ks_call, prepare};
+use crate::call::{ks_call, prepare_read};
 use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
@@ -99,7 +99,7 @@ pub unsafe extern "C" fn ks_watch(
     options: *const ks_watch_options,
 ) -> *mut ks_call {
     // SAFETY: the program passes valid pointers, as the header says.
-    prepare(|| unsafe {
+    prepare_read(|| unsafe {
         let given = crate::arguments::options(options)?;
         Ok(handles::get(client)?.watch(watch(keys.read()?, &given)?))
     })
@@ -360,5 +360,5 @@ use keystead_facade::arguments::batch_size;
 /// A timeout or a cancellation loses no notice. If the watch has failed, the call fails with the reason.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_watch_next(watcher: *mut ks_watcher, max: usize) -> *mut ks_call {
-    prepare(|| Ok(handles::get(watcher)?.next_batch(batch_size(max)?, None)))
+    prepare_read(|| Ok(handles::get(watcher)?.next_batch(batch_size(max)?, None)))
 }

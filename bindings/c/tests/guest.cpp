@@ -63,6 +63,13 @@ void another_thread_may_cancel_a_stream(const Client& client) {
         cancel_while_read(watch, watch.events());
         CacheSubscription subscription = cache.subscribe();
         cancel_while_read(subscription, subscription);
+        int calls = 0;
+        const auto listener = client.watch(prefix("w/"), {.state_first = true}).on_event([&](auto&) { ++calls; });
+        client.get("k");
+        listener.cancel();
+        const int before = calls;
+        client.get("k");
+        expect(calls == before);
     }
     Watch watch = client.watch(prefix("w/"), {.state_first = true});
     expect(watch.events().next().has_value());
@@ -174,7 +181,10 @@ struct UsedByCallback {
         client->queue("late").enqueue("item");
         // Callbacks run in order, so the earlier one has had its turn afterwards.
         while (client->range(prefix("late")).count > 0) std::this_thread::yield();
-        client->async().get("k").future().get();
+        std::atomic<bool> ran = false;
+        const auto note = [&](auto&&) { ran = true; };
+        client->async().get("k").then(note, note);
+        while (!ran) std::this_thread::yield();
     }
 
     std::optional<Client> client;

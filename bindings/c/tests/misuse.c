@@ -235,7 +235,7 @@ static void *random_result(void) {
     case 45: return ks_registration_failure(any(), &error);
     case 46: return ks_resolver_pick_weighted(any(), &error);
     case 47: return ks_resolver_report_failure(any(), text(), &error), NULL;
-    case 48: return ks_job_run_state(any()), NULL;
+    case 48: return ks_job_run_state(any()), ks_job_run_tick(any()), NULL;
     case 49: return ks_claimed_deliveries(any()), chance(2) ? ks_claimed_item(any(), &error) : ks_claimed_id(any(), &error);
     case 50: return ks_resolver_check(any(), &error), NULL;
     case 51: return ks_cache_check(any(), &error), NULL;
@@ -254,12 +254,13 @@ static void ignore(void *user, void *result, ks_error *failed) {
 /* Runs a call in a random way, which may be wrong too. */
 static void *run_somehow(ks_call *call) {
     error = NULL;
-    switch (chance(8)) {
+    switch (chance(9)) {
     case 0: return ks_start(call, chance(4) > 0 ? ignore : NULL, NULL, &error), call;
     case 1: return ks_submit(call, any(), 0, &error), call;
     case 2: return ks_cancel(call), call;
     case 3: return ks_free(call), call;
     case 4: return call;
+    case 5: return ks_start_nonblocking(call, chance(4) > 0 ? ignore : NULL, NULL, &error), call;
     default: return ks_wait(call, (int64_t)chance(5), chance(2) ? &error : NULL);
     }
 }
@@ -320,7 +321,7 @@ int main(void) {
 // From here on, bindings/generate writes the code.
 
 static ks_call *forwarded_call(void) {
-    switch (chance(67)) {
+    switch (chance(68)) {
     case 0: return ks_at(any(), no_server());
     case 1: return ks_sync_endpoints(any());
     case 2: return ks_get(any(), bytes());
@@ -336,58 +337,59 @@ static ks_call *forwarded_call(void) {
     case 12: return ks_cache_reach(any(), integer());
     case 13: return ks_subscription_next(any(), (size_t)integer());
     case 14: return ks_lease_grant(any(), integer());
-    case 15: return ks_lease_time_to_live(any(), integer(), chance(2));
-    case 16: return ks_lease_list(any());
-    case 17: return ks_lease_keep_alive(any(), integer());
-    case 18: return ks_lease_revoke(any(), integer());
-    case 19: return ks_session_open(any(), integer());
-    case 20: return ks_session_lost(any());
-    case 21: return ks_session_put(any(), bytes(), bytes());
-    case 22: return ks_session_close(any());
-    case 23: return ks_unlock(any());
-    case 24: return ks_guard_lost(any());
-    case 25: return ks_lock_list(any(), bytes());
-    case 26: return ks_proclaim(any(), bytes());
-    case 27: return ks_leader(any(), bytes());
-    case 28: return ks_observe_next(any());
-    case 29: return ks_job_finish(any(), small(), bytes());
-    case 30: return ks_job_run_lost(any());
-    case 31: return ks_job_list(any(), bytes());
-    case 32: return ks_ack(any());
-    case 33: return ks_retry(any(), integer());
-    case 34: return ks_item_count(any(), bytes());
-    case 35: return ks_enqueue(any(), bytes(), bytes());
-    case 36: return ks_barrier_hold(any(), bytes());
-    case 37: return ks_barrier_release(any(), bytes());
-    case 38: return ks_barrier_wait(any(), bytes());
-    case 39: return ks_withdraw(any());
-    case 40: return ks_drain(any(), integer());
-    case 41: return ks_resolver_sync(any());
-    case 42: return ks_service_list(any(), bytes());
-    case 43: return ks_member_status(any());
-    case 44: return ks_hash(any(), integer());
-    case 45: return ks_alarms(any());
-    case 46: return ks_disarm(any(), (uint64_t)integer(), small());
-    case 47: return ks_move_leader(any(), (uint64_t)integer());
-    case 48: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
-    case 49: return ks_member_list(any(), chance(2));
-    case 50: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX);
-    case 51: return ks_member_remove(any(), (uint64_t)integer());
-    case 52: return ks_member_promote(any(), (uint64_t)integer());
-    case 53: return ks_auth_enable(any());
-    case 54: return ks_auth_disable(any());
-    case 55: return ks_auth_status(any());
-    case 56: return ks_user_add(any(), text(), text());
-    case 57: return ks_user_delete(any(), text());
-    case 58: return ks_user_roles(any(), text());
-    case 59: return ks_user_list(any());
-    case 60: return ks_user_change_password(any(), text(), text());
-    case 61: return ks_role_add(any(), text());
-    case 62: return ks_role_delete(any(), text());
-    case 63: return ks_role_permissions(any(), text());
-    case 64: return ks_role_list(any());
-    case 65: return ks_role_grant(any(), text(), small(), keys());
-    case 66: return ks_role_revoke(any(), text(), keys());
+    case 15: return ks_lease_grant_with_id(any(), integer(), integer());
+    case 16: return ks_lease_time_to_live(any(), integer(), chance(2));
+    case 17: return ks_lease_list(any());
+    case 18: return ks_lease_keep_alive(any(), integer());
+    case 19: return ks_lease_revoke(any(), integer());
+    case 20: return ks_session_open(any(), integer());
+    case 21: return ks_session_lost(any());
+    case 22: return ks_session_put(any(), bytes(), bytes());
+    case 23: return ks_session_close(any());
+    case 24: return ks_unlock(any());
+    case 25: return ks_guard_lost(any());
+    case 26: return ks_lock_list(any(), bytes());
+    case 27: return ks_proclaim(any(), bytes());
+    case 28: return ks_leader(any(), bytes());
+    case 29: return ks_observe_next(any());
+    case 30: return ks_job_finish(any(), small(), bytes());
+    case 31: return ks_job_run_lost(any());
+    case 32: return ks_job_list(any(), bytes());
+    case 33: return ks_ack(any());
+    case 34: return ks_retry(any(), integer());
+    case 35: return ks_item_count(any(), bytes());
+    case 36: return ks_enqueue(any(), bytes(), bytes());
+    case 37: return ks_barrier_hold(any(), bytes());
+    case 38: return ks_barrier_release(any(), bytes());
+    case 39: return ks_barrier_wait(any(), bytes());
+    case 40: return ks_withdraw(any());
+    case 41: return ks_drain(any(), integer());
+    case 42: return ks_resolver_sync(any());
+    case 43: return ks_service_list(any(), bytes());
+    case 44: return ks_member_status(any());
+    case 45: return ks_hash(any(), integer());
+    case 46: return ks_alarms(any());
+    case 47: return ks_disarm(any(), (uint64_t)integer(), small());
+    case 48: return ks_move_leader(any(), (uint64_t)integer());
+    case 49: return ks_save_snapshot(any(), chance(2) ? "/" : NULL);
+    case 50: return ks_member_list(any(), chance(2));
+    case 51: return ks_member_update(any(), (uint64_t)integer(), chance(2) ? texts() : NULL, chance(2) ? chance(5) : SIZE_MAX);
+    case 52: return ks_member_remove(any(), (uint64_t)integer());
+    case 53: return ks_member_promote(any(), (uint64_t)integer());
+    case 54: return ks_auth_enable(any());
+    case 55: return ks_auth_disable(any());
+    case 56: return ks_auth_status(any());
+    case 57: return ks_user_add(any(), text(), text());
+    case 58: return ks_user_delete(any(), text());
+    case 59: return ks_user_roles(any(), text());
+    case 60: return ks_user_list(any());
+    case 61: return ks_user_change_password(any(), text(), text());
+    case 62: return ks_role_add(any(), text());
+    case 63: return ks_role_delete(any(), text());
+    case 64: return ks_role_permissions(any(), text());
+    case 65: return ks_role_list(any());
+    case 66: return ks_role_grant(any(), text(), small(), keys());
+    case 67: return ks_role_revoke(any(), text(), keys());
     default: return NULL;
     }
 }

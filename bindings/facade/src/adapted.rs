@@ -1,8 +1,9 @@
 //! The calls that have another form than in the Rust client: an argument chooses between two of its methods, or one is left out.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
-use keystead_client::{Header, Members, SavedSnapshot, TimeToLive};
+use keystead_client::{Grant, Granted, Header, Members, SavedSnapshot, TimeToLive};
 
 use crate::call::Call;
 use crate::client::Client;
@@ -27,6 +28,11 @@ impl Client {
                 client.members_of_one().await
             }
         })
+    }
+
+    /// Grants a lease with this id; 0 lets the server choose.
+    pub fn grant_with_id(&self, ttl: Duration, lease: i64) -> Call<Granted> {
+        self.call(move |client| async move { client.grant_with(Grant { ttl, lease }).await })
     }
 
     /// Reads the remaining time of a lease and, if `keys` is true, the keys that are attached to it.

@@ -44,6 +44,7 @@ pub struct StartJob {
 pub struct JobRun {
     /// Keeps the client alive, which keeps the run alive.
     _client: Client,
+    tick: Option<SystemTime>,
     inner: Arc<ProcessLocal<Run>>,
 }
 
@@ -70,6 +71,7 @@ impl Client {
             };
             Ok(run.map(|run| JobRun {
                 _client: this,
+                tick: run.tick(),
                 inner: Arc::new(ProcessLocal::new(Run {
                     run,
                     closed: watch::Sender::new(false),
@@ -80,6 +82,11 @@ impl Client {
 }
 
 impl JobRun {
+    /// The scheduled time that this run is for, if it has one.
+    pub fn tick(&self) -> Option<SystemTime> {
+        self.tick
+    }
+
     /// Whether this process still has the job to itself, according to the local clock. Sends no request.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);

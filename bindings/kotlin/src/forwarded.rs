@@ -25,6 +25,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Cache.sync" => args.object::<Cache>()?.sync().into(),
         "Cache.reach" => args.object::<Cache>()?.reach(args.natural()?).into(),
         "Client.grant" => args.object::<Client>()?.grant(args.ttl()?).into(),
+        "Client.grantWithId" => args.object::<Client>()?.grant_with_id(args.ttl()?, args.natural()?).into(),
         "Client.timeToLive" => args.object::<Client>()?.time_to_live(args.natural()?, args.flag()?).into(),
         "Client.leases" => args.object::<Client>()?.leases().into(),
         "Client.keepAliveOnce" => args.object::<Client>()?.keep_alive_once(args.natural()?).into(),

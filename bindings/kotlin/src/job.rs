@@ -23,6 +23,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             schedule(args)?;
             Method::done()
         }
+        "JobRun.tick" => Method::now(args.object::<JobRun>()?.tick()),
         "JobRun.state" => Method::now(args.object::<JobRun>()?.state()),
         "JobRun.close" => {
             args.object::<JobRun>()?.close();

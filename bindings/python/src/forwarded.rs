@@ -50,6 +50,10 @@ impl Client {
         self.0.grant(ttl.0).into()
     }
 
+    fn grant_with_id(&self, ttl: Ttl, lease: LeaseId) -> Call {
+        self.0.grant_with_id(ttl.0, lease.0).into()
+    }
+
     fn time_to_live(&self, lease: LeaseId, keys: bool) -> Call {
         self.0.time_to_live(lease.0, keys).into()
     }

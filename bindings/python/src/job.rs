@@ -29,6 +29,16 @@ impl Client {
         self::schedule(schedule).map(drop)
     }
 
+    /// The first scheduled time after `after_ms`, in seconds since 1970. A period has none.
+    #[staticmethod]
+    fn next_tick(schedule: Schedule, after_ms: i64) -> PyResult<Option<f64>> {
+        let after = arguments::tick_time(after_ms).map_err(refused)?;
+        Ok(match self::schedule(schedule)? {
+            JobSchedule::Cron(cron) => cron.next_after(after).map(timestamp),
+            JobSchedule::Every(_) => None,
+        })
+    }
+
     fn start_job(
         &self,
         name: Data,
@@ -54,6 +64,11 @@ impl Client {
 
 #[pymethods]
 impl JobRun {
+    #[getter]
+    fn tick(&self) -> Option<f64> {
+        self.0.tick().map(timestamp)
+    }
+
     #[getter]
     fn state(&self) -> (&'static str, Option<&'static str>) {
         state(self.0.state())

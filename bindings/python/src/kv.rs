@@ -7,6 +7,7 @@ use pyo3::prelude::*;
 use crate::args::{Data, LeaseId, Natural, condition, keys, refused};
 use crate::call::Call;
 use crate::objects::{Client, Scanner};
+use crate::records::WithKeys;
 
 #[pymethods]
 impl Client {
@@ -46,7 +47,12 @@ impl Client {
             min_create_revision: min_create_revision.0,
             max_create_revision: max_create_revision.0,
         };
-        Ok(self.0.range(range).into())
+        let call = self.0.range(range);
+        Ok(if count_only {
+            call.into()
+        } else {
+            call.map(WithKeys).into()
+        })
     }
 
     #[expect(

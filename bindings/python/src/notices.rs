@@ -100,6 +100,17 @@ impl Event {
     fn value<'py>(&self, py: Python<'py>) -> Bound<'py, PyBytes> {
         PyBytes::new(py, &self.kv.value)
     }
+
+    /// The value, decoded as UTF-8.
+    #[getter]
+    fn text<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.value(py).call_method0("decode")
+    }
+
+    /// The value, parsed as JSON.
+    fn json<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        py.import("json")?.call_method1("loads", (self.value(py),))
+    }
 }
 
 /// The changes of one revision to the watched keys.

@@ -1,9 +1,11 @@
 //! The most frequent responses as native classes, which copy their bytes to Python only when a field is read.
 
+use std::ffi::CStr;
+
 use keystead_facade as facade;
 use keystead_facade::Bytes;
 use pyo3::basic::CompareOp;
-use pyo3::exceptions::PyTypeError;
+use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple, PyType};
 
@@ -79,15 +81,15 @@ pub(crate) fn reduce<'py>(
     Ok((record.get_type(), PyTuple::new(record.py(), values?)?))
 }
 
-/// Implements a constructor that takes the fields in order, for `copy` and `pickle`.
+/// Implements a constructor that takes the fields in order, for `copy` and `pickle`. A field after the semicolon gets its default.
 macro_rules! made {
-    ($name:ident: $($field:ident: $kind:ty),+) => {
+    ($name:ident: $($field:ident: $kind:ty),+ $(; $private:ident)?) => {
         #[pymethods]
         impl $name {
             #[new]
             #[pyo3(signature = ($($field),+))]
             fn make($($field: $kind),+) -> $name {
-                $name { $($field),+ }
+                $name { $($field),+ $(, $private: Default::default())? }
             }
 
             fn __reduce__<'py>(
@@ -195,6 +197,17 @@ impl KeyValue {
         PyBytes::new(py, &self.0.value)
     }
 
+    /// The value, decoded as UTF-8.
+    #[getter]
+    fn text<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.value(py).call_method0("decode")
+    }
+
+    /// The value, parsed as JSON.
+    fn json<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        py.import("json")?.call_method1("loads", (self.value(py),))
+    }
+
     /// The revision at which the key was created. A key that is deleted and created again gets a higher one.
     #[getter]
     fn create_revision(&self) -> i64 {
@@ -221,16 +234,25 @@ impl KeyValue {
 }
 
 /// The result of a read.
-#[pyclass(frozen, get_all, module = "keystead")]
+#[pyclass(frozen, module = "keystead")]
 pub(crate) struct RangeResult {
+    #[pyo3(get)]
     header: Header,
+    #[pyo3(get)]
     kvs: Py<PyList>,
+    #[pyo3(get)]
     more: bool,
+    #[pyo3(get)]
     count: i64,
+    /// The request is known to have asked for keys. A revision filter may have removed all that `count` includes.
+    wanted_keys: bool,
 }
 
+/// The result of a read without `count_only`.
+pub(crate) struct WithKeys(pub(crate) facade::RangeResult);
+
 record!(RangeResult: "header", "kvs", "more", "count");
-made!(RangeResult: header: Header, kvs: Py<PyList>, more: bool, count: i64);
+made!(RangeResult: header: Header, kvs: Py<PyList>, more: bool, count: i64; wanted_keys);
 
 impl RangeResult {
     pub(crate) fn new(py: Python<'_>, range: facade::RangeResult) -> PyResult<RangeResult> {
@@ -239,12 +261,21 @@ impl RangeResult {
             kvs: kvs(py, range.kvs)?,
             more: range.more,
             count: range.count,
+            wanted_keys: false,
         })
     }
 }
 
 #[pymethods]
 impl RangeResult {
+    fn __bool__(&self, py: Python<'_>) -> PyResult<bool> {
+        let is_empty = self.kvs.bind(py).is_empty();
+        if is_empty && self.count > 0 && !self.wanted_keys {
+            warn(py, c"this result has only a count, so it is false although keys exist: test .count or .kvs")?;
+        }
+        Ok(!is_empty)
+    }
+
     fn __len__(&self, py: Python<'_>) -> usize {
         self.kvs.bind(py).len()
     }
@@ -310,6 +341,23 @@ impl DeleteResult {
             prev_kvs: kvs(py, delete.prev_kvs)?,
         })
     }
+}
+
+#[pymethods]
+impl DeleteResult {
+    fn __bool__(&self, py: Python<'_>) -> PyResult<bool> {
+        if self.deleted == 0 {
+            warn(
+                py,
+                c"the result of a deletion is true although nothing was deleted: test .deleted",
+            )?;
+        }
+        Ok(true)
+    }
+}
+
+fn warn(py: Python<'_>, message: &CStr) -> PyResult<()> {
+    PyErr::warn(py, &py.get_type::<PyRuntimeWarning>(), message, 1)
 }
 
 /// The result of a transaction.
@@ -398,6 +446,7 @@ answers! {
     facade::KeyValue => |_, it| KeyValue::from(it);
     Vec<facade::KeyValue> => |py, it| kvs(py, it)?;
     facade::RangeResult => |py, it| RangeResult::new(py, it)?;
+    WithKeys => |py, it| RangeResult { wanted_keys: true, ..RangeResult::new(py, it.0)? };
     facade::PutResult => |py, it| PutResult::new(py, it)?;
     facade::DeleteResult => |py, it| DeleteResult::new(py, it)?;
     facade::TxnResult => |py, it| TxnResult::new(py, it)?;

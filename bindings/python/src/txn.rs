@@ -1,7 +1,7 @@
 //! Transactions: compares and operations.
 
 use keystead_facade as facade;
-use keystead_facade::{Delete, Operand, Txn};
+use keystead_facade::{Delete, Operand, Range, Txn};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 
@@ -86,9 +86,21 @@ impl Op {
         descending: bool,
         keys_only: bool,
         count_only: bool,
+        revision: Natural,
+        min_mod_revision: Natural,
+        max_mod_revision: Natural,
+        min_create_revision: Natural,
+        max_create_revision: Natural,
     ) -> PyResult<Op> {
         let keys = keys(key, end, prefix, from_key)?;
-        let range = read(keys, limit, sort_by, descending, keys_only, count_only)?;
+        let range = Range {
+            revision: revision.0,
+            min_mod_revision: min_mod_revision.0,
+            max_mod_revision: max_mod_revision.0,
+            min_create_revision: min_create_revision.0,
+            max_create_revision: max_create_revision.0,
+            ..read(keys, limit, sort_by, descending, keys_only, count_only)?
+        };
         Ok(Op(facade::TxnOp::Range(range)))
     }
 

@@ -226,3 +226,20 @@ def test_callbacks_and_candidates_run_on_green_threads(keystead_member, prefix, 
                 client.get("k")
         """
     assert run(program, keystead_member.endpoint, prefix) == ["led"]
+
+
+def test_a_blocked_callback_does_not_delay_the_stop_signal_of_a_leader(other):
+    stops, seen = queue.SimpleQueue(), queue.SimpleQueue()
+
+    def work(_, stop):
+        stops.put(stop)
+        stop.wait()
+
+    def block(_):
+        stop = stops.get()
+        other.delete(prefix="e/")
+        seen.put(stop.wait(60))
+
+    with other.watch("k").on_event(block), other.election("e").lead("a", work):
+        other.put("k", "")
+        assert seen.get()

@@ -9,6 +9,7 @@ import socket
 import subprocess
 import sys
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -18,6 +19,7 @@ from servers import until
 from test_applications import ask
 
 import keystead
+from keystead.apscheduler import trigger
 from keystead.celery import sent_tick
 
 PROGRAMS = Path(__file__).parent / "frameworks"
@@ -119,3 +121,12 @@ def test_a_task_that_celery_retries_runs_its_tick_again(other):
     # The second is the same tick from the beat of another host.
     report.apply(), report.apply()
     assert attempts == [0, 1]
+
+
+def test_a_trigger_has_the_weekdays_and_the_zone_of_its_job(other):
+    stored = pickle.loads(pickle.dumps(trigger(other.job("report", cron="0 9 * * 0-4", zone="America/New_York"))))
+    thursday, sunday = (datetime(2026, 1, day, 14, tzinfo=UTC) for day in (8, 11))
+    assert stored.get_next_fire_time(None, thursday) == thursday
+    assert stored.get_next_fire_time(thursday, thursday) == sunday
+    with pytest.raises(TypeError, match="cron schedule"):
+        trigger(other.job("report", every="1h"))

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo
 
 import pytest
+from servers import until
 
 from keystead import Tick
 
@@ -165,3 +166,13 @@ def test_a_job_refuses_functions_that_it_would_not_guard(other):
     ]:
         with pytest.raises(TypeError, match=reason):
             job(function)
+
+
+def test_a_run_has_its_tick_and_a_firing_far_from_it_warns(face, client, caplog):
+    thursday, friday = (datetime(2026, 1, day, 9, tzinfo=UTC) for day in (8, 9))
+    with face.entered(client.job("report", cron="0 9 * * 0-4", zone="UTC", tick=Tick.fired(friday))) as run:
+        assert run.tick == thursday
+    until(lambda: "fired at Fri 2026-01-09 09:00:00 UTC" in caplog.text, "warning")
+    assert "is Thu 2026-01-08 09:00:00 UTC" in caplog.text
+    with face.entered(client.job("plain", every="1h")) as run:
+        assert run.tick is None

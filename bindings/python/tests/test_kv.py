@@ -322,3 +322,45 @@ def test_exceptions_have_the_documented_base_classes():
         (keystead.FileFailed, OSError),
     ]:
         assert issubclass(error, native) and issubclass(error, keystead.KeysteadError)
+
+
+def test_an_update_returns_the_value_that_was_written(face, client, other):
+    def count(now):
+        if now is None:
+            other.put("n", "41")
+        return str(1 + int(now.text if now else 0))
+
+    assert face.do(client.update_and_get("n", count)) == "42" == other.get("n").text
+    assert face.do(client.update_and_get("n", lambda _: None)) is None
+
+
+def test_a_value_is_read_as_text_or_json():
+    kv = keystead.KeyValue("k", '["é"]', 1, 1, 1, 0)
+    for each in kv, keystead.Event("put", kv, None):
+        assert (each.text, each.json()) == ('["é"]', ["é"])
+    with pytest.raises(UnicodeDecodeError):
+        _ = keystead.KeyValue("k", b"\xff", 1, 1, 1, 0).text
+
+
+@pytest.mark.filterwarnings("error::RuntimeWarning")
+def test_only_a_misleading_truth_value_warns(other):
+    revision = other.put("k", "v").revision
+    for counted in other.range("k", count_only=True), other.txn(then=[Get("k", count_only=True)]).results[0]:
+        with pytest.warns(RuntimeWarning, match="test .count"):
+            assert not counted
+    assert other.range("k") and not other.range("k", min_mod_revision=revision + 1)
+    assert other.delete("k") and not other.range("k", count_only=True)
+    with pytest.warns(RuntimeWarning, match="test .deleted"):
+        assert other.delete("k")
+
+
+def test_a_read_in_a_transaction_takes_revisions(other):
+    first, second, third = (other.put(key, "").revision for key in "aba")
+    for option, keys in [
+        ({"revision": first}, [b"a"]),
+        ({"min_mod_revision": third}, [b"a"]),
+        ({"max_mod_revision": second}, [b"b"]),
+        ({"min_create_revision": second}, [b"b"]),
+        ({"max_create_revision": first}, [b"a"]),
+    ]:
+        assert [kv.key for kv in other.txn(then=[Get(prefix="", **option)]).results[0]] == keys, option

@@ -2,6 +2,7 @@
 
 import asyncio
 import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from servers import until
@@ -510,3 +511,57 @@ def test_a_lock_tells_who_has_acquired_it(other):
         lock.release()
     with pytest.raises(RuntimeError, match="has not acquired"):
         _ = lock.guard
+
+
+def test_a_lease_is_used_by_its_id(face, client, other):
+    assert other.lease(60, id=4711).id == 4711
+    with pytest.raises(keystead.FailedPrecondition):
+        face.do(client.lease(60, id=4711))
+    other.put("k", "v", lease=4711)
+    assert face.do(client.keep_alive(4711)) == 60
+    assert face.do(client.time_to_live(4711, keys=True)).keys == [b"k"]
+    assert face.do(client.time_to_live(other.get("k"))).granted == 60
+    face.do(client.revoke(4711))
+    assert face.do(client.time_to_live(4711)).remaining is None
+    with pytest.raises(keystead.LeaseNotFound):
+        face.do(client.keep_alive(4711))
+
+
+WAITS = {
+    "lock": lambda client: client.lock("x").lock(),
+    "own session": lambda client: client.lock("x", session=client.session()).lock(),
+    "writer": lambda client: client.rwlock("x").write(),
+    "semaphore": lambda client: client.semaphore("x", 1).acquire(),
+    "election": lambda client: client.election("x").campaign("me"),
+}
+
+
+@pytest.mark.parametrize("wait", WAITS.values(), ids=WAITS)
+def test_a_waiter_whose_client_is_closed_gets_closed(wait, member, prefix, other):
+    with wait(other), ThreadPoolExecutor() as pool:
+        with keystead.Client(member.endpoint, namespace=prefix) as client:
+            waiting = pool.submit(wait, client)
+            until(lambda: other.range(prefix="x/").count == 2, "waiter")
+        assert isinstance(waiting.exception(), keystead.Closed)
+
+
+def test_a_semaphore_is_entered_like_a_lock(face, client):
+    semaphore = client.semaphore("s", 2, timeout=0)
+    with face.entered(semaphore) as first:
+        with face.entered(semaphore) as second, pytest.raises(keystead.LockTimeout), face.entered(semaphore):
+            pass
+        assert first.held and not second.held
+    assert not first.held
+
+
+def test_threads_that_share_a_semaphore_each_release_their_own_permit(other):
+    semaphore = other.semaphore("s", 3)
+
+    def work(_):
+        with semaphore as guard:
+            guard.put("k", "v")
+        return guard.held
+
+    with ThreadPoolExecutor(6) as pool:
+        assert not any(pool.map(work, range(24)))
+    assert semaphore(lambda: other.range(prefix="s/").count)() == 1

@@ -230,3 +230,17 @@ def test_a_transaction_runs_again_after_a_compaction(face, client, other):
 
     face.do(client.stm(face.function(work)))
     assert len(runs) == 2 and other.get("b").value == b"written"
+
+
+def test_keys_of_a_cache_are_read_at_one_revision(face, client, other):
+    revision = other.txn(then=[keystead.Put(key, "old") for key in "abc"]).header.revision
+    cache = face.do(client.cache(prefix=""))
+    snapshot, view = cache.snapshot(), cache.items()
+    items, values = iter(view), iter(cache.values())
+    next(items), next(values)
+    face.do(cache.reach(other.txn(then=[keystead.Put("b", "new"), keystead.Delete("c")]).header.revision))
+    assert [kv.text for _, kv in items] == [kv.text for kv in values] == ["old", "old"]
+    assert snapshot["b"].text == snapshot[b"c"].text == "old" and snapshot.revision >= revision
+    assert "d" not in snapshot and snapshot.get("d") is None and len(snapshot) == 3
+    assert [kv.text for _, kv in view] == ["old", "new"] and cache["b"] in cache.values()
+    assert list(cache.snapshot(prefix="b")) == [b"b"]

@@ -150,3 +150,12 @@ def test_a_slow_reader_costs_no_memory(face, client, other):
         assert watch.lag().buffered_bytes < 300_000
         keys = [event.key for event in face.take(watch.events(), 200)]
         assert keys == [f"k/{number:03}".encode() for number in range(200)]
+
+
+def test_a_wait_for_events_times_out_and_loses_nothing(face, client):
+    watch = face.do(client.watch("k"))
+    with pytest.raises(keystead.DeadlineExceeded, match=r"no change within 10ms$"):
+        face.take(watch.events(timeout="10ms"), 1)
+    for value in "12":
+        face.do(client.put("k", value))
+    assert [event.text for event in face.take(watch.events(timeout=60), 2)] == ["1", "2"]

@@ -8,7 +8,16 @@ namespace keystead {
 /// Keys of a cache, all at one revision.
 struct CacheView {
     std::int64_t revision = 0;
+    /// In the order of their keys.
     std::vector<KeyValue> kvs;
+
+    /// Reads one of these keys. Unlike calls of `Cache::get`, all calls see the same revision.
+    std::optional<KeyValue> get(std::string_view key) const {
+        const auto is_before = [key](const KeyValue& kv) { return kv.key < key; };
+        const auto found = std::partition_point(kvs.begin(), kvs.end(), is_before);
+        if (found == kvs.end() || found->key != key) return std::nullopt;
+        return *found;
+    }
 };
 
 /// The kinds of notices of a cache. Later versions may add some: skip those that you do not know.
@@ -86,7 +95,7 @@ public:
         return detail::optional_record<detail::key_value>(detail::checked(ks_cache_get, handle_, detail::bytes(key)));
     }
 
-    /// Reads keys from memory. They must lie in the cache's range.
+    /// Reads keys from memory, all at one revision. They must lie in the cache's range.
     CacheView range(const Keys& keys) const {
         return detail::record<detail::cache_view>(detail::checked(ks_cache_range, handle_, keys.raw()));
     }

@@ -41,6 +41,11 @@ public:
 
 namespace detail {
 
+class Campaigns;
+
+template <class T>
+class AsioCall;
+
 template <class T>
 struct Awaited {
     using Type = T;
@@ -170,7 +175,8 @@ private:
 ///     co_await call;                      in a coroutine, with C++20; for Asio, see keystead/asio.hpp
 ///
 /// Callbacks and coroutines run one after the other on a thread of the library. What blocks there delays the others,
-/// so use `co_await` for every call after the first. `ks_start` says what happens after ten seconds.
+/// so use `co_await` for every call after the first. `ks_start` says what happens after ten seconds. Futures do not
+/// depend on that thread, so a callback may wait for one.
 template <class T>
 class [[nodiscard]] Call {
 public:
@@ -186,8 +192,8 @@ public:
     std::future<T> future() {
         const auto promise = std::make_shared<std::promise<T>>();
         auto future = promise->get_future();
-        then([promise](auto&&... result) { promise->set_value(std::forward<decltype(result)>(result)...); },
-             [promise](const Error& error) { promise->set_exception(std::make_exception_ptr(error)); });
+        notify([promise](auto&&... result) { promise->set_value(std::forward<decltype(result)>(result)...); },
+               [promise](const Error& error) { promise->set_exception(std::make_exception_ptr(error)); });
         return future;
     }
 
@@ -195,13 +201,7 @@ public:
     /// throw.
     template <class OnResult, class OnError>
     Running then(OnResult on_result, OnError on_error) {
-        using Callbacks = detail::Callbacks<T, OnResult, OnError>;
-        auto receiver = std::make_unique<Callbacks>(read_, std::move(on_result), std::move(on_error));
-        ks_call* call = call_.release();
-        ks_error* refused = nullptr;
-        if (!ks_start(call, detail::receive, receiver.get(), &refused)) throw Error(refused);
-        // The library has the receiver now, and may have deleted it already.
-        return {call, receiver.release()};
+        return start(ks_start, std::move(on_result), std::move(on_error));
     }
 
 #ifdef KEYSTEAD_COROUTINES
@@ -210,6 +210,26 @@ public:
 #endif
 
 private:
+    friend class detail::Campaigns;
+    friend class detail::AsioCall<T>;
+
+    /// Like `then`, for the library's own functions, which never block and must not wait behind the application's.
+    template <class OnResult, class OnError>
+    Running notify(OnResult on_result, OnError on_error) {
+        return start(ks_start_nonblocking, std::move(on_result), std::move(on_error));
+    }
+
+    template <class OnResult, class OnError>
+    Running start(decltype(&ks_start) start_call, OnResult on_result, OnError on_error) {
+        using Callbacks = detail::Callbacks<T, OnResult, OnError>;
+        auto receiver = std::make_unique<Callbacks>(read_, std::move(on_result), std::move(on_error));
+        ks_call* call = call_.release();
+        ks_error* refused = nullptr;
+        if (!start_call(call, detail::receive, receiver.get(), &refused)) throw Error(refused);
+        // The library has the receiver now, and may have deleted it already.
+        return {call, receiver.release()};
+    }
+
     T wait_ms(std::int64_t limit) { return read_(detail::checked(ks_wait, call_.release(), limit)); }
 
     detail::Pointer<ks_call> call_;

@@ -2,22 +2,16 @@
 #pragma once
 
 #include <keystead/leadership.hpp>
+#include <keystead/thread.hpp>
 
 #include <condition_variable>
 #include <cstdio>
 #include <functional>
 #include <mutex>
-#include <thread>
-
-#ifndef _WIN32
-#include <unistd.h>
-#endif
 
 namespace keystead {
 
 namespace detail {
-
-class Campaigns;
 
 /// What a candidate's thread shares with the callbacks of its calls and with its owner. The mutex guards all fields.
 struct Candidacy {
@@ -119,7 +113,7 @@ private:
     }
 
     bool is_elected(Candidacy& shared) const {
-        Running running = campaign().then(
+        Running running = campaign().notify(
             [&](Leadership elected) {
                 shared.change([&] {
                     shared.leadership = std::move(elected);
@@ -140,7 +134,7 @@ private:
         const StopSignal stop(shared);
         std::optional<Running> watching;
         try {
-            watching = shared.leadership->async().lost().then(on_loss, on_loss);
+            watching = shared.leadership->async().lost().notify(on_loss, on_loss);
             if (!stop.requested()) work(*shared.leadership, stop);
         } catch (const std::exception& error) {
             // The resignation reports a loss.
@@ -160,23 +154,14 @@ class [[nodiscard]] Candidate {
 public:
     explicit Candidate(detail::Campaigns campaigns)
         : shared_(std::make_shared<detail::Candidacy>()),
-          thread_(
-              std::make_unique<std::thread>([shared = shared_, loop = std::move(campaigns)] { loop.run(*shared); })) {}
+          thread_(std::make_unique<detail::Thread>(
+              [shared = shared_, loop = std::move(campaigns)] { loop.run(*shared); })) {}
 
     Candidate(Candidate&&) noexcept = default;
     Candidate& operator=(Candidate&&) = delete;
 
     ~Candidate() {
-        if (!thread_) return;
-        close();
-        // A forked child has no such thread, and must not touch what that one waits on.
-        if (is_forked()) {
-            static_cast<void>(thread_.release());
-        } else if (thread_->get_id() == std::this_thread::get_id()) {
-            thread_->detach();
-        } else {
-            thread_->join();
-        }
+        if (thread_) close();
     }
 
     /// Whether this candidate leads, according to the local clock. Sends no request.
@@ -199,15 +184,11 @@ public:
     void close() const {
         if (is_forked()) return;
         shared_->change([this] { shared_->closed = true; });
-        if (thread_->get_id() != std::this_thread::get_id()) shared_->wait([this] { return !shared_->active; });
+        if (!thread_->is_current()) shared_->wait([this] { return !shared_->active; });
     }
 
 private:
-#ifdef _WIN32
-    bool is_forked() const { return false; }
-#else
-    bool is_forked() const { return ::getpid() != process_; }
-#endif
+    bool is_forked() const { return thread_->is_forked(); }
 
     template <class Read>
     std::invoke_result_t<Read> read(Read field) const {
@@ -215,11 +196,8 @@ private:
         return field();
     }
 
-#ifndef _WIN32
-    pid_t process_ = ::getpid();
-#endif
     std::shared_ptr<detail::Candidacy> shared_;
-    std::unique_ptr<std::thread> thread_;
+    std::unique_ptr<detail::Thread> thread_;
 };
 
 }  // namespace keystead

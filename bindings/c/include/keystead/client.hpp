@@ -156,6 +156,11 @@ public:
         return Face::run(ks_lease_grant(handle_, ttl.count()), detail::record<detail::lease>);
     }
 
+    /// Grants a lease with this id. Fails with `ErrorKind::FailedPrecondition` if it exists.
+    Returns<Face, Lease> lease(std::chrono::milliseconds ttl, std::int64_t id) const {
+        return Face::run(ks_lease_grant_with_id(handle_, ttl.count(), id), detail::record<detail::lease>);
+    }
+
     /// Renews a lease once. Returns its remaining time.
     Returns<Face, std::chrono::milliseconds> keep_alive(std::int64_t lease) const {
         return Face::run(ks_lease_keep_alive(handle_, lease), detail::number<std::chrono::milliseconds>);
@@ -377,6 +382,14 @@ public:
             if (const auto header = Blocking::run(call, detail::optional_record<detail::header>)) return *header;
             current = detail::optional_record<detail::key_value>(detail::checked(ks_update_current, update.get()));
         }
+    }
+
+    /// Like `update`, but returns the result of `decide` that was written, such as the next number of a counter.
+    template <class Decide>
+    auto update_and_get(std::string_view key, Decide decide) const {
+        std::optional<std::decay_t<std::invoke_result_t<Decide&, const std::optional<KeyValue>&>>> written;
+        update(key, [&](const std::optional<KeyValue>& current) { return written.emplace(decide(current)); });
+        return std::move(*written);
     }
 
     /// Runs `work` as an atomic transaction: it reads and writes keys as if no other client were there. Returns its

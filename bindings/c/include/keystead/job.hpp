@@ -107,6 +107,13 @@ class BasicJobRun : public detail::View<ks_job_run> {
 public:
     using View::View;
 
+    /// The scheduled time that this run is for. Nothing for a job with a period that was started without a tick.
+    std::optional<std::chrono::system_clock::time_point> tick() const {
+        const std::chrono::seconds time(ks_job_run_tick(handle_));
+        if (time.count() < 0) return std::nullopt;
+        return std::chrono::system_clock::time_point(time);
+    }
+
     State state() const { return static_cast<State>(ks_job_run_state(handle_)); }
     /// Whether this process still has the run to itself, according to the local clock. Sends no request.
     bool held() const { return state() != State::Lost; }

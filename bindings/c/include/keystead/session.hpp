@@ -104,7 +104,8 @@ class [[nodiscard]] Session : public detail::Owner<BasicSession, ks_session_clos
 public:
     using Owner::Owner;
 
-    /// Calls a function with the `Loss` when the session is lost. It must not throw.
+    /// Calls a function with the `Loss` when the session is lost. It must not throw. It runs in turn with the other
+    /// callbacks; if those may block, wait for `lost()` or its future instead.
     template <class Callback>
     Running on_lost(Callback callback) const {
         // The wait itself fails only when the client is closed.

@@ -269,6 +269,11 @@ static inline ks_lease *ks_wait_lease_grant(ks_client *client, int64_t ttl_ms, i
 }
 
 KS_MUST_USE
+static inline ks_lease *ks_wait_lease_grant_with_id(ks_client *client, int64_t ttl_ms, int64_t lease, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(ks_lease, ks_wait(ks_lease_grant_with_id(client, ttl_ms, lease), wait_ms, error));
+}
+
+KS_MUST_USE
 static inline ks_lease_status *ks_wait_lease_time_to_live(ks_client *client, int64_t lease, bool keys, int64_t wait_ms, ks_error **error) {
   return KS_CAST(ks_lease_status, ks_wait(ks_lease_time_to_live(client, lease, keys), wait_ms, error));
 }

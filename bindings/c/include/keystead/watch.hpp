@@ -2,6 +2,11 @@
 #pragma once
 
 #include <keystead/kv.hpp>
+#include <keystead/thread.hpp>
+
+#include <cstdio>
+#include <functional>
+#include <mutex>
 
 namespace keystead {
 
@@ -148,7 +153,13 @@ inline Lag lag(const ks_lag& from) {
     return {from.revision, std::chrono::milliseconds(from.staleness_ms), from.buffered_bytes, from.connected};
 }
 
+inline void print_watch_error(const Error& error) {
+    std::fprintf(stderr, "keystead: a watch has failed, so its callback gets no more changes: %s\n", error.what());
+}
+
 }  // namespace detail
+
+class WatchListener;
 
 template <class Face>
 class BasicWatch : public detail::View<ks_watcher> {
@@ -157,6 +168,8 @@ public:
 
     /// Waits for the next notices and returns those that have arrived. After `cancel` it returns
     /// `std::nullopt`. Cancelling this call loses no notice.
+    ///
+    /// A callback of this call still runs after the watch was cancelled or destroyed. `Watch::on_event` does not.
     Returns<Face, std::optional<std::vector<Notice>>> next_batch() const {
         return Face::run(ks_watch_next(handle_, MAX_CHANGES), detail::notices);
     }
@@ -196,6 +209,17 @@ public:
     /// `NoticeKind::Reset`.
     Events events() & { return Events(*this); }
 
+    /// Calls `callback` with each of the `events`, in order and on a thread of its own, where it may block. The result
+    /// takes over this watch.
+    ///
+    ///     const WatchListener listener = client.watch(prefix("config/")).on_event([](const Event& event) { ... });
+    ///
+    /// A `std::exception` of `callback` is printed to stderr, and the next change is delivered. `on_error` gets the
+    /// error that ends the watch, unless the client was closed. With `state_first` and `OnGap::Diff`, a compaction
+    /// is no such error.
+    WatchListener on_event(std::function<void(const Event&)> callback,
+                           std::function<void(const Error&)> on_error = detail::print_watch_error) &&;
+
     /// Cancels the watch and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
         ks_watch_cancel(handle_);
@@ -233,5 +257,80 @@ private:
     /// The changes of the last notice that were not returned yet.
     std::deque<Event> events_;
 };
+
+/// A watch that calls a function: see `Watch::on_event`. Its destructor cancels it, so declare it after everything that
+/// the function uses.
+class [[nodiscard]] WatchListener {
+public:
+    /// A listener without a watch, to assign one to later.
+    WatchListener() = default;
+    WatchListener(WatchListener&&) noexcept = default;
+
+    WatchListener& operator=(WatchListener other) noexcept {
+        shared_.swap(other.shared_);
+        thread_.swap(other.thread_);
+        return *this;
+    }
+
+    ~WatchListener() { cancel(); }
+
+    /// Cancels the watch and waits for a running callback; none runs afterwards. So do not hold a mutex that the
+    /// callback needs. The callback itself may cancel or destroy its listener, which does not wait.
+    void cancel() const {
+        if (!shared_ || thread_->is_forked()) return;
+        shared_->cancelled.set();
+        shared_->watch.cancel();
+        const std::lock_guard<std::recursive_mutex> idle(shared_->calling);
+    }
+
+private:
+    friend class Watch;
+
+    struct Shared {
+        explicit Shared(Watch&& source) : watch(std::move(source)) {}
+
+        void deliver(const std::function<void(const Event&)>& callback,
+                     const std::function<void(const Error&)>& on_error) {
+            try {
+                for (const Event& event : watch.events()) call(callback, event);
+            } catch (const Error& error) {
+                watch.cancel();
+                if (error.kind() != ErrorKind::Closed) call(on_error, error);
+            }
+        }
+
+        template <class T>
+        void call(const std::function<void(const T&)>& callback, const T& argument) {
+            const std::lock_guard<std::recursive_mutex> lock(calling);
+            try {
+                if (!cancelled.is_set()) callback(argument);
+            } catch (const std::exception& error) {
+                std::fprintf(stderr, "keystead: the callback of a watch threw an exception: %s\n", error.what());
+            }
+        }
+
+        Watch watch;
+        detail::Flag cancelled;
+        std::recursive_mutex calling;
+    };
+
+    WatchListener(Watch&& watch, std::function<void(const Event&)> callback, std::function<void(const Error&)> on_error)
+        : shared_(std::make_shared<Shared>(std::move(watch))) {
+        // The first callback may use this listener, so it waits until that is complete.
+        const std::lock_guard<std::recursive_mutex> lock(shared_->calling);
+        thread_ = std::make_unique<detail::Thread>(
+            [shared = shared_, changed = std::move(callback), failed = std::move(on_error)] {
+                shared->deliver(changed, failed);
+            });
+    }
+
+    std::shared_ptr<Shared> shared_;
+    std::unique_ptr<detail::Thread> thread_;
+};
+
+inline WatchListener Watch::on_event(std::function<void(const Event&)> callback,
+                                     std::function<void(const Error&)> on_error) && {
+    return {std::move(*this), std::move(callback), std::move(on_error)};
+}
 
 }  // namespace keystead

@@ -37,6 +37,32 @@ SCENARIO(a_callback_runs_once_unless_it_was_cancelled) {
     expect(ran + cancelled == ROUNDS);
 }
 
+SCENARIO(a_blocked_callback_delays_no_future_and_no_leader) {
+    std::packaged_task<void()> blocking([&] {
+        expect(client.async().get("k").future().wait_for(LIMIT) == std::future_status::ready);
+        std::atomic<bool> stopped = false;
+        const Candidate candidate = client.election("e").lead("a", [&](const Leadership& leadership, const auto& stop) {
+            other.remove(leadership.key());
+            stop.wait();
+            stopped = true;
+        });
+        until([&] { return stopped.load(); });
+    });
+    std::future<void> ended = blocking.get_future();
+    Running running = client.async().get("k").then([&](auto&&) { blocking(); }, [](auto&&) { std::abort(); });
+    ended.wait();
+    running.cancel();
+    ended.get();
+}
+
+SCENARIO(the_lock_of_a_dropped_future_is_released) {
+    const Lock held = other.lock("x");
+    static_cast<void>(client.async().lock("x").future());
+    until([&] { return client.range(prefix("x/")).count == 2; });
+    held.unlock();
+    until([&] { return client.range(prefix("x/")).count == 0; });
+}
+
 #ifdef KEYSTEAD_COROUTINES
 
 namespace {

@@ -154,6 +154,7 @@ SCENARIO(an_update_decides_again_when_somebody_was_faster) {
     });
     const std::optional<KeyValue> kv = client.get("visits");
     expect(seen == Texts({"1", "10"}) && kv->value == "11" && kv->mod_revision == header.revision);
+    expect(client.update_and_get("visits", [](const auto& now) { return now->value + "0"; }) == "110");
     client.update("visits", [](auto&) { return std::nullopt; });
     expect(!client.get("visits"));
     const auto refuse = [](auto&) -> std::string { throw std::out_of_range("no"); };

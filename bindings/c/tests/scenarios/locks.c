@@ -9,6 +9,14 @@ static size_t keys_below(const char *prefix) {
     return found->len;
 }
 
+void a_lease_is_used_by_its_id(void) {
+    check(((ks_lease *)ok(ks_lease_grant_with_id(other, 60000, 4711)))->id == 4711);
+    fails(KS_ERROR_KIND_FAILED_PRECONDITION, ks_lease_grant_with_id(client, 60000, 4711));
+    check(number(ok(ks_lease_keep_alive(client, 4711))) == 60000);
+    ok(ks_lease_revoke(client, 4711));
+    fails(KS_ERROR_KIND_LEASE_NOT_FOUND, ks_lease_keep_alive(client, 4711));
+}
+
 void a_lease_ends_by_itself(void) {
     ks_lease *lease = ok(ks_lease_grant(client, 60000));
     ok(ks_put(client, t("k"), t("v"), OPTIONS(ks_put_options, .lease = lease->id)));
@@ -120,6 +128,16 @@ void a_wait_that_is_given_up_leaves_nothing_behind(void) {
     }
     ok(ks_unlock(theirs));
     check(ok(ks_try_lock(client, t("x"), NULL)) != NULL && !was_heard(&heard, 0));
+}
+
+void a_waiter_whose_client_is_closed_gets_closed(void) {
+    ok(ks_lock(client, t("x"), NULL));
+    struct heard heard = {0};
+    check(ks_start_nonblocking(ks_lock(other, t("x"), NULL), hear, &heard, &error));
+    while (keys_below("x/") < 2) {
+    }
+    ok(ks_close(other));
+    check(was_heard(&heard, LIMIT_MS) && heard.error->kind == KS_ERROR_KIND_CLOSED);
 }
 
 void a_guarded_write_needs_the_lock(void) {
@@ -255,6 +273,7 @@ void each_tick_of_a_job_runs_once(void) {
     ks_tick exact = {.size = sizeof exact, .scheduled_ms = noon + hour / 2};
     ks_job_run *run = ok(ks_job_start_tick(client, t("report"), hour, false, &late));
     check(run != NULL && ok(ks_job_start_tick(other, t("report"), hour, false, &exact)) == NULL);
+    check(ks_job_run_tick(run) == exact.scheduled_ms / 1000);
     ok(ks_job_finish(run, 0, t("")));
     check(ok(ks_job_start_tick(other, t("report"), hour, false, NULL)) != NULL);
     exact.offset_ms = 1000;

@@ -15,6 +15,13 @@ LockOptions within(std::chrono::milliseconds timeout) {
 
 }  // namespace
 
+SCENARIO(a_lease_is_used_by_its_id) {
+    expect(other.lease(60s, 4711).id == 4711 && client.keep_alive(4711) == 60s);
+    fails(ErrorKind::FailedPrecondition, client.lease(60s, 4711));
+    client.revoke(4711);
+    fails(ErrorKind::LeaseNotFound, client.keep_alive(4711));
+}
+
 SCENARIO(a_lease_ends_by_itself) {
     const Lease lease = client.lease(60s);
     PutOptions attached;
@@ -136,6 +143,14 @@ SCENARIO(a_wait_that_is_given_up_leaves_nothing_behind) {
     until([&] { return queue() == 1; });
     theirs.unlock();
     expect(client.try_lock("x").has_value());
+}
+
+SCENARIO(a_waiter_whose_client_is_closed_gets_closed) {
+    const Lock held = other.lock("x");
+    std::future<Lock> waiting = client.async().lock("x").future();
+    until([&] { return other.range(prefix("x/")).count == 2; });
+    client.close();
+    fails(ErrorKind::Closed, waiting.get());
 }
 
 SCENARIO(a_guarded_write_needs_the_lock) {
@@ -262,6 +277,7 @@ SCENARIO(each_tick_of_a_job_runs_once) {
     const std::chrono::system_clock::time_point noon(1767614400s);
     expect(runs(Tick::fired(noon + 1h, 30min)) && !runs(Tick::scheduled(noon + 30min)));
     expect(runs(Tick::scheduled(noon)) && runs(Tick::clock()));
+    expect(client.job("late", 1h, Tick::fired(noon + 1min))->tick() == noon && !client.job("plain", 1h)->tick());
 }
 
 SCENARIO(a_cron_job_records_the_times_that_it_skips) {

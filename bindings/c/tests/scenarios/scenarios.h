@@ -28,6 +28,8 @@
     DO(a_slow_reader_costs_no_memory)                                                                                                       \
     /* locks.c */                                                                                                                           \
     DO(a_lease_ends_by_itself)                                                                                                              \
+    DO(a_lease_is_used_by_its_id)                                                                                                           \
+    DO(a_waiter_whose_client_is_closed_gets_closed)                                                                                         \
     DO(a_session_keeps_what_is_attached_to_it)                                                                                              \
     DO(a_session_that_somebody_revokes_is_told)                                                                                             \
     DO(a_callback_hears_of_a_loss)                                                                                                          \

@@ -131,6 +131,14 @@ SCENARIO(a_registration_comes_back_when_its_session_was_lost) {
     fails(ErrorKind::Closed, registration.withdraw());
 }
 
+SCENARIO(keys_of_a_cache_are_read_at_one_revision) {
+    for (const char* key : {"db/password", "db/user", "db/\xff"}) client.put(key, "old");
+    const Cache cache = client.cache(prefix("db/"));
+    const CacheView view = cache.range(prefix("db/"));
+    cache.reach(client.remove(prefix("db/")).header.revision);
+    expect(view.get("db/user")->value == "old" && view.get("db/\xff") && !view.get("db/u") && !view.get("e"));
+}
+
 SCENARIO(a_cache_is_in_step_with_the_store) {
     other.put("cfg/a", "1");
     const Cache cache = client.cache(prefix("cfg/"));

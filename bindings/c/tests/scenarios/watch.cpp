@@ -16,8 +16,43 @@ SCENARIO(a_watch_tells_every_change_in_order) {
     expect(rest[1].kind == EventKind::Delete && rest[1].kv.key == "k/a" && rest[1].kv.value.empty());
     expect(watch.lag().connected && watch.lag().revision >= rest[1].kv.mod_revision);
     fails(ErrorKind::DeadlineExceeded, watch.next(50ms));
+    expect(failure([&] { watch.next(1ms); }).outcome() == Outcome::NotApplied);
     watch.cancel();
     expect(!watch.next() && !watch.next_batch() && watch.events().begin() == watch.events().end());
+}
+
+SCENARIO(a_callback_gets_every_change_although_it_raises) {
+    std::string seen;
+    std::atomic<bool> ended = false;
+    WatchListener listener;
+    listener = client.watch("k").on_event([&](const Event& event) {
+        seen += event.kv.value;
+        if (seen == "1") throw std::runtime_error("expected by this test");
+        listener = {};
+        ended = true;
+    });
+    for (const char* value : {"1", "2", "3"}) client.put("k", value);
+    until([&] { return ended.load(); });
+    expect(seen == "12");
+}
+
+SCENARIO(the_destructor_of_a_listener_waits_for_its_callback) {
+    for (const char* key : {"k/1", "k/2"}) client.put(key, "");
+    std::atomic<int> started = 0, returned = 0;
+    {
+        Watch watch = client.watch(prefix("k/"), {.state_first = true});
+        const auto reader = watch.async();
+        const WatchListener listener = std::move(watch).on_event([&](const Event&) {
+            ++started;
+            // Blocks until the destructor has cancelled the watch.
+            while (reader.next_batch().wait(LIMIT)) {
+            }
+            client.get("k/1");
+            ++returned;
+        });
+        until([&] { return started > 0; });
+    }
+    expect(started == 1 && returned == 1);
 }
 
 SCENARIO(progress_is_told_to_those_who_ask) {
@@ -47,6 +82,11 @@ SCENARIO(history_that_is_gone_is_told_as_the_state) {
     Watch events = client.watch("k", options);
     const Error failed = failure([&] { take(events.events(), 1); });
     expect(failed.kind() == ErrorKind::Compacted && failed.outcome() == Outcome::NotApplied && !failed.current());
+    std::promise<ErrorKind> ended;
+    const auto on_error = [&](const Error& error) { ended.set_value(error.kind()); };
+    std::future<ErrorKind> cause = ended.get_future();
+    const WatchListener listener = client.watch("k", options).on_event([](const Event&) {}, on_error);
+    expect(cause.get() == ErrorKind::Compacted);
     options.on_gap = OnGap::Fail;
     Watch failing = client.watch("k", options);
     fails(ErrorKind::Compacted, failing.next());

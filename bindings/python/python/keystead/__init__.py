@@ -90,6 +90,7 @@ from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._server import Server, ServerStartError
 from ._session import AsyncLease, AsyncSession, Lease, Session
+from ._snapshot import CacheSnapshot
 from ._stm import AsyncStm, Stm
 from ._tick import Tick
 from ._values import (
@@ -179,6 +180,7 @@ __all__ = [
     "Barrier",
     "Cache",
     "CacheNotice",
+    "CacheSnapshot",
     "CacheSubscription",
     "Cancelled",
     "Candidate",

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import ItemsView, Iterator, Mapping, ValuesView
 from types import TracebackType
 from typing import Any, Self, TypeVar, overload
 
@@ -11,16 +11,21 @@ from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import KeyValue
 from ._reopen_after_fork import ReopenedAfterFork
+from ._snapshot import CacheSnapshot, ItemsAtOneRevision, ValuesAtOneRevision
 from ._values import CacheNotice, Data, Lag, Length
 
 _T = TypeVar("_T")
 
 
-class CacheMethods(ReopenedAfterFork, Mapping[bytes, KeyValue]):
+# With `Any`, type checkers accept a `str` on the left of `in`.
+class CacheMethods(ReopenedAfterFork, Mapping[bytes | Any, KeyValue]):
     """A copy of a key range in memory: a mapping from keys, `str` or `bytes`, to `KeyValue`.
 
     All keys are of one revision at any moment. Reading sends nothing and returns the keys as they were
     `lag().staleness` seconds ago. Call `sync()` to be sure that earlier writes are included.
+
+    Each loop over the cache, its `items()` or its `values()` sees one revision. Separate lookups, including those of
+    `dict(cache)`, may see different ones: use `snapshot()` for keys that belong together.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
     child, its first use waits until the keys are loaded again.
@@ -38,7 +43,22 @@ class CacheMethods(ReopenedAfterFork, Mapping[bytes, KeyValue]):
         return self._native.len()
 
     def __iter__(self) -> Iterator[bytes]:
-        return iter([kv.key for kv in self._native.all()[1]])
+        return iter([kv.key for kv in self._all()])
+
+    def items(self) -> ItemsView[bytes, KeyValue]:
+        """A view of the keys with their `KeyValue`s. Each loop over it sees one revision."""
+        return ItemsAtOneRevision(self)
+
+    def values(self) -> ValuesView[KeyValue]:
+        """A view of the `KeyValue`s. Each loop over it sees one revision."""
+        return ValuesAtOneRevision(self)
+
+    def snapshot(self, *, prefix: Data | None = None) -> CacheSnapshot:
+        """Copies all keys, or those with `prefix`, at one revision: a mapping that never changes. Sends no request."""
+        return CacheSnapshot(*(self._native.all() if prefix is None else self.range(prefix=prefix)))
+
+    def _all(self):
+        return self._native.all()[1]
 
     def range(
         self,

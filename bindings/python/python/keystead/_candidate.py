@@ -58,7 +58,7 @@ class CandidateMethods:
             raise
         except KeysteadError as error:
             if self._client.closed:
-                # Closing the client has revoked this campaign's lease. The next campaign raises `Closed`.
+                # Closing the client has revoked this leadership's lease. The next campaign raises `Closed`.
                 return
             if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or str(error) == str(self._error):
                 _log.logger.warning("campaigning again for %s: %s", self._what, error)

@@ -27,6 +27,7 @@ from ._values import Data, FilePath, HasLease, Length
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
+_NewValue = TypeVar("_NewValue", bound=Data | None)
 
 
 @own_examples
@@ -117,11 +118,26 @@ class Client(ClientMethods, Blocking):
 
         Raises `CompareFailed` if other clients changed the key first until the deadline.
         """
+        header, _ = self._update(key, decide, lease)
+        return header
+
+    def update_and_get(
+        self, key: Data, decide: Callable[[KeyValue | None], _NewValue], *, lease: int | HasLease | None = None
+    ) -> _NewValue:
+        """Like `update`, but returns the result of `decide` that was written.
+
+        >>> client.update_and_get("visits", lambda now: str(1 + int(now.value if now else 0)))
+        '1'
+        """
+        _, value = self._update(key, decide, lease)
+        return value
+
+    def _update(self, key: Data, decide: Callable[..., _NewValue], lease: object) -> tuple[Header, _NewValue]:
         update = self._native.update(key)
-        current = self._run(update.read())
-        while (done := self._run(update.write(decide(current), lease))) is None:
-            current = update.current()
-        return done
+        value = decide(self._run(update.read()))
+        while (header := self._run(update.write(value, lease))) is None:
+            value = decide(update.current())
+        return header, value
 
     def stm(
         self,
@@ -261,11 +277,28 @@ class AsyncClient(ClientMethods, OnLoop):
 
         Raises `CompareFailed` if other clients changed the key first until the deadline.
         """
+        header, _ = await self._update(key, decide, lease)
+        return header
+
+    @awaited
+    async def update_and_get(
+        self, key: Data, decide: Callable[[KeyValue | None], _NewValue], *, lease: int | HasLease | None = None
+    ) -> _NewValue:
+        """Like `update`, but returns the result of `decide` that was written.
+
+        >>> await client.update_and_get("visits", lambda now: str(1 + int(now.value if now else 0)))
+        '1'
+        """
+        _, value = await self._update(key, decide, lease)
+        return value
+
+    @awaited
+    async def _update(self, key: Data, decide: Callable[..., _NewValue], lease: object) -> tuple[Header, _NewValue]:
         update = self._native.update(key)
-        current = await self._run(update.read())
-        while (done := await self._run(update.write(decide(current), lease))) is None:
-            current = update.current()
-        return done
+        value = decide(await self._run(update.read()))
+        while (header := await self._run(update.write(value, lease))) is None:
+            value = decide(update.current())
+        return header, value
 
     @awaited
     async def stm(

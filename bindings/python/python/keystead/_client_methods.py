@@ -23,7 +23,7 @@ from ._queue import Queue
 from ._recipes import Barrier, RwLock, Semaphore
 from ._registry import Registration, Resolver, metadata_text, tag_list
 from ._session import Lease, Session, native_session
-from ._values import Data, HasLease, Length, LockQueue, Service, locks, services
+from ._values import Data, HasLease, Length, LockQueue, Service, TimeToLive, locks, services
 from ._watch import Watch
 
 
@@ -125,14 +125,26 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         """
         return self._open(self._native.session(ttl), functools.partial(self._Session, place=Site().place))
 
-    def lease(self, ttl: Length) -> Returns[Lease]:
+    def lease(self, ttl: Length, *, id: int = 0) -> Returns[Lease]:
         """Grants a lease of `ttl`, at least one second. The client does not renew it by itself.
+
+        The server chooses its id unless `id` specifies one. Raises `FailedPrecondition` if that lease exists.
 
         >>> client.put("invitation", "for a minute", lease=client.lease("1m"))
 
         >>> await client.put("invitation", "for a minute", lease=await client.lease("1m"))
         """
-        return self._run(self._native.grant(ttl), lambda granted: self._Lease(self._native, *granted))
+        return self._run(self._native.grant_with_id(ttl, id), lambda granted: self._Lease(self._native, *granted))
+
+    def keep_alive(self, lease: int | HasLease) -> Returns[float]:
+        """Renews a lease once, and returns its remaining seconds. Takes a lease or a lease id. Raises `LeaseNotFound`."""
+        return self._run(self._native.keep_alive_once(lease))
+
+    def time_to_live(self, lease: int | HasLease, *, keys: bool = False) -> Returns[TimeToLive]:
+        """Reads the remaining time of a lease and, with `keys=True`, the keys that are attached to it: a `TimeToLive`.
+        Takes a lease, a session, a `KeyValue` or a lease id.
+        """
+        return self._run(self._native.time_to_live(lease, keys), TimeToLive._make)
 
     def revoke(self, lease: int | HasLease) -> Returns[Header]:
         """Revokes a lease and deletes the keys that are attached to it. Takes a lease, a session or a lease id.
@@ -207,18 +219,27 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def semaphore(
-        self, name: Data, permits: int, *, ttl: Length | None = None, session: Session | None = None
+        self,
+        name: Data,
+        permits: int,
+        *,
+        timeout: Length | None = None,
+        ttl: Length | None = None,
+        session: Session | None = None,
     ) -> Semaphore:
-        """A semaphore. Sends no request yet. `ttl` and `session` are as in `lock`.
+        """A semaphore. Sends nothing until it is entered as a context manager, which takes a permit and returns its
+        guard. It is also a decorator. `timeout`, `ttl` and `session` are as in `lock`.
 
-        >>> with client.semaphore("downloads", 3).acquire(timeout="1m"):
+        >>> with client.semaphore("downloads", 3, timeout="1m"):
         ...     print("one of three")
 
-        >>> async with client.semaphore("downloads", 3).acquire(timeout="1m"):
+        >>> async with client.semaphore("downloads", 3, timeout="1m"):
         ...     print("one of three")
         """
+        if timeout is not None:
+            timeout = _native.seconds(timeout)
         native = self._native.semaphore(name, permits, native_session(session), ttl)
-        return self._Semaphore(native, self._native.key_space, permits)
+        return self._Semaphore(native, self._native.key_space, permits, timeout)
 
     @pickled_as_call
     def barrier(self, name: Data) -> Barrier:

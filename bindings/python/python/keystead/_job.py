@@ -7,13 +7,14 @@ import functools
 import inspect
 import traceback
 from collections.abc import Callable, Coroutine
-from datetime import tzinfo
+from datetime import UTC, datetime, tzinfo
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
 from ._blocks import Blocks, Site
 from ._cancel_on_loss import CancelledOnLoss, warn_of_abandoned_thread
 from ._cleanup import cleanup_on_error
+from ._cron import CronSchedule
 from ._errors import KeysteadError, LockLost
 from ._event_loop import running_loop
 from ._modes import Blocking, OnLoop, Returns, awaited
@@ -48,7 +49,8 @@ class ClientJobs:
 
         With `cron`, each scheduled time runs once. `zone` is its time zone, by default this host's. With `every`
         instead, a period begins with a run and the server measures it. `tick` specifies the time to run for: a `Tick`,
-        or a function that returns one at each start.
+        or a function that returns one at each start. A start that is a minute or more after its cron tick logs a warning.
+        With `keystead.apscheduler.trigger` or `keystead.celery.schedule`, the scheduler uses the job's own schedule.
 
         A start waits for earlier runs and through an outage: for the time between this tick and the next, plus 70 s.
         Then it raises `DeadlineExceeded` or `Unavailable`, and the tick is skipped.
@@ -63,14 +65,15 @@ class ClientJobs:
         ...     if run:
         ...         run.output = "42 rows"
         """
-        schedule = every, cron, str(zone) if isinstance(zone, tzinfo) else zone
+        zone = str(zone) if isinstance(zone, tzinfo) else zone
+        schedule = every, cron, zone
         self._native.check_schedule(schedule)
 
         def start(*args, **keywords):
             named = name(*args, **keywords) if callable(name) else name
             return self._native.start_job(named, schedule, ttl, *native_start(retry, tick))
 
-        return self._Job(start, tick, None if callable(name) else name)
+        return self._Job(start, tick, None if callable(name) else name, CronSchedule(cron, zone) if cron else None)
 
     def jobs(self, prefix: Data = "") -> Returns[list[JobStatus]]:
         """The jobs whose names begin with `prefix`, with the results of their last runs: a list of `JobStatus`."""
@@ -80,7 +83,7 @@ class ClientJobs:
 class JobRun:
     """A run of a job that this process has to itself."""
 
-    __slots__ = ("_body", "_native", "output")
+    __slots__ = ("_body", "_native", "_tick", "output")
     output: str
 
     def __init__(self) -> None:
@@ -88,6 +91,12 @@ class JobRun:
         # None after the block, so that a reference to this object does not keep the run alive.
         self._native = None
         self._body = None
+        self._tick = None
+
+    @property
+    def tick(self) -> datetime | None:
+        """The scheduled time that this run is for, in UTC. None for a job with `every` and without a `tick`."""
+        return None if self._tick is None else datetime.fromtimestamp(self._tick, UTC)
 
     @property
     def held(self) -> bool:
@@ -135,11 +144,18 @@ class JobMethods(PickledAsCall):
     and the function does not run. Calls with different arguments are one job, unless its name is a function of them.
     """
 
-    def __init__(self, start: Callable[..., Any], tick: object = None, fixed_name: Data | None = None) -> None:
+    def __init__(
+        self,
+        start: Callable[..., Any],
+        tick: object = None,
+        fixed_name: Data | None = None,
+        cron: CronSchedule | None = None,
+    ) -> None:
         """`start` takes the arguments of a decorated function, and returns the native call that starts the job."""
         self._start = start
         self._fixed_name = fixed_name
         self._tick = tick
+        self._cron = cron
         self._blocks = Blocks()
 
     def __bool__(self) -> bool:
@@ -200,6 +216,7 @@ class Job(JobMethods, Blocking):
         site, run = Site(), JobRun()
         run._native = self._run(self._start())
         try:
+            run._tick = run._native and run._native.tick
             self._blocks.begin(site, run)
         except BaseException as error:
             self._discard(site, run, error)
@@ -256,6 +273,7 @@ class AsyncJob(JobMethods, OnLoop):
         site, run = Site(), JobRun()
         run._native = await self._run(self._start())
         try:
+            run._tick = run._native and run._native.tick
             self._blocks.begin(site, run)
             if run._native is not None:
                 run._body = CancelledOnLoss(run._native.lost(None), lambda: run._native is None)

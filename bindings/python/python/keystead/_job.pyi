@@ -1,9 +1,11 @@
 # bindings/generate writes this file from the annotations in _job.py.
 
 from collections.abc import Callable, Coroutine
+from datetime import datetime
 from types import TracebackType
 from typing import Any, ParamSpec, TypeVar
 
+from ._cron import CronSchedule
 from ._values import Data
 
 _T = TypeVar("_T")
@@ -13,12 +15,20 @@ class JobRun:
     output: str
     def __init__(self) -> None: ...
     @property
+    def tick(self) -> datetime | None: ...
+    @property
     def held(self) -> bool: ...
     def check(self) -> None: ...
 
 class Job:
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, start: Callable[..., Any], tick: object = None, fixed_name: Data | None = None) -> None: ...
+    def __init__(
+        self,
+        start: Callable[..., Any],
+        tick: object = None,
+        fixed_name: Data | None = None,
+        cron: CronSchedule | None = None,
+    ) -> None: ...
     def __bool__(self) -> bool: ...
     def __call__(self, function: Callable[_P, _T]) -> Callable[_P, _T | None]: ...
     def __enter__(self) -> JobRun | None: ...
@@ -28,7 +38,13 @@ class Job:
 
 class AsyncJob:
     def __reduce__(self) -> tuple[Any, ...]: ...
-    def __init__(self, start: Callable[..., Any], tick: object = None, fixed_name: Data | None = None) -> None: ...
+    def __init__(
+        self,
+        start: Callable[..., Any],
+        tick: object = None,
+        fixed_name: Data | None = None,
+        cron: CronSchedule | None = None,
+    ) -> None: ...
     def __bool__(self) -> bool: ...
     def __call__(
         self, function: Callable[_P, Coroutine[Any, Any, _T]]

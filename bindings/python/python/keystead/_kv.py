@@ -144,7 +144,7 @@ class KvMethods:
         if_mod_revision: int | None = None,
         if_value: Data | None = None,
     ) -> Returns[DeleteResult]:
-        """Deletes keys. Returns a `DeleteResult`. Deleting a key that does not exist is no error.
+        """Deletes keys. Returns a `DeleteResult`, whose `deleted` counts them. A key that does not exist is no error.
 
         A condition works as in `put` and needs a single key.
         """

@@ -2,28 +2,24 @@
 
 from __future__ import annotations
 
-import contextlib
-import inspect
-from collections.abc import Callable, Coroutine
-from types import TracebackType
+from collections.abc import Callable
 from typing import Any, TypeVar
 
 from ._blocks import Site
 from ._cleanup import cleanup_on_error
 from ._deadlock import Demand
 from ._errors import LockTimeout
-from ._guard import AsyncGuard, Guard, GuardFactory
+from ._guard import AsyncGuard, Guard
+from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoop, acquired
 from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._pickling import PickledAsCall
 from ._values import Length
 
 _T = TypeVar("_T")
-_Function = TypeVar("_Function", bound=Callable[..., Any])
-_AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-class LockMethods(GuardFactory, PickledAsCall):
+class LockMethods(GuardedBlockMethods, PickledAsCall):
     """A lock by name. The server grants it in the order of the requests. It also excludes Go's `concurrency.Mutex`
     and etcdctl's `lock` of the same name.
 
@@ -90,11 +86,7 @@ class LockMethods(GuardFactory, PickledAsCall):
         Raises `RuntimeError` if this object has not acquired it, if another thread or task holds it in a `with` block,
         or if the caller's own `acquire` failed and the function that holds the lock still runs.
         """
-        return _found(self._held_guards.release(taken))._release()
-
-    def _abandon_block(self, taken, *_):
-        if guard := self._held_guards.exit(taken):
-            guard._release_in_background()
+        return acquired(self._held_guards.release(taken))._release()
 
     def _lock(self, timeout):
         return self._take(self._native.lock, self._demand, timeout)
@@ -110,24 +102,8 @@ class LockMethods(GuardFactory, PickledAsCall):
             raise ValueError("a call with blocking=False cannot have a timeout")
         return self._lock(0)
 
-    def _discard(self, site, guard):
-        """Undoes an acquisition that was interrupted before the application got the lock."""
-        guard._release_in_background()
-        self._held_guards.discard(site)
 
-
-def _found(guard):
-    if guard is None:
-        raise RuntimeError("cannot release what the caller has not acquired through this object")
-    return guard
-
-
-def _refuse_generator(function):
-    if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
-        raise TypeError("a lock cannot decorate a generator, whose body runs after the call: use `with` inside it")
-
-
-class Lock(LockMethods, Blocking, contextlib.ContextDecorator):
+class Lock(LockMethods, Blocking, GuardedBlock):
     __doc__ = LockMethods.__doc__
     _Guard = Guard
 
@@ -155,36 +131,8 @@ class Lock(LockMethods, Blocking, contextlib.ContextDecorator):
         """Asks the cluster whether any client holds the lock. That may have changed when this returns."""
         return self._queue().count > 0
 
-    def __call__(self, function: _Function) -> _Function:
-        _refuse_generator(function)
-        if inspect.iscoroutinefunction(function):
-            raise TypeError("an async function needs the lock of an AsyncClient: use client.aio.lock(...)")
-        return super().__call__(function)
 
-    def __enter__(self) -> Guard:
-        guard = self.lock()
-        # Reading the stack is the dearest step in Python, so the block shares the site of its acquisition.
-        site = guard._holding.site
-        try:
-            guard._begin_block(site)
-            self._held_guards.begin(site, guard)
-        except BaseException:
-            self._discard(site, guard)
-            raise
-        return guard
-
-    @cleanup_on_error(LockMethods._abandon_block, taken=True)
-    def __exit__(
-        self,
-        taken: list[Any],
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> None:
-        return _found(self._held_guards.exit(taken)).__exit__(kind, error, traceback)
-
-
-class AsyncLock(LockMethods, OnLoop, contextlib.AsyncContextDecorator):
+class AsyncLock(LockMethods, OnLoop, GuardedBlockOnLoop):
     __doc__ = LockMethods.__doc__
     _Guard = AsyncGuard
 
@@ -228,29 +176,3 @@ class AsyncLock(LockMethods, OnLoop, contextlib.AsyncContextDecorator):
     async def locked(self) -> bool:
         """Asks the cluster whether any client holds the lock. That may have changed when this returns."""
         return (await self._queue()).count > 0
-
-    def __call__(self, function: _AsyncFunction) -> _AsyncFunction:
-        _refuse_generator(function)
-        if not inspect.iscoroutinefunction(function):
-            raise TypeError("a function that is not async needs the lock of a Client: use client.sync.lock(...)")
-        return super().__call__(function)
-
-    async def __aenter__(self) -> AsyncGuard:
-        site = Site()
-        guard = await self.lock()
-        try:
-            self._held_guards.begin(site, guard)
-            return await guard.__aenter__()
-        except BaseException:
-            self._discard(site, guard)
-            raise
-
-    @cleanup_on_error(LockMethods._abandon_block, taken=True)
-    def __aexit__(
-        self,
-        taken: list[Any],
-        kind: type[BaseException] | None,
-        error: BaseException | None,
-        traceback: TracebackType | None,
-    ) -> Returns[None]:
-        return _found(self._held_guards.exit(taken)).__aexit__(kind, error, traceback)

@@ -16,6 +16,8 @@ from . import _forks, _green, _native
 logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
 logger.addHandler(logging.NullHandler())
+# These records are the only sign of a job that drops runs, so they are shown in such programs too.
+_SCHEDULE_WARNINGS = "keystead_client::job::schedule"
 _starting = threading.Lock()
 # Held while the thread passes on records.
 _running: "threading.Lock | None" = None
@@ -64,8 +66,12 @@ def end() -> None:
 def failure(message: str, error: BaseException) -> None:
     """Logs an exception that no caller can get. In an application that has not set up logging, it goes to stderr."""
     logger.error(message, exc_info=error)
-    if all(isinstance(handler, logging.NullHandler) for handler in logger.handlers + logging.root.handlers):
+    if _has_no_handler():
         print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)
+
+
+def _has_no_handler() -> bool:
+    return all(isinstance(handler, logging.NullHandler) for handler in logger.handlers + logging.root.handlers)
 
 
 def _take_blocking(running: threading.Lock) -> None:
@@ -102,6 +108,8 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
     record.relativeCreated += (at - record.created) * 1000
     record.created, record.msecs = at, at % 1 * 1000
     logger.handle(record)
+    if module == _SCHEDULE_WARNINGS and _has_no_handler():
+        print(f"keystead: {message}", file=sys.stderr)
 
 
 def _in_child() -> None:

@@ -93,6 +93,13 @@ class KeyValue:
     @property
     def value(self) -> bytes: ...
     @property
+    def text(self) -> str:
+        """The value, decoded as UTF-8. Raises `UnicodeDecodeError`."""
+
+    def json(self) -> Any:
+        """The value, parsed as JSON. Raises `ValueError`."""
+
+    @property
     def create_revision(self) -> int:
         """The revision at which the key was created. A key that is deleted and created again gets a higher one."""
 
@@ -110,7 +117,7 @@ class KeyValue:
 
 @final
 class RangeResult:
-    """The result of a read. Iterate over it for the keys."""
+    """The result of a read. Iterate over it for the keys. It is true if it has keys, so with `count_only` test `count`."""
 
     __match_args__: tuple[str, ...]
     def __new__(cls, header: Header, kvs: list[KeyValue], more: bool, count: int) -> Self: ...
@@ -151,7 +158,7 @@ class PutResult:
 
 @final
 class DeleteResult:
-    """The result of a deletion."""
+    """The result of a deletion. It is always true; test `deleted`."""
 
     __match_args__: tuple[str, ...]
     def __new__(cls, header: Header, deleted: int, prev_kvs: list[KeyValue]) -> Self: ...
@@ -175,8 +182,9 @@ class TxnResult:
     def succeeded(self) -> bool:
         """Whether every compare held."""
 
+    # `Any` stands for None, so that type checkers accept both an index and a test for None.
     @property
-    def results(self) -> list[Any] | None:
+    def results(self) -> list[Any] | Any:
         """One result for each operation that ran, in order. None if they are unknown, which can happen with `once`."""
 
 @final
@@ -202,6 +210,13 @@ class Event:
     @property
     def value(self) -> bytes:
         """The value after the change; empty for a deletion."""
+
+    @property
+    def text(self) -> str:
+        """The value, decoded as UTF-8. Raises `UnicodeDecodeError`."""
+
+    def json(self) -> Any:
+        """The value, parsed as JSON. Raises `ValueError`."""
 
 @final
 class Events:
@@ -295,6 +310,11 @@ class Op:
         descending: bool,
         keys_only: bool,
         count_only: bool,
+        revision: int,
+        min_mod_revision: int,
+        max_mod_revision: int,
+        min_create_revision: int,
+        max_create_revision: int,
     ) -> Op: ...
     @staticmethod
     def delete(key: Any, end: Any, prefix: Any, from_key: Any, prev_kv: bool) -> Op: ...

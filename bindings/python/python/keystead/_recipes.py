@@ -8,6 +8,8 @@ from typing import Any
 
 from ._deadlock import Demand
 from ._guard import AsyncGuard, Guard, GuardFactory
+from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoop
+from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
 from ._values import Length
@@ -47,20 +49,28 @@ class RwLockMethods(GuardFactory, PickledAsCall):
         return self._take_if_free(self._native.try_write(), self._writing)
 
 
-class SemaphoreMethods(GuardFactory, PickledAsCall):
-    """A semaphore by name. If clients disagree on the number of permits, the smallest number in use applies."""
+class SemaphoreMethods(GuardedBlockMethods, PickledAsCall):
+    """A semaphore by name. If clients disagree on the number of permits, the smallest number in use applies.
 
-    def __init__(self, native: Any, key_space: Any, permits: int) -> None:
+    As a context manager or a decorator it holds one permit, as a `Lock` holds its lock. Threads and tasks may share it.
+    """
+
+    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Length | None) -> None:
         self._native = native
         self._demand = Demand("semaphore", key_space, native.name, capacity=operator.index(permits))
+        self._timeout = timeout
+        self._held_guards = HeldGuards()
 
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
     def acquire(self, timeout: Length | None = None) -> Opens[Guard]:
-        """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; 0 does
-        not wait.
+        """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; the default
+        is the semaphore's own timeout, and 0 does not wait.
         """
+        return self._lock(self._timeout if timeout is None else timeout)
+
+    def _lock(self, timeout: Length | None) -> Opens[Guard]:
         return self._take(self._native.acquire, self._demand, timeout)
 
     def try_acquire(self) -> Returns[Guard | None]:
@@ -106,12 +116,12 @@ class AsyncRwLock(RwLockMethods, OnLoop):
     _Guard = AsyncGuard
 
 
-class Semaphore(SemaphoreMethods, Blocking):
+class Semaphore(SemaphoreMethods, Blocking, GuardedBlock):
     __doc__ = SemaphoreMethods.__doc__
     _Guard = Guard
 
 
-class AsyncSemaphore(SemaphoreMethods, OnLoop):
+class AsyncSemaphore(SemaphoreMethods, OnLoop, GuardedBlockOnLoop):
     __doc__ = SemaphoreMethods.__doc__
     _Guard = AsyncGuard
 

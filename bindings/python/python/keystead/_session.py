@@ -154,6 +154,11 @@ class LeaseMethods:
         self.lease = lease
         self.ttl = ttl
 
+    @property
+    def id(self) -> int:
+        """The lease's id, with which any client can renew, inspect or revoke it. `lease` is the same number."""
+        return self.lease
+
     def keep_alive(self) -> Returns[float]:
         """Renews the lease once. Returns its remaining seconds. Raises `LeaseNotFound`."""
         return self._run(self._client.keep_alive_once(self.lease))

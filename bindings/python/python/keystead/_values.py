@@ -153,9 +153,15 @@ def Get(
     descending: bool = False,
     keys_only: bool = False,
     count_only: bool = False,
+    revision: int = 0,
+    min_mod_revision: int = 0,
+    max_mod_revision: int = 0,
+    min_create_revision: int = 0,
+    max_create_revision: int = 0,
 ) -> Op:
     """A read in a transaction. See `Client.range`."""
-    return Op.get(key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only)
+    revisions = revision, min_mod_revision, max_mod_revision, min_create_revision, max_create_revision
+    return Op.get(key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only, *revisions)
 
 
 def Delete(

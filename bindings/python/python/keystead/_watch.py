@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import collections
 import itertools
+import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from types import TracebackType
 from typing import Any, Self
@@ -74,6 +75,15 @@ class WatchMethods:
         return change
 
 
+def _time_limits(timeout: Length | None) -> Iterator[float | None]:
+    """The time that is left for each read of one wait. Notices without changes, such as `Progress`, do not extend it."""
+    if timeout is None:
+        return itertools.repeat(None)
+    seconds = _native.seconds(timeout)
+    deadline = time.monotonic() + seconds
+    return itertools.chain([seconds], iter(lambda: max(0.0, deadline - time.monotonic()), None))
+
+
 class Watch(WatchMethods, Blocking):
     __doc__ = WatchMethods.__doc__
 
@@ -95,15 +105,19 @@ class Watch(WatchMethods, Blocking):
         """
         return self._run(self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch)
 
-    def events(self) -> Iterator[Event]:
+    def events(self, timeout: Length | None = None) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key. If the loop ends early, the next call of `events` continues with the next change.
 
         Raises `Compacted` if changes are missing. Iterating over the watch itself returns a `Reset` in that case.
+        Raises `DeadlineExceeded` if it has waited `timeout` seconds for one change; the watch continues.
         """
-        while self._unread or self._run(self._native.next_batch(1000, None), self._receive):
+        limits = _time_limits(timeout)
+        while self._unread or self._run(self._native.next_batch(1000, next(limits)), self._receive):
             if (change := self._unread_change()) is not None:
                 yield change
+                if timeout is not None:
+                    limits = _time_limits(timeout)
 
     def on_event(
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None
@@ -172,15 +186,19 @@ class AsyncWatch(WatchMethods, OnLoop):
             self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch
         )
 
-    async def events(self) -> AsyncIterator[Event]:
+    async def events(self, timeout: Length | None = None) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key. If the loop ends early, the next call of `events` continues with the next change.
 
         Raises `Compacted` if changes are missing. Iterating over the watch itself returns a `Reset` in that case.
+        Raises `DeadlineExceeded` if it has waited `timeout` seconds for one change; the watch continues.
         """
-        while self._unread or await self._run(self._native.next_batch(1000, None), self._receive):
+        limits = _time_limits(timeout)
+        while self._unread or await self._run(self._native.next_batch(1000, next(limits)), self._receive):
             if (change := self._unread_change()) is not None:
                 yield change
+                if timeout is not None:
+                    limits = _time_limits(timeout)
 
     def on_event(
         self, callback: Callable[[Event], object], *, on_error: Callable[[KeysteadError], object] | None = None

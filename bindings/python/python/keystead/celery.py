@@ -3,14 +3,44 @@
 import dataclasses
 import time
 from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
 from typing import Any
 
+from ._cron import CronSchedule
+from ._job import Job
 from ._tick import Tick
 from ._values import Length
 
-__all__ = ["sent_tick"]
+__all__ = ["schedule", "sent_tick"]
 
 _HEADER = "keystead_sent"
+
+
+def schedule(job: Job) -> Any:
+    """A schedule for `beat_schedule` that is due at each tick of `job`, whatever Celery's time zone is.
+
+    Raises `TypeError` unless the job has a `cron` schedule.
+    """
+    return _Schedule(CronSchedule.of(job))
+
+
+@dataclasses.dataclass
+class _Schedule:
+    cron: CronSchedule
+
+    def __getstate__(self) -> dict[str, object]:
+        # Beat adds its application as an attribute, which must not be stored with the schedule.
+        return {"cron": self.cron}
+
+    def now(self) -> datetime:
+        return datetime.now(UTC)
+
+    def remaining_estimate(self, last_run_at: datetime) -> timedelta:
+        return self.cron.after(last_run_at) - self.now()
+
+    def is_due(self, last_run_at: datetime) -> tuple[bool, float]:
+        now = self.now()
+        return self.cron.after(last_run_at) <= now, (self.cron.after(now) - now).total_seconds()
 
 
 def sent_tick(offset: Length = 0) -> Callable[[], Tick]:

@@ -1,32 +1,22 @@
 """One instance of a Celery application, with a beat and a broker of its own."""
 
-import time
-from datetime import datetime
 from typing import Any
 
-from celery import Celery, current_task, schedules, signals
+from celery import Celery, current_task, signals
 from ticks import PERIOD_SECS, record, start_late_if_asked, tick_at
 
 import keystead
-from keystead.celery import sent_tick
-
-
-class EachTick(schedules.schedule):
-    """Like `crontab`, whose shortest period is a minute."""
-
-    def is_due(self, last_run_at: datetime) -> schedules.schedstate:
-        now = time.time()
-        return schedules.schedstate(tick_at(now) > last_run_at.timestamp(), tick_at(now) + PERIOD_SECS - now)
-
+from keystead.celery import schedule, sent_tick
 
 client = keystead.Client(from_env=True)
+job = client.job("report", cron=f"*/{PERIOD_SECS} * * * * *", tick=sent_tick())
 app = Celery(broker="filesystem://")
 app.conf.broker_transport_options = {"data_folder_in": "queue", "data_folder_out": "queue"}
-app.conf.beat_schedule = {"report": {"task": "with_celery.report", "schedule": EachTick(PERIOD_SECS)}}
+app.conf.beat_schedule = {"report": {"task": "with_celery.report", "schedule": schedule(job)}}
 
 
 @app.task
-@client.job("report", every=PERIOD_SECS, tick=sent_tick())
+@job
 def report() -> None:
     record(tick_at(current_task.request.keystead_sent))
 

@@ -108,7 +108,13 @@ internal fun next(subscription: Long, limit: Duration?) = Request("Cache.next").
 internal fun Reply.events(): List<CacheEvent>? = optional { list { CacheEvent.read(this) } }
 
 /** Cached keys, all at one revision. */
-public data class CacheView(@get:JvmName("getRevision") val revision: Revision, val kvs: List<KeyValue>)
+public data class CacheView(@get:JvmName("getRevision") val revision: Revision, val kvs: List<KeyValue>) {
+    /** One of these keys, or null. Unlike calls of [Cache.get], all calls see the same revision. */
+    public operator fun get(key: Bytes): KeyValue? = kvs.getOrNull(kvs.binarySearchBy(key) { it.key })
+
+    /** One of these keys, or null. */
+    public operator fun get(key: String): KeyValue? = get(Bytes(key))
+}
 
 /** What a subscriber of a cache sees. */
 public sealed interface CacheEvent {

@@ -148,6 +148,17 @@ public class Client private constructor(
     public suspend fun update(key: String, change: suspend (KeyValue?) -> String?): Header =
         update(Bytes(key)) { change(it)?.let(::Bytes) }
 
+    /** Like [update], but returns the result of [change] that was written, such as the next number of a counter. */
+    public suspend fun updateAndGet(key: Bytes, change: suspend (KeyValue?) -> Bytes?): Bytes? {
+        var written: Bytes? = null
+        update(key) { current -> change(current).also { written = it } }
+        return written
+    }
+
+    /** Changes a key and returns its new value, as the function above. */
+    public suspend fun updateAndGet(key: String, change: suspend (KeyValue?) -> String?): String? =
+        updateAndGet(Bytes(key)) { change(it)?.let(::Bytes) }?.toString()
+
     /**
      * Runs [body] as if no other client were there. Its writes are committed together when it returns; if a key that it read has changed by
      * then, it runs again. It must have no other effects.
@@ -183,6 +194,17 @@ public class Client private constructor(
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public suspend fun lease(ttl: Duration): Lease = request("Client.grant").duration(ttl).await { Lease(this@Client, this) }
+
+    /** Grants a lease with this [id]. Fails with [ErrorKind.FAILED_PRECONDITION] if it exists. */
+    public suspend fun lease(ttl: Duration, id: LeaseId): Lease =
+        request("Client.grantWithId").duration(ttl).long(id.id).await { Lease(this@Client, this) }
+
+    /** Renews a lease once, and returns its new TTL. Fails with [ErrorKind.LEASE_NOT_FOUND] if it has expired. */
+    public suspend fun keepAlive(lease: LeaseId): Duration = request("Client.keepAliveOnce").long(lease.id).await { duration() }
+
+    /** Reads how long a lease lasts and, with [keys], which keys are attached to it. */
+    public suspend fun timeToLive(lease: LeaseId, keys: Boolean = false): TimeToLive =
+        request("Client.timeToLive").long(lease.id).flag(keys).await { TimeToLive.read(this) }
 
     /** Revokes a lease and deletes the keys that are attached to it. */
     public suspend fun revoke(lease: LeaseId): Header = request("Client.revoke").long(lease.id).await { Header.read(this) }

@@ -7,6 +7,8 @@ import kotlin.time.Duration
 /**
  * The schedule of a [PeriodicJob] as a cron expression, with daylight saving time as in Vixie cron.
  *
+ * This is not Spring's dialect: if both day fields are restricted, either may match. For a `@Scheduled` method, use `@OncePerTick`.
+ *
  * @param expression the five fields of a crontab line, six fields that begin with seconds, or a name such as `@daily`
  * @param zone an IANA name such as `Europe/Berlin`, or null for this host's time zone
  * @throws KeysteadException of the kind [ErrorKind.INVALID_ARGUMENT] if the expression or the zone is invalid

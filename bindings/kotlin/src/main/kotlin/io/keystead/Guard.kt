@@ -4,12 +4,14 @@ import io.keystead.internal.Calls
 import io.keystead.internal.Connection
 import io.keystead.internal.Handle
 import io.keystead.internal.Holders
+import io.keystead.internal.LossSignals
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
 import io.keystead.internal.await
 import io.keystead.internal.now
 import io.keystead.internal.released
 import kotlinx.coroutines.CoroutineScope
+import kotlinx.coroutines.CoroutineStart
 import kotlinx.coroutines.NonCancellable
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
@@ -179,6 +181,9 @@ internal suspend fun <G : Guard, T> holding(
 /** Runs [body]. If [lost] returns a cause meanwhile, cancels it, waits for its end and throws [LockLostException]. */
 internal suspend fun <T> cancelledOnLoss(what: String, lost: suspend () -> Loss?, body: suspend CoroutineScope.() -> T): T =
     coroutineScope {
-        val watching = launch { lost()?.let { throw LockLostException("$what was lost: ${it.name.lowercase()}") } }
+        // Not on the caller's dispatcher, whose threads may all be blocked, even by the body.
+        val watching = launch(LossSignals, CoroutineStart.UNDISPATCHED) {
+            lost()?.let { throw LockLostException("$what was lost: ${it.name.lowercase()}") }
+        }
         coroutineScope(body).also { watching.cancel() }
     }

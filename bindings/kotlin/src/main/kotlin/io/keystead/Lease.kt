@@ -1,8 +1,6 @@
 package io.keystead
 
 import io.keystead.internal.Reply
-import io.keystead.internal.await
-import io.keystead.internal.done
 import kotlin.time.Duration
 
 /** A lease that ends by itself, unless [keepAlive] is called in time. A [Session] keeps its lease alive. */
@@ -15,16 +13,15 @@ public class Lease internal constructor(private val client: Client, reply: Reply
     public val ttl: Duration = reply.duration()
 
     /** Renews the lease once, and returns its new TTL. */
-    public suspend fun keepAlive(): Duration = request("Client.keepAliveOnce").await { duration() }
+    public suspend fun keepAlive(): Duration = client.keepAlive(id)
 
     /** Reads how long the lease lasts and, with [keys], which keys are attached to it. */
-    public suspend fun timeToLive(keys: Boolean = false): TimeToLive =
-        request("Client.timeToLive").flag(keys).await { TimeToLive.read(this) }
+    public suspend fun timeToLive(keys: Boolean = false): TimeToLive = client.timeToLive(id, keys)
 
     /** Revokes the lease and deletes the keys that are attached to it. */
-    public suspend fun revoke(): Unit = request("Client.revoke").done()
-
-    private fun request(method: String) = client.request(method).long(id.id)
+    public suspend fun revoke() {
+        client.revoke(id)
+    }
 }
 
 /** How long a lease lasts. [remaining] is null if it has ended. */

@@ -79,6 +79,9 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
     @Volatile
     private var ending = false
 
+    /** The scheduled time that this run is for. Null for a job with a period that was started without a tick. */
+    public val tick: Instant? = Request("JobRun.tick").long(handle.number).now { optional { Instant.ofEpochSecond(long()) } }
+
     /** The output to record. Its last 4 KiB are kept. */
     @Volatile
     public var output: String = ""
@@ -105,10 +108,15 @@ public class JobRun internal constructor(reply: Reply, leak: Connection.Leak) : 
         handle.close()
     }
 
+    /** Runs [body], which a loss cancels, and records how it ended. */
+    internal suspend fun <T> record(body: suspend CoroutineScope.(JobRun) -> T): T = recordResult {
+        cancelledOnLoss("the run", { runCatching { lost() }.getOrNull().takeUnless { ending } }) { body(this@JobRun) }
+    }
+
     /** Runs [body] and records how it ended. */
-    internal suspend fun <T> record(body: suspend CoroutineScope.(JobRun) -> T): T = use {
+    internal suspend fun <T> recordResult(body: suspend () -> T): T = use {
         val result = try {
-            cancelledOnLoss("the run", { runCatching { lost() }.getOrNull().takeUnless { ending } }) { body(this@JobRun) }
+            body()
         } catch (failure: Throwable) {
             output += if (output.isEmpty() || output.endsWith("\n")) "$failure" else "\n$failure"
             runCatching { finishIfOpen(exitCode = 1) }.onFailure(failure::addSuppressed)

@@ -1,5 +1,6 @@
 package io.keystead
 
+import com.sun.jna.Platform
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Assumptions.assumeTrue
@@ -70,6 +71,17 @@ class HostTest {
         val file = directory.resolve("file").apply { createNewFile() }
         assertContains("start Java with -Djna.tmpdir=DIRECTORY", failure("-Djna.tmpdir=$file/below"))
         assertContains("no native library for linux-riscv64. Build the jar", failure("-Dos.arch=riscv64"))
+    }
+
+    @Test
+    fun without_a_writable_directory_the_libraries_are_extracted_as_the_error_says() {
+        fun extract(resource: String) = directory.resolve(File(resource).name).writeBytes(javaClass.getResource(resource)!!.readBytes())
+        val file = directory.resolve("file").apply { createNewFile() }
+        val readOnly = arrayOf("-Djna.tmpdir=$file/below", "-Djna.library.path=$directory", "-cp", classPath, "host.Application", "serve")
+        extract("/${Platform.RESOURCE_PREFIX}/libkeystead_kotlin.so")
+        assertContains("-Djna.boot.library.path=DIRECTORY", java(*readOnly, exitCode = 1))
+        extract("/com/sun/jna/${Platform.RESOURCE_PREFIX}/libjnidispatch.so")
+        assertContains("served", java("-Djna.boot.library.path=$directory", *readOnly))
     }
 
     @Test

@@ -135,6 +135,7 @@ class KvTest(kind: Kind) : Scenarios(kind) {
         }
         assertEquals(listOf("1", "10"), seen)
         assertEquals(header.revision, client.get("visits")!!.modRevision)
+        assertEquals("110", client.updateAndGet("visits") { "${it!!.value}0" })
         client.update("visits") { null }
         assertNull(client.get("visits"))
     }

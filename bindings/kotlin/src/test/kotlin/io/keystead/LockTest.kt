@@ -11,6 +11,7 @@ import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
 import kotlinx.coroutines.runBlocking
+import kotlinx.coroutines.runInterruptible
 import kotlinx.coroutines.withContext
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
@@ -55,6 +56,37 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         lost.await()
         until { client.range(Keys.all).count == 0L }
         until { registration.state.value == RegistrationState.Withdrawn && session.state.value is SessionState.Lost }
+    }
+
+    @Test
+    fun a_lease_is_used_by_its_id() = scenario {
+        val id = LeaseId(4711)
+        assertEquals(id, other.lease(60.seconds, id).id)
+        failure(ErrorKind.FAILED_PRECONDITION) { client.lease(60.seconds, id) }
+        other.put("k", "v", lease = id)
+        assertEquals(60.seconds, client.keepAlive(id))
+        assertEquals(listOf(Bytes("k")), client.timeToLive(id, keys = true).keys)
+        client.revoke(id)
+        failure(ErrorKind.LEASE_NOT_FOUND) { client.keepAlive(id) }
+    }
+
+    @Test
+    fun a_waiter_whose_client_is_closed_gets_closed() = scenario {
+        other.lock("x").lock().closing()
+        launch { failure(ErrorKind.CLOSED) { client.lock("x").lock() } }
+        until { other.range(Keys.prefix("x/")).kvs.size == 2 }
+        client.close()
+    }
+
+    @Test
+    fun a_loss_interrupts_work_although_its_dispatcher_has_no_free_thread() = scenario {
+        val guard = client.lock("x").lock()
+        failure(ErrorKind.LOCK_LOST) {
+            guard.hold {
+                launch(Dispatchers.Default) { other.delete(Keys.one(guard.key)) }
+                runInterruptible { Thread.sleep(60_000).also { fail<Unit>("it was not interrupted") } }
+            }
+        }
     }
 
     @Test
@@ -162,7 +194,7 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     fun each_tick_of_a_job_runs_once() = scenario {
         val job = client.job("report", 1.hours)
         val noon = Instant.parse("2026-01-05T12:00:00Z")
-        assertEquals(1, job.run(Tick.fired(noon.plusSeconds(3000))) { 1 })
+        assertEquals(noon, job.run(Tick.fired(noon.plusSeconds(3000))) { it.tick })
         assertNull(job.start(Tick.scheduled(noon)))
         assertEquals(2, job.run(Tick.fired(noon, java.time.Duration.ofMinutes(30))) { 2 })
         assertNull(job.start(Tick.scheduled(noon.minusSeconds(1800))))

@@ -1,5 +1,6 @@
 package io.keystead
 
+import kotlinx.coroutines.Dispatchers
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
@@ -45,6 +46,17 @@ class ServicesTest(kind: Kind) : Scenarios(kind) {
         registration.withdraw()
         assertNull(other.get("svc/10.0.0.1:80"))
         assertEquals(RegistrationState.Withdrawn, registration.state.value)
+    }
+
+    @Test
+    fun keys_of_a_cache_are_read_at_one_revision() = scenario {
+        val cache = client.cache(Keys.prefix("k/")).closing()
+        suspend fun write() = cache.reach(other.txn { then { (100..199).forEach { put("k/$it", "") } } }.header.revision)
+        write()
+        val view = cache.range()
+        val writer = launch(Dispatchers.Default) { repeat(10) { write() } }
+        while (writer.isActive) assertTrue(cache["k/100"]!!.version <= cache["k/199"]!!.version)
+        assertEquals(listOf(1L, 1L, null), listOf("k/100", "k/199", "k/2").map { view[it]?.version })
     }
 
     @Test

@@ -113,6 +113,14 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     public fun update(key: String, change: Function<KeyValue?, String?>): CompletableFuture<Header> =
         update(Bytes(key)) { change.apply(it)?.let(::Bytes) }
 
+    /** Like [update], but returns the result of [change] that was written, such as the next number of a counter. */
+    public fun updateAndGet(key: Bytes, change: Function<KeyValue?, Bytes?>): CompletableFuture<Bytes?> =
+        future { client.updateAndGet(key) { change.apply(it) } }
+
+    /** Changes a key and returns its new value, as the method above. */
+    public fun updateAndGet(key: String, change: Function<KeyValue?, String?>): CompletableFuture<String?> =
+        future { client.updateAndGet(key) { change.apply(it) } }
+
     /**
      * Runs [body] as if no other client were there. Its writes are committed together when its future completes; if a key that it read has
      * changed by then, it runs again. It must have no other effects.
@@ -154,6 +162,18 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public fun lease(ttl: Duration): CompletableFuture<Lease> = future { Lease(client.lease(ttl.toKotlinDuration())) }
+
+    /** Grants a lease with this [id]. Fails with [io.keystead.ErrorKind.FAILED_PRECONDITION] if it exists. */
+    public fun lease(ttl: Duration, id: Long): CompletableFuture<Lease> =
+        future { Lease(client.lease(ttl.toKotlinDuration(), LeaseId(id))) }
+
+    /** Renews a lease once, and returns its new TTL. Fails with [io.keystead.ErrorKind.LEASE_NOT_FOUND] if it has expired. */
+    public fun keepAlive(lease: Long): CompletableFuture<Duration> = future { client.keepAlive(LeaseId(lease)).toJavaDuration() }
+
+    /** Reads how long a lease lasts and, with [keys], which keys are attached to it. */
+    @JvmOverloads
+    public fun timeToLive(lease: Long, keys: Boolean = false): CompletableFuture<TimeToLive> =
+        future { client.timeToLive(LeaseId(lease), keys).forJava() }
 
     /** Lists all leases. */
     public fun leases(): CompletableFuture<List<Long>> = future { client.leases().map { it.id } }

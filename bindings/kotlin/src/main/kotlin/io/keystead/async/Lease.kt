@@ -18,10 +18,7 @@ public class Lease internal constructor(private val lease: io.keystead.Lease) {
 
     /** Reads how long the lease lasts and, with [keys], which keys are attached to it. */
     @JvmOverloads
-    public fun timeToLive(keys: Boolean = false): CompletableFuture<TimeToLive> = future {
-        val left = lease.timeToLive(keys)
-        TimeToLive(left.remaining?.toJavaDuration(), left.granted.toJavaDuration(), left.keys)
-    }
+    public fun timeToLive(keys: Boolean = false): CompletableFuture<TimeToLive> = future { lease.timeToLive(keys).forJava() }
 
     // From here on, bindings/generate writes the code.
 
@@ -31,3 +28,5 @@ public class Lease internal constructor(private val lease: io.keystead.Lease) {
 
 /** How long a lease lasts. [remaining] is null if it has ended. */
 public data class TimeToLive(val remaining: Duration?, val granted: Duration, val keys: List<Bytes>)
+
+internal fun io.keystead.TimeToLive.forJava() = TimeToLive(remaining?.toJavaDuration(), granted.toJavaDuration(), keys)

@@ -54,6 +54,9 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
 
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */
 public class JobRun internal constructor(private val run: io.keystead.JobRun) : AutoCloseable {
+    /** The scheduled time that this run is for. Null for a job with a period that was started without a tick. */
+    public val tick: Instant? get() = run.tick
+
     /** The output to record. Its last 4 KiB are kept. */
     public var output: String by run::output
 

@@ -107,6 +107,14 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Changes a key, as the method above. */
     public fun update(key: String, change: Function<KeyValue?, String?>): Header = update(Bytes(key)) { change.apply(it)?.let(::Bytes) }
 
+    /** Like [update], but returns the result of [change] that was written, such as the next number of a counter. */
+    public fun updateAndGet(key: Bytes, change: Function<KeyValue?, Bytes?>): Bytes? =
+        blocking { client.updateAndGet(key) { change.apply(it) } }
+
+    /** Changes a key and returns its new value, as the method above. */
+    public fun updateAndGet(key: String, change: Function<KeyValue?, String?>): String? =
+        blocking { client.updateAndGet(key) { change.apply(it) } }
+
     /** A lock by name. Sends no request. */
     @JvmOverloads
     public fun lock(name: String, owner: Owner = Owner.SHARED): Lock = Lock(client.lock(name, owner.session, owner.ttl))

@@ -3,6 +3,7 @@ package io.keystead.blocking
 import io.keystead.Loss
 import io.keystead.Tick
 import java.time.Duration
+import java.time.Instant
 import java.util.function.Consumer
 import kotlin.time.toKotlinDuration
 
@@ -47,13 +48,16 @@ public class PeriodicJob internal constructor(private val job: io.keystead.Perio
     public fun start(tick: Tick): JobRun? = blocking { job.start(tick) }?.let(::JobRun)
 
     private fun record(run: io.keystead.JobRun?, body: Consumer<JobRun>): Boolean {
-        if (run != null) releasing { run.record { body.accept(JobRun(run)) } }
+        if (run != null) releasing { run.recordResult { body.accept(JobRun(run)) } }
         return run != null
     }
 }
 
 /** A run of a job, which this process has to itself. Keep a reference to it: an unreachable run counts as died. */
 public class JobRun internal constructor(private val run: io.keystead.JobRun) : AutoCloseable {
+    /** The scheduled time that this run is for. Null for a job with a period that was started without a tick. */
+    public val tick: Instant? get() = run.tick
+
     /** The output to record. Its last 4 KiB are kept. */
     public var output: String by run::output
 

@@ -21,7 +21,7 @@ import kotlin.time.Duration
  * back.
  */
 internal class CacheContents(private val subscription: Handle) {
-    /** For reads of one key, which take no lock. */
+    /** For reads of one key, which take no lock unless a change is being applied. */
     private val byKey = ConcurrentHashMap<Bytes, KeyValue>()
 
     /** For ranges. Guarded by itself, as is [revision]. */
@@ -32,11 +32,18 @@ internal class CacheContents(private val subscription: Handle) {
     @Volatile
     private var ended: KeysteadException? = null
 
-    val size: Int get() = ended?.let { throw it } ?: byKey.size
+    /** [byKey] may have half of a revision. */
+    @Volatile
+    private var applying = false
+
+    val size: Int get() = synchronized(inOrder) { ended?.let { throw it } ?: inOrder.size }
 
     fun get(key: Bytes): KeyValue? {
+        var found = byKey[key]
+        // Checked after the read: a caller that has seen one key of a transaction must find the others too.
+        if (applying) found = synchronized(inOrder) { byKey[key] }
         ended?.let { throw it }
-        return byKey[key]
+        return found
     }
 
     fun range(keys: Keys): CacheView = synchronized(inOrder) {
@@ -62,9 +69,15 @@ internal class CacheContents(private val subscription: Handle) {
     /** Applies a response. Returns false if the cache has ended. */
     fun apply(reply: Reply): Boolean {
         val events = runCatching { reply.read { events() } ?: throw KeysteadException.closed("cache") }
-        events.onSuccess { synchronized(inOrder) { it.forEach(::apply) } }
+        events.onSuccess(::applyAll)
         events.onFailure { end(it as? KeysteadException ?: KeysteadException.mismatch(it.toString())) }
         return ended == null
+    }
+
+    private fun applyAll(events: List<CacheEvent>) = synchronized(inOrder) {
+        applying = true
+        events.forEach(::apply)
+        applying = false
     }
 
     private fun apply(event: CacheEvent) = when (event) {

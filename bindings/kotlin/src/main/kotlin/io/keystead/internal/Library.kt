@@ -1,6 +1,7 @@
 package io.keystead.internal
 
 import com.sun.jna.Function
+import com.sun.jna.Native
 import com.sun.jna.NativeLibrary
 import com.sun.jna.Platform
 import io.keystead.internal.uniffi.uniffiEnsureInitialized
@@ -49,18 +50,25 @@ internal object Library {
 
     private fun advice(failure: Throwable): String {
         val cause = "The cause: ${failure.message ?: failure.cause}"
-        inLibraryPath()?.let { return "Keystead cannot load $it, which must be built for $platform. $cause" }
-        if (Library::class.java.getResource(resource) == null) {
+        if (inLibraryPath() == null && Library::class.java.getResource(resource) == null) {
             return "This jar of Keystead has no native library for $platform. Build the jar on that platform with `mvn install` in " +
                 "bindings/kotlin, or start Java with -Djna.library.path=DIRECTORY, a directory that has $file for it."
         }
+        if (!jnaWorks()) return "JNA, which Keystead uses, cannot load its own native library. ${unpackingAdvice()} $cause"
+        inLibraryPath()?.let { return "Keystead cannot load $it, which must be built for $platform. $cause" }
         if ("GLIBC_" in cause) {
             return "The glibc of this system is too old for Keystead's native library. Build the jar here with `mvn install` in " +
                 "bindings/kotlin. $cause"
         }
-        return "Keystead cannot load its native library for $platform. It is unpacked into a temporary directory, which must be " +
-            "writable and not mounted noexec: start Java with -Djna.tmpdir=DIRECTORY to choose another. $cause"
+        return "Keystead cannot load its native library for $platform. ${unpackingAdvice()} $cause"
     }
+
+    private fun jnaWorks() = runCatching { Native.POINTER_SIZE }.isSuccess
+
+    private fun unpackingAdvice() = "It is unpacked into a temporary directory, which must be writable and not mounted noexec: " +
+        "start Java with -Djna.tmpdir=DIRECTORY to choose another. On a read-only file system, extract the files in " +
+        "com/sun/jna/${Platform.RESOURCE_PREFIX}/ from JNA's jar and $platform/$file from Keystead's into one directory, and start " +
+        "Java with -Djna.boot.library.path=DIRECTORY -Djna.library.path=DIRECTORY."
 }
 
 /** A function of the native library. The generated code has one for each; see `bindgen/src/main.rs`. */

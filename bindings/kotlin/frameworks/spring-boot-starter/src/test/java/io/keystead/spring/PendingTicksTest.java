@@ -66,6 +66,19 @@ class PendingTicksTest {
     }
 
     @Test
+    void an_expression_means_what_spring_says() {
+        assertNextTicks("0 0 9 13 * FRI", "2026-11-13", "2027-08-13");
+        assertNextTicks("0 0 9 L-3 * *", "2026-04-27", "2026-05-28");
+    }
+
+    private static void assertNextTicks(String expression, String firstDay, String secondDay) {
+        var schedule = Schedule.cron(expression, "UTC");
+        var first = Instant.parse(firstDay + "T09:00:00Z");
+        assertEquals(List.of(first), started(schedule, true).due(first));
+        assertEquals(List.of(first), schedule.before(Instant.parse(secondDay + "T09:00:00Z"), 1));
+    }
+
+    @Test
     void a_disabled_schedule_has_no_ticks() {
         assertEquals(List.of(), started(Schedule.cron("-", ""), true).due(at("09:00:00")));
     }

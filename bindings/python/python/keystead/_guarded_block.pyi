@@ -1,0 +1,2 @@
+# bindings/generate writes this file from the annotations in _guarded_block.py.
+
