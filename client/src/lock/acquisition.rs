@@ -104,7 +104,8 @@ async fn across_sessions(
     let mut session = source.handle(client).await?;
     let mut is_first = true;
     loop {
-        let error = match attempt(client, &session, request.clone(), limit).await {
+        let attempted = attempt(client, &session, request.clone(), limit).await;
+        let error = match attempted.map_err(|error| session.attribute(error)) {
             Err(error) if matches!(source, SessionSource::Shared(_)) => error,
             result => return result,
         };

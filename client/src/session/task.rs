@@ -32,6 +32,8 @@ pub(crate) struct SessionHandle {
     orders: UnboundedSender<Order>,
     /// The session was closed by this process.
     closed: AtomicBool,
+    /// It was closed because its client is closing.
+    closed_with_client: AtomicBool,
     /// Closing the client does not revoke the lease.
     expires_on_close: AtomicBool,
 }
@@ -67,6 +69,7 @@ impl SessionHandle {
             names: Names::default(),
             orders,
             closed: AtomicBool::new(false),
+            closed_with_client: AtomicBool::new(false),
             expires_on_close: AtomicBool::new(false),
         })
     }
@@ -101,6 +104,15 @@ impl SessionHandle {
         self.closed.load(Ordering::Relaxed)
     }
 
+    /// Turns the loss that a waiter sees into `Closed` if closing its own client caused it.
+    pub(crate) fn attribute(&self, error: Error) -> Error {
+        let is_loss = matches!(error.kind, Kind::LeaseNotFound | Kind::LockLost);
+        if is_loss && self.closed_with_client.load(Ordering::Relaxed) {
+            return Error::local(Kind::Closed, Code::Cancelled, "the client was closed");
+        }
+        error
+    }
+
     /// Whether [`SessionHandle::close_with_client`] leaves the lease to expire.
     pub(crate) fn set_expires_on_close(&self, expires: bool) {
         self.expires_on_close.store(expires, Ordering::Relaxed);
@@ -108,6 +120,7 @@ impl SessionHandle {
 
     /// Closes the session because its client is closed.
     pub(crate) async fn close_with_client(&self) -> Result<()> {
+        self.closed_with_client.store(true, Ordering::Relaxed);
         if self.expires_on_close.load(Ordering::Relaxed) {
             // The task sends no request for a lease that counts as revoked.
             self.validity.revoked();
