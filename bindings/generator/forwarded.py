@@ -25,7 +25,7 @@ _PYTHON: Imports = {
     "std::path": "PathBuf",
     "keystead_facade": "Alarm Compact Permission",
     "pyo3": "Bound PyAny PyResult pymethods",
-    "crate::args": "Data LeaseId Length MemberId Natural Ttl keys length most one_key variant",
+    "crate::args": "Data LeaseId DurationArg MemberId Natural Ttl keys length most one_key variant",
     "crate::call": "Call",
     "crate::objects": " ".join(OBJECTS),
 }

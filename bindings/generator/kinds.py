@@ -58,12 +58,16 @@ KINDS = {
         "integer(), chance(2)",
     ),
     "Delay": Kind(
-        "Duration", Taken("$: Length", "$.0"), "args.duration()?", Taken("$_ms: i64", "duration($_ms)?"), "integer()"
+        "Duration",
+        Taken("$: DurationArg", "$.0"),
+        "args.duration()?",
+        Taken("$_ms: i64", "duration($_ms)?"),
+        "integer()",
     ),
     # In C it cannot be called `wait_ms`, which every function of wait.h has.
     "Drain": Kind(
         "Duration",
-        Taken("$: Length", "$.0"),
+        Taken("$: DurationArg", "$.0"),
         "args.duration()?",
         Taken("drain_ms: i64", "duration(drain_ms)?"),
         "integer()",
@@ -79,7 +83,9 @@ KINDS = {
     "Keys": Kind("KeyRange", _KEYS, "args.keys()?", Taken("$: ks_keys", "$.read()?"), "keys()"),
     "LeaseId": Kind("i64", Taken("$: LeaseId", "$.0"), "args.natural()?", _NATURAL, "integer()"),
     # In C, `ks_wait` has the limit.
-    "Limit": Kind("Option<Duration>", Taken("$: Option<Length>", "length($)"), "args.limit()?", Taken("", "None"), ""),
+    "Limit": Kind(
+        "Option<Duration>", Taken("$: Option<DurationArg>", "length($)"), "args.limit()?", Taken("", "None"), ""
+    ),
     "MemberId": Kind(
         "u64", Taken("$: MemberId", "$.0"), "args.member_id()?", Taken("$: u64", "$"), "(uint64_t)integer()"
     ),

@@ -33,14 +33,14 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Data {
 
 /// A duration: seconds as a number, a `timedelta`, or a text such as `"10s"`, `"1.5s"`, `"500ms"` or `"1h30m"`.
 #[derive(Clone, Copy)]
-pub(crate) struct Length(pub(crate) Duration);
+pub(crate) struct DurationArg(pub(crate) Duration);
 
-impl<'a, 'py> FromPyObject<'a, 'py> for Length {
+impl<'a, 'py> FromPyObject<'a, 'py> for DurationArg {
     type Error = PyErr;
 
-    fn extract(given: Borrowed<'a, 'py, PyAny>) -> PyResult<Length> {
+    fn extract(given: Borrowed<'a, 'py, PyAny>) -> PyResult<DurationArg> {
         let seconds = if let Ok(text) = given.cast::<PyString>() {
-            return parse_length(text.to_str()?).map(Length);
+            return parse_duration(text.to_str()?).map(DurationArg);
         } else if let Ok(delta) = given.cast::<PyDelta>() {
             f64::from(delta.get_days()) * 86_400.0
                 + f64::from(delta.get_seconds())
@@ -54,12 +54,12 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Length {
             ));
         };
         Duration::try_from_secs_f64(seconds)
-            .map(Length)
+            .map(DurationArg)
             .map_err(|_| PyValueError::new_err(format!("{seconds} s is not a valid duration")))
     }
 }
 
-fn parse_length(text: &str) -> PyResult<Duration> {
+fn parse_duration(text: &str) -> PyResult<Duration> {
     let refused = || {
         let message = format!("{text:?} is not a duration; try '10s', '500ms' or '1h30m'");
         PyValueError::new_err(message)
@@ -100,7 +100,7 @@ impl<'a, 'py> FromPyObject<'a, 'py> for Ttl {
     type Error = PyErr;
 
     fn extract(given: Borrowed<'a, 'py, PyAny>) -> PyResult<Ttl> {
-        let Length(ttl) = given.extract()?;
+        let DurationArg(ttl) = given.extract()?;
         arguments::ttl(ttl).map(Ttl).map_err(refused)
     }
 }
@@ -217,8 +217,8 @@ pub(crate) fn name(name: Data) -> PyResult<Bytes> {
 }
 
 /// A duration that may be left out.
-pub(crate) fn length(length: Option<Length>) -> Option<Duration> {
-    length.map(|Length(length)| length)
+pub(crate) fn length(length: Option<DurationArg>) -> Option<Duration> {
+    length.map(|DurationArg(length)| length)
 }
 
 /// The variant of an enum, by its name.

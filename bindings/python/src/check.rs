@@ -7,7 +7,7 @@ use keystead_facade::CheckOptions;
 use pyo3::prelude::*;
 use pyo3::types::PyString;
 
-use crate::args::{Data, Length, Ttl, Whole, refused};
+use crate::args::{Data, DurationArg, Ttl, Whole, refused};
 use crate::call::Call;
 use crate::objects::{CheckRunner, Client};
 use crate::registry::register;
@@ -26,8 +26,8 @@ impl Client {
         tags: Vec<String>,
         ttl: Option<Ttl>,
         url: Option<&str>,
-        interval: Option<Length>,
-        timeout: Option<Length>,
+        interval: Option<DurationArg>,
+        timeout: Option<DurationArg>,
         failure_threshold: Option<Whole>,
         success_threshold: Option<Whole>,
         ca: Option<PathBuf>,

@@ -6,7 +6,7 @@ use keystead_facade as facade;
 use keystead_facade::{Connect, call_options};
 use pyo3::prelude::*;
 
-use crate::args::{Data, Length, length, refused};
+use crate::args::{Data, DurationArg, length, refused};
 use crate::call::Call;
 use crate::objects::Client;
 
@@ -31,10 +31,10 @@ impl Client {
         server_name: Option<String>,
         insecure_skip_verify: Option<bool>,
         namespace: Option<Data>,
-        deadline: Option<Length>,
+        deadline: Option<DurationArg>,
         requires_leader: Option<bool>,
-        dial_timeout: Option<Length>,
-        sync_interval: Option<Length>,
+        dial_timeout: Option<DurationArg>,
+        sync_interval: Option<DurationArg>,
         nameservers: Option<Vec<String>>,
         profile: Option<PathBuf>,
         from_env: bool,
@@ -71,7 +71,7 @@ impl Client {
     /// The same client with other call options.
     fn with_options(
         &self,
-        deadline: Option<Length>,
+        deadline: Option<DurationArg>,
         requires_leader: Option<bool>,
     ) -> PyResult<Client> {
         let options = call_options(self.0.call_options(), length(deadline), requires_leader);

@@ -6,7 +6,7 @@ use keystead_facade::{Alarm, Compact, Permission};
 use pyo3::{Bound, PyAny, PyResult, pymethods};
 
 use crate::args::{
-    Data, LeaseId, Length, MemberId, Natural, Ttl, keys, length, most, one_key, variant,
+    Data, DurationArg, LeaseId, MemberId, Natural, Ttl, keys, length, most, one_key, variant,
 };
 use crate::call::Call;
 use crate::objects::{
@@ -276,7 +276,7 @@ impl StmRun {
 
 #[pymethods]
 impl Watcher {
-    fn next_batch(&self, max: &Bound<'_, PyAny>, timeout: Option<Length>) -> PyResult<Call> {
+    fn next_batch(&self, max: &Bound<'_, PyAny>, timeout: Option<DurationArg>) -> PyResult<Call> {
         Ok(self.0.next_batch(most(max)?, length(timeout)).into())
     }
 }
@@ -298,14 +298,14 @@ impl Cache {
 
 #[pymethods]
 impl CacheSubscription {
-    fn next_batch(&self, max: &Bound<'_, PyAny>, timeout: Option<Length>) -> PyResult<Call> {
+    fn next_batch(&self, max: &Bound<'_, PyAny>, timeout: Option<DurationArg>) -> PyResult<Call> {
         Ok(self.0.next_batch(most(max)?, length(timeout)).into())
     }
 }
 
 #[pymethods]
 impl Session {
-    fn lost(&self, timeout: Option<Length>) -> Call {
+    fn lost(&self, timeout: Option<DurationArg>) -> Call {
         self.0.lost(length(timeout)).into()
     }
 
@@ -320,7 +320,7 @@ impl Session {
 
 #[pymethods]
 impl Lock {
-    fn lock(&self, timeout: Option<Length>) -> Call {
+    fn lock(&self, timeout: Option<DurationArg>) -> Call {
         self.0.lock(length(timeout)).into()
     }
 
@@ -331,7 +331,7 @@ impl Lock {
 
 #[pymethods]
 impl RwLock {
-    fn read(&self, timeout: Option<Length>) -> Call {
+    fn read(&self, timeout: Option<DurationArg>) -> Call {
         self.0.read(length(timeout)).into()
     }
 
@@ -339,7 +339,7 @@ impl RwLock {
         self.0.try_read().into()
     }
 
-    fn write(&self, timeout: Option<Length>) -> Call {
+    fn write(&self, timeout: Option<DurationArg>) -> Call {
         self.0.write(length(timeout)).into()
     }
 
@@ -350,7 +350,7 @@ impl RwLock {
 
 #[pymethods]
 impl Semaphore {
-    fn acquire(&self, timeout: Option<Length>) -> Call {
+    fn acquire(&self, timeout: Option<DurationArg>) -> Call {
         self.0.acquire(length(timeout)).into()
     }
 
@@ -365,7 +365,7 @@ impl Guard {
         self.0.release().into()
     }
 
-    fn lost(&self, timeout: Option<Length>) -> Call {
+    fn lost(&self, timeout: Option<DurationArg>) -> Call {
         self.0.lost(length(timeout)).into()
     }
 
@@ -377,14 +377,14 @@ impl Guard {
         self.0.ack().into()
     }
 
-    fn retry(&self, delay: Length) -> Call {
+    fn retry(&self, delay: DurationArg) -> Call {
         self.0.retry(delay.0).into()
     }
 }
 
 #[pymethods]
 impl Election {
-    fn campaign(&self, value: Data, timeout: Option<Length>) -> Call {
+    fn campaign(&self, value: Data, timeout: Option<DurationArg>) -> Call {
         self.0.campaign(value.0, length(timeout)).into()
     }
 
@@ -395,7 +395,7 @@ impl Election {
 
 #[pymethods]
 impl LeaderObserver {
-    fn next(&self, timeout: Option<Length>) -> Call {
+    fn next(&self, timeout: Option<DurationArg>) -> Call {
         self.0.next(length(timeout)).into()
     }
 }
@@ -406,14 +406,14 @@ impl JobRun {
         self.0.finish(exit_code, output.0).into()
     }
 
-    fn lost(&self, timeout: Option<Length>) -> Call {
+    fn lost(&self, timeout: Option<DurationArg>) -> Call {
         self.0.lost(length(timeout)).into()
     }
 }
 
 #[pymethods]
 impl Queue {
-    fn dequeue(&self, timeout: Option<Length>) -> Call {
+    fn dequeue(&self, timeout: Option<DurationArg>) -> Call {
         self.0.dequeue(length(timeout)).into()
     }
 
@@ -436,7 +436,7 @@ impl Barrier {
         self.0.release().into()
     }
 
-    fn wait(&self, timeout: Option<Length>) -> Call {
+    fn wait(&self, timeout: Option<DurationArg>) -> Call {
         self.0.wait(length(timeout)).into()
     }
 }
@@ -447,7 +447,7 @@ impl Registration {
         self.0.withdraw().into()
     }
 
-    fn drain(&self, wait: Length) -> Call {
+    fn drain(&self, wait: DurationArg) -> Call {
         self.0.drain(wait.0).into()
     }
 }

@@ -9,13 +9,13 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list, timestamp};
-use crate::args::{Data, Length, name, refused};
+use crate::args::{Data, DurationArg, name, refused};
 use crate::call::Call;
 use crate::objects::{Client, JobRun};
 use crate::session::state;
 
 /// The period, the cron expression and the time zone.
-type Schedule = (Option<Length>, Option<String>, Option<String>);
+type Schedule = (Option<DurationArg>, Option<String>, Option<String>);
 
 fn schedule((every, cron, zone): Schedule) -> PyResult<JobSchedule> {
     let every = every.map(|every| every.0);
@@ -43,9 +43,9 @@ impl Client {
         &self,
         name: Data,
         schedule: Schedule,
-        ttl: Option<Length>,
+        ttl: Option<DurationArg>,
         retry: bool,
-        tick: Option<(Option<i64>, Option<i64>, Length)>,
+        tick: Option<(Option<i64>, Option<i64>, DurationArg)>,
     ) -> PyResult<Call> {
         let tick = tick.map(|(scheduled_ms, fired_ms, offset)| {
             arguments::tick(scheduled_ms, fired_ms, offset.0)

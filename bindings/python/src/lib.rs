@@ -129,7 +129,7 @@ mod _native {
 
     /// Converts any accepted form of a duration to seconds.
     #[pyfunction]
-    fn seconds(length: super::args::Length) -> f64 {
+    fn seconds(length: super::args::DurationArg) -> f64 {
         length.0.as_secs_f64()
     }
 }

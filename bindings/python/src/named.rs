@@ -6,7 +6,7 @@ use keystead_facade::{self as facade, arguments};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::args::{self, Data, Length, Permits, Ttl, Whole, length, refused};
+use crate::args::{self, Data, DurationArg, Permits, Ttl, Whole, length, refused};
 use crate::call::Call;
 use crate::objects::{Barrier, Client, Election, Lock, Queue, RwLock, Semaphore, Session};
 
@@ -67,7 +67,7 @@ impl Queue {
         ttl: Option<Ttl>,
         max_attempts: Option<Whole>,
         dead_letter: Option<Data>,
-        timeout: Option<Length>,
+        timeout: Option<DurationArg>,
     ) -> PyResult<Call> {
         let (session, ttl) = owner(session, ttl)?;
         let attempts = max_attempts.map(|it| arguments::attempts(it.0).map_err(refused));

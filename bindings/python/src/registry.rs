@@ -13,7 +13,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
 use crate::answer::{answers, list, timestamp};
-use crate::args::{Data, Length, Ttl, length, name, refused, variant};
+use crate::args::{Data, DurationArg, Ttl, length, name, refused, variant};
 use crate::call::Call;
 use crate::errors::to_exception;
 use crate::job::process;
@@ -40,7 +40,7 @@ impl Client {
         service: Data,
         exact: bool,
         zone: Option<String>,
-        avoid_for: Option<Length>,
+        avoid_for: Option<DurationArg>,
         tags: Vec<String>,
     ) -> PyResult<Call> {
         let resolve = arguments::resolve(service.0, exact, zone, avoid_for.map(|time| time.0));
@@ -79,7 +79,7 @@ impl Registration {
         self.0.failure().as_ref().map(failure)
     }
 
-    fn changed(&self, seen: SeenState, timeout: Option<Length>) -> PyResult<Call> {
+    fn changed(&self, seen: SeenState, timeout: Option<DurationArg>) -> PyResult<Call> {
         Ok(self.0.changed(seen_state(seen)?, length(timeout)).into())
     }
 }
@@ -114,7 +114,7 @@ impl Resolver {
         Some(to_exception(py, self.0.error()?).into_value(py))
     }
 
-    fn changed(&self, seen: Found, timeout: Option<Length>) -> PyResult<Call> {
+    fn changed(&self, seen: Found, timeout: Option<DurationArg>) -> PyResult<Call> {
         let seen: PyResult<Vec<Endpoint>> = seen.into_iter().map(endpoint).collect();
         Ok(self.0.changed(seen?, length(timeout)).into())
     }

@@ -12,7 +12,7 @@ from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import KeyValue
 from ._reopen_after_fork import ReopenedAfterFork
 from ._snapshot import CacheSnapshot, ItemsAtOneRevision, ValuesAtOneRevision
-from ._values import CacheNotice, Data, Lag, Length
+from ._values import CacheNotice, Data, Duration, Lag
 
 _T = TypeVar("_T")
 
@@ -191,7 +191,7 @@ _first = _signal_safe.first_as(_notice)
 class CacheSubscription(SubscriptionMethods, Blocking):
     __doc__ = SubscriptionMethods.__doc__
 
-    def next(self, timeout: Length | None = None) -> CacheNotice | None:
+    def next(self, timeout: Duration | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """
@@ -220,7 +220,7 @@ class AsyncCacheSubscription(SubscriptionMethods, OnLoop):
     __doc__ = SubscriptionMethods.__doc__
 
     @awaited
-    async def next(self, timeout: Length | None = None) -> CacheNotice | None:
+    async def next(self, timeout: Duration | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """

@@ -17,7 +17,7 @@ from . import _green
 from ._errors import Closed, Forked
 from ._event_loop import running_loop
 from ._modes import OnLoop, wait
-from ._values import Length
+from ._values import Duration
 
 _THREAD_NAME = "keystead-check"
 
@@ -39,8 +39,8 @@ class Check:
 
     probe: str | Callable[[], object]
     _: dataclasses.KW_ONLY
-    interval: Length | None = None
-    timeout: Length | None = None
+    interval: Duration | None = None
+    timeout: Duration | None = None
     failure_threshold: int | None = None
     success_threshold: int | None = None
     ca: str | os.PathLike[str] | None = None

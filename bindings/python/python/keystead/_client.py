@@ -23,7 +23,7 @@ from ._recipes import AsyncBarrier, AsyncRwLock, AsyncSemaphore, Barrier, RwLock
 from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
-from ._values import Data, FilePath, HasLease, Length
+from ._values import Data, Duration, FilePath, HasLease
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
@@ -52,10 +52,10 @@ class Client(ClientMethods, Blocking):
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
-        deadline: Length | None = None,
+        deadline: Duration | None = None,
         requires_leader: bool | None = None,
-        dial_timeout: Length | None = None,
-        sync_interval: Length | None = None,
+        dial_timeout: Duration | None = None,
+        sync_interval: Duration | None = None,
         nameservers: Sequence[str] | None = None,
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
@@ -219,10 +219,10 @@ class AsyncClient(ClientMethods, OnLoop):
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
-        deadline: Length | None = None,
+        deadline: Duration | None = None,
         requires_leader: bool | None = None,
-        dial_timeout: Length | None = None,
-        sync_interval: Length | None = None,
+        dial_timeout: Duration | None = None,
+        sync_interval: Duration | None = None,
         nameservers: Sequence[str] | None = None,
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,

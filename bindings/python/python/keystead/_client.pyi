@@ -21,7 +21,7 @@ from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
 from ._tick import Tick
-from ._values import Data, FilePath, HasLease, JobStatus, Length, LockQueue, Service, TimeToLive
+from ._values import Data, Duration, FilePath, HasLease, JobStatus, LockQueue, Service, TimeToLive
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
@@ -36,10 +36,10 @@ class Client:
         *,
         cron: str | None = None,
         zone: str | tzinfo | None = None,
-        every: Length | None = None,
+        every: Duration | None = None,
         tick: Tick | Callable[[], Tick] | None = None,
         retry: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> Job: ...
     def jobs(self, prefix: Data = "") -> list[JobStatus]: ...
     def get(self, key: Data) -> KeyValue | None: ...
@@ -87,7 +87,7 @@ class Client:
         if_value: Data | None = None,
         if_missing: bool = False,
         if_present: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> PutResult: ...
     def delete(
         self,
@@ -122,30 +122,35 @@ class Client:
         max_keys: int = 100000,
         most_keys: int | None = None,
     ) -> Watch: ...
-    def session(self, ttl: Length = 10) -> Session: ...
-    def lease(self, ttl: Length, *, id: int = 0) -> Lease: ...
+    def session(self, ttl: Duration = 10) -> Session: ...
+    def lease(self, ttl: Duration, *, id: int = 0) -> Lease: ...
     def keep_alive(self, lease: int | HasLease) -> float: ...
     def time_to_live(self, lease: int | HasLease, *, keys: bool = False) -> TimeToLive: ...
     def revoke(self, lease: int | HasLease) -> Header: ...
     def leases(self) -> list[int]: ...
     def lock(
-        self, name: Data, *, timeout: Length | None = None, ttl: Length | None = None, session: Session | None = None
+        self,
+        name: Data,
+        *,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
+        session: Session | None = None,
     ) -> Lock: ...
-    def try_lock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Guard | None: ...
+    def try_lock(self, name: Data, *, ttl: Duration | None = None, session: Session | None = None) -> Guard | None: ...
     def locks(self, prefix: Data = "") -> list[LockQueue]: ...
-    def rwlock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> RwLock: ...
+    def rwlock(self, name: Data, *, ttl: Duration | None = None, session: Session | None = None) -> RwLock: ...
     def semaphore(
         self,
         name: Data,
         permits: int,
         *,
-        timeout: Length | None = None,
-        ttl: Length | None = None,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
         session: Session | None = None,
     ) -> Semaphore: ...
     def barrier(self, name: Data) -> Barrier: ...
     def queue(self, name: Data) -> Queue: ...
-    def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election: ...
+    def election(self, name: Data, *, ttl: Duration | None = None, session: Session | None = None) -> Election: ...
     def register(
         self,
         service: Data,
@@ -153,7 +158,7 @@ class Client:
         *,
         metadata: Any = None,
         tags: str | Iterable[str] = (),
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Registration: ...
     def resolve(
@@ -163,7 +168,7 @@ class Client:
         tags: str | Iterable[str] = (),
         exact: bool = False,
         zone: str | None = None,
-        avoid_for: Length | None = None,
+        avoid_for: Duration | None = None,
     ) -> Resolver: ...
     def services(self, prefix: Data = "") -> list[Service]: ...
     def cache(
@@ -187,7 +192,7 @@ class Client:
     @property
     def closed(self) -> bool: ...
     def namespace(self, prefix: Data) -> Self: ...
-    def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self: ...
+    def with_options(self, *, deadline: Duration | None = None, requires_leader: bool | None = None) -> Self: ...
     def at(self, endpoint: str) -> Self: ...
     def sync_endpoints(self) -> list[str]: ...
     def __init__(
@@ -202,10 +207,10 @@ class Client:
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
-        deadline: Length | None = None,
+        deadline: Duration | None = None,
         requires_leader: bool | None = None,
-        dial_timeout: Length | None = None,
-        sync_interval: Length | None = None,
+        dial_timeout: Duration | None = None,
+        sync_interval: Duration | None = None,
         nameservers: Sequence[str] | None = None,
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
@@ -242,10 +247,10 @@ class AsyncClient:
         *,
         cron: str | None = None,
         zone: str | tzinfo | None = None,
-        every: Length | None = None,
+        every: Duration | None = None,
         tick: Tick | Callable[[], Tick] | None = None,
         retry: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> AsyncJob: ...
     def jobs(self, prefix: Data = "") -> Coroutine[Any, Any, list[JobStatus]]: ...
     def get(self, key: Data) -> Coroutine[Any, Any, KeyValue | None]: ...
@@ -293,7 +298,7 @@ class AsyncClient:
         if_value: Data | None = None,
         if_missing: bool = False,
         if_present: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> Coroutine[Any, Any, PutResult]: ...
     def delete(
         self,
@@ -328,8 +333,8 @@ class AsyncClient:
         max_keys: int = 100000,
         most_keys: int | None = None,
     ) -> Opening[AsyncWatch]: ...
-    def session(self, ttl: Length = 10) -> Opening[AsyncSession]: ...
-    def lease(self, ttl: Length, *, id: int = 0) -> Coroutine[Any, Any, AsyncLease]: ...
+    def session(self, ttl: Duration = 10) -> Opening[AsyncSession]: ...
+    def lease(self, ttl: Duration, *, id: int = 0) -> Coroutine[Any, Any, AsyncLease]: ...
     def keep_alive(self, lease: int | HasLease) -> Coroutine[Any, Any, float]: ...
     def time_to_live(self, lease: int | HasLease, *, keys: bool = False) -> Coroutine[Any, Any, TimeToLive]: ...
     def revoke(self, lease: int | HasLease) -> Coroutine[Any, Any, Header]: ...
@@ -338,28 +343,30 @@ class AsyncClient:
         self,
         name: Data,
         *,
-        timeout: Length | None = None,
-        ttl: Length | None = None,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
         session: AsyncSession | None = None,
     ) -> AsyncLock: ...
     def try_lock(
-        self, name: Data, *, ttl: Length | None = None, session: AsyncSession | None = None
+        self, name: Data, *, ttl: Duration | None = None, session: AsyncSession | None = None
     ) -> Coroutine[Any, Any, AsyncGuard | None]: ...
     def locks(self, prefix: Data = "") -> Coroutine[Any, Any, list[LockQueue]]: ...
-    def rwlock(self, name: Data, *, ttl: Length | None = None, session: AsyncSession | None = None) -> AsyncRwLock: ...
+    def rwlock(
+        self, name: Data, *, ttl: Duration | None = None, session: AsyncSession | None = None
+    ) -> AsyncRwLock: ...
     def semaphore(
         self,
         name: Data,
         permits: int,
         *,
-        timeout: Length | None = None,
-        ttl: Length | None = None,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
         session: AsyncSession | None = None,
     ) -> AsyncSemaphore: ...
     def barrier(self, name: Data) -> AsyncBarrier: ...
     def queue(self, name: Data) -> AsyncQueue: ...
     def election(
-        self, name: Data, *, ttl: Length | None = None, session: AsyncSession | None = None
+        self, name: Data, *, ttl: Duration | None = None, session: AsyncSession | None = None
     ) -> AsyncElection: ...
     def register(
         self,
@@ -368,7 +375,7 @@ class AsyncClient:
         *,
         metadata: Any = None,
         tags: str | Iterable[str] = (),
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Opening[AsyncRegistration]: ...
     def resolve(
@@ -378,7 +385,7 @@ class AsyncClient:
         tags: str | Iterable[str] = (),
         exact: bool = False,
         zone: str | None = None,
-        avoid_for: Length | None = None,
+        avoid_for: Duration | None = None,
     ) -> Opening[AsyncResolver]: ...
     def services(self, prefix: Data = "") -> Coroutine[Any, Any, list[Service]]: ...
     def cache(
@@ -402,7 +409,7 @@ class AsyncClient:
     @property
     def closed(self) -> bool: ...
     def namespace(self, prefix: Data) -> Self: ...
-    def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self: ...
+    def with_options(self, *, deadline: Duration | None = None, requires_leader: bool | None = None) -> Self: ...
     def at(self, endpoint: str) -> Coroutine[Any, Any, Self]: ...
     def sync_endpoints(self) -> Coroutine[Any, Any, list[str]]: ...
     def __init__(
@@ -417,10 +424,10 @@ class AsyncClient:
         server_name: str | None = None,
         insecure_skip_verify: bool | None = None,
         namespace: Data | None = None,
-        deadline: Length | None = None,
+        deadline: Duration | None = None,
         requires_leader: bool | None = None,
-        dial_timeout: Length | None = None,
-        sync_interval: Length | None = None,
+        dial_timeout: Duration | None = None,
+        sync_interval: Duration | None = None,
         nameservers: Sequence[str] | None = None,
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,

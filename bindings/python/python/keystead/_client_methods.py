@@ -23,7 +23,7 @@ from ._queue import Queue
 from ._recipes import Barrier, RwLock, Semaphore
 from ._registry import Registration, Resolver, metadata_text, tag_list
 from ._session import Lease, Session, native_session
-from ._values import Data, HasLease, Length, LockQueue, Service, TimeToLive, locks, services
+from ._values import Data, Duration, HasLease, LockQueue, Service, TimeToLive, locks, services
 from ._watch import Watch
 
 
@@ -113,7 +113,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
 
     # Leases and sessions.
 
-    def session(self, ttl: Length = 10) -> Opens[Session]:
+    def session(self, ttl: Duration = 10) -> Opens[Session]:
         """Grants a lease of `ttl`, at least one second, and keeps it alive. Returns a session, which is a context
         manager.
 
@@ -125,7 +125,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         """
         return self._open(self._native.session(ttl), functools.partial(self._Session, place=Site().place))
 
-    def lease(self, ttl: Length, *, id: int = 0) -> Returns[Lease]:
+    def lease(self, ttl: Duration, *, id: int = 0) -> Returns[Lease]:
         """Grants a lease of `ttl`, at least one second. The client does not renew it by itself.
 
         The server chooses its id unless `id` specifies one. Raises `FailedPrecondition` if that lease exists.
@@ -160,7 +160,12 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
 
     @pickled_as_call
     def lock(
-        self, name: Data, *, timeout: Length | None = None, ttl: Length | None = None, session: Session | None = None
+        self,
+        name: Data,
+        *,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
+        session: Session | None = None,
     ) -> Lock:
         """A lock. Sends nothing until it is entered as a context manager, which returns a guard. It is also a
         decorator, and has `acquire` and `release`.
@@ -180,7 +185,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         return self._Lock(self._native.lock(name, native_session(session), ttl), self, timeout)
 
     def try_lock(
-        self, name: Data, *, ttl: Length | None = None, session: Session | None = None
+        self, name: Data, *, ttl: Duration | None = None, session: Session | None = None
     ) -> Returns[Guard | None]:
         """Takes a lock if it is free. Returns its guard, or None.
 
@@ -206,7 +211,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         return self._run(self._native.locks(prefix), locks)
 
     @pickled_as_call
-    def rwlock(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> RwLock:
+    def rwlock(self, name: Data, *, ttl: Duration | None = None, session: Session | None = None) -> RwLock:
         """A reader-writer lock. Sends no request yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.rwlock("locks/table").write(timeout="5s") as guard:
@@ -223,8 +228,8 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         name: Data,
         permits: int,
         *,
-        timeout: Length | None = None,
-        ttl: Length | None = None,
+        timeout: Duration | None = None,
+        ttl: Duration | None = None,
         session: Session | None = None,
     ) -> Semaphore:
         """A semaphore. Sends nothing until it is entered as a context manager, which takes a permit and returns its
@@ -270,7 +275,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         return self._Queue(self._native.queue(name), self._native.key_space)
 
     @pickled_as_call
-    def election(self, name: Data, *, ttl: Length | None = None, session: Session | None = None) -> Election:
+    def election(self, name: Data, *, ttl: Duration | None = None, session: Session | None = None) -> Election:
         """An election. Sends no request yet. `ttl` and `session` are as in `lock`.
 
         >>> with client.election("elections/scheduler").campaign("10.0.0.1:8080") as leadership:
@@ -290,7 +295,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         *,
         metadata: Any = None,
         tags: str | Iterable[str] = (),
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         check: Check | str | Callable[[], object] | None = None,
     ) -> Opens[Registration]:
         """Registers an address of a service. Returns a registration, which is a context manager.
@@ -327,7 +332,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         tags: str | Iterable[str] = (),
         exact: bool = False,
         zone: str | None = None,
-        avoid_for: Length | None = None,
+        avoid_for: Duration | None = None,
     ) -> Opens[Resolver]:
         """Follows the healthy addresses of a service. Returns a resolver, which is a context manager and already knows
         every address that was registered before this call.
@@ -422,7 +427,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
         """
         return self._derived("namespace", prefix)
 
-    def with_options(self, *, deadline: Length | None = None, requires_leader: bool | None = None) -> Self:
+    def with_options(self, *, deadline: Duration | None = None, requires_leader: bool | None = None) -> Self:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
         return self._derived("with_options", deadline, requires_leader)
 

@@ -18,7 +18,7 @@ from ._guard import GuardFactory, _AsyncGuard, _BlockingGuard
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._native import KeyValue
 from ._pickling import PickledAsCall
-from ._values import Data, LeaderEvent, Length
+from ._values import Data, Duration, LeaderEvent
 
 
 class LeadershipMethods:
@@ -73,7 +73,7 @@ class ElectionMethods(GuardFactory, PickledAsCall):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def campaign(self, value: Data, timeout: Length | None = None) -> Opens[Leadership]:
+    def campaign(self, value: Data, timeout: Duration | None = None) -> Opens[Leadership]:
         """Campaigns with `value` and waits until this candidate is elected. Returns the leadership, which is a
         context manager.
 
@@ -112,7 +112,7 @@ class LeaderObserverMethods:
         self._native = native
         self._closed = False
 
-    def next(self, timeout: Length | None = None) -> Returns[LeaderEvent]:
+    def next(self, timeout: Duration | None = None) -> Returns[LeaderEvent]:
         """Waits for the next `LeaderEvent`. Raises `DeadlineExceeded` if there was none within `timeout` seconds, and
         `Closed` after `close`. After another error, such as `PermissionDenied`, the next call tries again.
         """

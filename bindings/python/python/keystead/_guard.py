@@ -17,7 +17,7 @@ from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError, LockLost
 from ._modes import Blocking, OnLoop, Returns, awaited, wait
 from ._native import Compare, Op, PutResult, TxnResult
-from ._values import Data, HasLease, Length, State
+from ._values import Data, Duration, HasLease, State
 
 _T = TypeVar("_T")
 
@@ -70,7 +70,7 @@ class GuardMethods(WarnsOnDrop):
         """Raises `LockLost` if it is no longer held, according to the local clock. Sends no request."""
         self._native.check()
 
-    def lost(self, timeout: Length | None = None) -> Returns[str]:
+    def lost(self, timeout: Duration | None = None) -> Returns[str]:
         """Waits until it is lost or released. Returns the cause, one of those of `State.loss`.
 
         Raises `DeadlineExceeded` if it was still held after `timeout` seconds.

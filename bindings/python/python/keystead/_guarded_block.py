@@ -13,7 +13,7 @@ from ._cleanup import cleanup_on_error
 from ._guard import AsyncGuard, Guard, GuardFactory
 from ._held_guards import HeldGuards
 from ._modes import Returns
-from ._values import Length
+from ._values import Duration
 
 _Function = TypeVar("_Function", bound=Callable[..., Any])
 _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
@@ -23,7 +23,7 @@ class GuardedBlockMethods(GuardFactory):
     """Keeps a guard for each open block. A subclass has `_lock(timeout)`, which returns a guard."""
 
     _held_guards: HeldGuards
-    _timeout: Length | None
+    _timeout: Duration | None
 
     def _abandon_block(self, taken, *_):
         if guard := self._held_guards.exit(taken):

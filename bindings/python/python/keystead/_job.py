@@ -20,7 +20,7 @@ from ._event_loop import running_loop
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._pickling import PickledAsCall, pickled_as_call
 from ._tick import Tick, native_start
-from ._values import Data, JobStatus, Length, jobs
+from ._values import Data, Duration, JobStatus, jobs
 
 _T = TypeVar("_T")
 _P = ParamSpec("_P")
@@ -36,10 +36,10 @@ class ClientJobs:
         *,
         cron: str | None = None,
         zone: str | tzinfo | None = None,
-        every: Length | None = None,
+        every: Duration | None = None,
         tick: Tick | Callable[[], Tick] | None = None,
         retry: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> Job:
         """A job that all hosts start and one of them runs. It is a context manager and a decorator.
 

@@ -7,7 +7,7 @@ from typing import Literal
 
 from ._modes import Returns
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
-from ._values import Data, HasLease, Length
+from ._values import Data, Duration, HasLease
 from ._watch import Scan
 
 
@@ -106,7 +106,7 @@ class KvMethods:
         if_value: Data | None = None,
         if_missing: bool = False,
         if_present: bool = False,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
     ) -> Returns[PutResult]:
         """Writes one key. Returns a `PutResult`.
 

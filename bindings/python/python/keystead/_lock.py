@@ -14,7 +14,7 @@ from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoo
 from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns, awaited
 from ._pickling import PickledAsCall
-from ._values import Length
+from ._values import Duration
 
 _T = TypeVar("_T")
 
@@ -33,7 +33,7 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
     not reentrant: without a timeout, asking for it again inside its block raises `Deadlock`.
     """
 
-    def __init__(self, native: Any, client: Any, timeout: Length | None) -> None:
+    def __init__(self, native: Any, client: Any, timeout: Duration | None) -> None:
         self._native = native
         self._client = client
         self._demand = Demand("lock", client._native.key_space, native.name)
@@ -43,7 +43,7 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def lock(self, timeout: Length | None = None) -> Opens[Guard]:
+    def lock(self, timeout: Duration | None = None) -> Opens[Guard]:
         """Takes the lock and returns its guard, which is a context manager. The lock is released when no reference to
         the guard is left.
 
@@ -107,7 +107,7 @@ class Lock(LockMethods, Blocking, GuardedBlock):
     __doc__ = LockMethods.__doc__
     _Guard = Guard
 
-    def acquire(self, blocking: bool = True, timeout: Length | None = None) -> bool:
+    def acquire(self, blocking: bool = True, timeout: Duration | None = None) -> bool:
         """Takes the lock, as `threading.Lock.acquire` does. This object keeps it until `release`.
 
         Returns false if another client still held it after `timeout` seconds, or at once with `blocking=False`. The
@@ -136,7 +136,7 @@ class AsyncLock(LockMethods, OnLoop, GuardedBlockOnLoop):
     __doc__ = LockMethods.__doc__
     _Guard = AsyncGuard
 
-    def acquire(self, blocking: bool = True, timeout: Length | None = None) -> Returns[bool]:
+    def acquire(self, blocking: bool = True, timeout: Duration | None = None) -> Returns[bool]:
         """Takes the lock. This object keeps it until `release`. Unlike `async with`, it cancels no task when the lock
         is lost.
 

@@ -12,7 +12,7 @@ from ._guard import AsyncGuard, Guard, GuardFactory
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
 from ._session import Session, native_session
-from ._values import Data, Length
+from ._values import Data, Duration
 
 
 class ClaimedItemMethods:
@@ -44,7 +44,7 @@ class ClaimedItemMethods:
         self._before_release()
         return self._finish(self._native.ack())
 
-    def retry(self, delay: Length = 0) -> Returns[None]:
+    def retry(self, delay: Duration = 0) -> Returns[None]:
         """Ends the claim after a failed attempt. The item returns to its place after at least `delay` seconds, or moves
         to the dead-letter queue if this was the last of `max_attempts`. Raises `LockLost` as `ack` does.
         """
@@ -84,9 +84,9 @@ class QueueMethods(GuardFactory, PickledAsCall):
 
     def claim(
         self,
-        timeout: Length | None = None,
+        timeout: Duration | None = None,
         *,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         session: Session | None = None,
         max_attempts: int | None = None,
         dead_letter: Data | None = None,
@@ -103,7 +103,7 @@ class QueueMethods(GuardFactory, PickledAsCall):
         claim = functools.partial(self._native.claim, native_session(session), ttl, max_attempts, dead_letter)
         return self._take(claim, self._demand, timeout)
 
-    def dequeue(self, timeout: Length | None = None) -> Returns[bytes]:
+    def dequeue(self, timeout: Duration | None = None) -> Returns[bytes]:
         """Removes the first available item and returns it as bytes, and waits if there is none. The item is lost if
         this process dies before it has processed it: see `claim`. A timeout, a cancellation or an interrupt loses no
         item if the client stays open and reaches the cluster again. `claim` has no such condition.

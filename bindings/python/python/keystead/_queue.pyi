@@ -6,7 +6,7 @@ from typing import Any
 from ._guard import AsyncGuard, Guard
 from ._modes import Opening
 from ._session import AsyncSession, Session
-from ._values import Data, Length
+from ._values import Data, Duration
 
 class ClaimedItem(Guard):
     @property
@@ -16,7 +16,7 @@ class ClaimedItem(Guard):
     @property
     def deliveries(self) -> int: ...
     def ack(self) -> None: ...
-    def retry(self, delay: Length = 0) -> None: ...
+    def retry(self, delay: Duration = 0) -> None: ...
 
 class AsyncClaimedItem(AsyncGuard):
     @property
@@ -26,7 +26,7 @@ class AsyncClaimedItem(AsyncGuard):
     @property
     def deliveries(self) -> int: ...
     def ack(self) -> Coroutine[Any, Any, None]: ...
-    def retry(self, delay: Length = 0) -> Coroutine[Any, Any, None]: ...
+    def retry(self, delay: Duration = 0) -> Coroutine[Any, Any, None]: ...
 
 class Queue:
     def __reduce__(self) -> tuple[Any, ...]: ...
@@ -35,14 +35,14 @@ class Queue:
     def length(self) -> int: ...
     def claim(
         self,
-        timeout: Length | None = None,
+        timeout: Duration | None = None,
         *,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         session: Session | None = None,
         max_attempts: int | None = None,
         dead_letter: Data | None = None,
     ) -> ClaimedItem: ...
-    def dequeue(self, timeout: Length | None = None) -> bytes: ...
+    def dequeue(self, timeout: Duration | None = None) -> bytes: ...
 
 class AsyncQueue:
     def __reduce__(self) -> tuple[Any, ...]: ...
@@ -51,11 +51,11 @@ class AsyncQueue:
     def length(self) -> Coroutine[Any, Any, int]: ...
     def claim(
         self,
-        timeout: Length | None = None,
+        timeout: Duration | None = None,
         *,
-        ttl: Length | None = None,
+        ttl: Duration | None = None,
         session: AsyncSession | None = None,
         max_attempts: int | None = None,
         dead_letter: Data | None = None,
     ) -> Opening[AsyncClaimedItem]: ...
-    def dequeue(self, timeout: Length | None = None) -> Coroutine[Any, Any, bytes]: ...
+    def dequeue(self, timeout: Duration | None = None) -> Coroutine[Any, Any, bytes]: ...

@@ -12,7 +12,7 @@ from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoo
 from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns
 from ._pickling import PickledAsCall
-from ._values import Length
+from ._values import Duration
 
 
 class RwLockMethods(GuardFactory, PickledAsCall):
@@ -26,7 +26,7 @@ class RwLockMethods(GuardFactory, PickledAsCall):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def read(self, timeout: Length | None = None) -> Opens[Guard]:
+    def read(self, timeout: Duration | None = None) -> Opens[Guard]:
         """Takes the lock for reading, together with other readers. Returns a guard. Raises `LockTimeout` if it was
         not free within `timeout` seconds; 0 does not wait.
 
@@ -38,7 +38,7 @@ class RwLockMethods(GuardFactory, PickledAsCall):
         """Takes the lock for reading if no writer holds it. Returns a guard, or None."""
         return self._take_if_free(self._native.try_read(), self._reading)
 
-    def write(self, timeout: Length | None = None) -> Opens[Guard]:
+    def write(self, timeout: Duration | None = None) -> Opens[Guard]:
         """Takes the lock for writing. Returns a guard. Raises `LockTimeout` if it was not free within `timeout`
         seconds; 0 does not wait.
         """
@@ -55,7 +55,7 @@ class SemaphoreMethods(GuardedBlockMethods, PickledAsCall):
     As a context manager or a decorator it holds one permit, as a `Lock` holds its lock. Threads and tasks may share it.
     """
 
-    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Length | None) -> None:
+    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Duration | None) -> None:
         self._native = native
         self._demand = Demand("semaphore", key_space, native.name, capacity=operator.index(permits))
         self._timeout = timeout
@@ -64,13 +64,13 @@ class SemaphoreMethods(GuardedBlockMethods, PickledAsCall):
     def __repr__(self):
         return f"<{type(self).__name__} {self._native.name!r}>"
 
-    def acquire(self, timeout: Length | None = None) -> Opens[Guard]:
+    def acquire(self, timeout: Duration | None = None) -> Opens[Guard]:
         """Takes a permit. Returns a guard. Raises `LockTimeout` if none was free within `timeout` seconds; the default
         is the semaphore's own timeout, and 0 does not wait.
         """
         return self._lock(self._timeout if timeout is None else timeout)
 
-    def _lock(self, timeout: Length | None) -> Opens[Guard]:
+    def _lock(self, timeout: Duration | None) -> Opens[Guard]:
         return self._take(self._native.acquire, self._demand, timeout)
 
     def try_acquire(self) -> Returns[Guard | None]:
@@ -97,7 +97,7 @@ class BarrierMethods(PickledAsCall):
         """
         return self._run(self._native.release())
 
-    def wait(self, timeout: Length | None = None) -> Returns[None]:
+    def wait(self, timeout: Duration | None = None) -> Returns[None]:
         """Waits until the barrier is released, even if it is held again at once.
 
         Raises `DeadlineExceeded` if it stayed closed for `timeout` seconds; 0 does not wait. Raises `Unavailable` if

@@ -17,7 +17,7 @@ from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError
 from ._modes import Blocking, OnLoop, Opening, Returns
 from ._reopen_after_fork import ReopenedAfterFork
-from ._values import CheckFailure, Endpoint, Length, RegistrationState, check_failure, endpoint, endpoints
+from ._values import CheckFailure, Duration, Endpoint, RegistrationState, check_failure, endpoint, endpoints
 
 
 def tag_list(tags: str | Iterable[str]) -> list[str]:
@@ -69,7 +69,7 @@ class RegistrationMethods(WarnsOnDrop):
         """Why the check fails, or the reason of its maintenance: a `CheckFailure`. None while the address is healthy."""
         return check_failure(self._native.failure)
 
-    def changed(self, seen: RegistrationState, timeout: Length | None = None) -> Returns[RegistrationState]:
+    def changed(self, seen: RegistrationState, timeout: Duration | None = None) -> Returns[RegistrationState]:
         """Waits until the state differs from `seen` and returns it. Raises `DeadlineExceeded` if it did not change
         within `timeout` seconds, and `Closed` if it cannot change again.
         """
@@ -81,7 +81,7 @@ class RegistrationMethods(WarnsOnDrop):
         """
         return self._end(self._native.withdraw())
 
-    def drain(self, wait: Length) -> Returns[None]:
+    def drain(self, wait: Duration) -> Returns[None]:
         """Withdraws the address and then waits for `wait`, so that callers learn of it and finish their requests. Keep
         serving until it returns. Raises `Closed` if it was withdrawn before.
         """
@@ -185,7 +185,7 @@ class ResolverMethods(ReopenedAfterFork):
         """
         return self._native.error()
 
-    def changed(self, seen: Sequence[Endpoint], timeout: Length | None = None) -> Returns[list[Endpoint]]:
+    def changed(self, seen: Sequence[Endpoint], timeout: Duration | None = None) -> Returns[list[Endpoint]]:
         """Waits until the endpoints differ from the list `seen` and returns them.
 
         Raises `DeadlineExceeded` if they did not change within `timeout` seconds, or `error` if they may be stale then.

@@ -13,7 +13,7 @@ from ._drop_warning import WarnsOnDrop
 from ._errors import SessionLost
 from ._modes import Blocking, OnLoop, Returns, wait
 from ._native import Header, PutResult
-from ._values import Data, Length, State, TimeToLive
+from ._values import Data, Duration, State, TimeToLive
 
 
 class SessionMethods(WarnsOnDrop):
@@ -50,7 +50,7 @@ class SessionMethods(WarnsOnDrop):
         """How many seconds the lease stays valid if no further renewal succeeds; 0 if it is lost."""
         return self._native.remaining
 
-    def lost(self, timeout: Length | None = None) -> Returns[str]:
+    def lost(self, timeout: Duration | None = None) -> Returns[str]:
         """Waits until the session is lost. Returns the cause, one of those of `State.loss`. Unless this process is
         paused, it returns before the server lets the lease expire.
 

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from datetime import datetime
 
 from . import _native
-from ._values import Length
+from ._values import Duration
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
@@ -24,7 +24,7 @@ class Tick:
     _is_retry: bool = False
 
     @classmethod
-    def clock(cls, offset: Length = 0) -> Tick:
+    def clock(cls, offset: Duration = 0) -> Tick:
         """The tick that is due by this host's clock when the job starts.
 
         For a cron job that is the latest scheduled time, and there is no offset. Otherwise ticks are the multiples of
@@ -34,7 +34,7 @@ class Tick:
         return cls(_offset_secs=_native.seconds(offset))
 
     @classmethod
-    def fired(cls, time: datetime | float, offset: Length = 0) -> Tick:
+    def fired(cls, time: datetime | float, offset: Duration = 0) -> Tick:
         """The tick that `clock` would have given at `time`, for work that has waited in a queue since then."""
         return cls(_fired_ms=_unix_ms(time), _offset_secs=_native.seconds(offset))
 

@@ -15,8 +15,11 @@ from ._native import Compare, Header, KeyValue, Op
 Data: TypeAlias = str | bytes | bytearray
 """A key, a value or a name. `str` is encoded as UTF-8."""
 
-Length: TypeAlias = float | str | timedelta
+Duration: TypeAlias = float | str | timedelta
 """A duration: seconds as a number, a `timedelta`, or a text such as "10s", "500ms" or "1h30m"."""
+
+Length: TypeAlias = Duration
+"""An alias of `Duration`."""
 
 FilePath: TypeAlias = str | os.PathLike[str]
 """The path of a file."""
@@ -33,10 +36,10 @@ class ConnectOptions(TypedDict, total=False):
     server_name: str | None
     insecure_skip_verify: bool | None
     namespace: Data | None
-    deadline: Length | None
+    deadline: Duration | None
     requires_leader: bool | None
-    dial_timeout: Length | None
-    sync_interval: Length | None
+    dial_timeout: Duration | None
+    sync_interval: Duration | None
     nameservers: Sequence[str] | None
     profile: str | PathLike[str] | None
     from_env: bool

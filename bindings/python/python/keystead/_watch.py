@@ -13,7 +13,7 @@ from . import _background, _log, _native, _signal_safe
 from ._errors import Closed, Compacted, Forked, KeysteadError
 from ._modes import Blocking, OnLoop, awaited
 from ._native import Event, KeyValue, Reset
-from ._values import Lag, Length, Notice
+from ._values import Duration, Lag, Notice
 
 
 class WatchMethods:
@@ -75,7 +75,7 @@ class WatchMethods:
         return change
 
 
-def _time_limits(timeout: Length | None) -> Iterator[float | None]:
+def _time_limits(timeout: Duration | None) -> Iterator[float | None]:
     """The time that is left for each read of one wait. Notices without changes, such as `Progress`, do not extend it."""
     if timeout is None:
         return itertools.repeat(None)
@@ -87,7 +87,7 @@ def _time_limits(timeout: Length | None) -> Iterator[float | None]:
 class Watch(WatchMethods, Blocking):
     __doc__ = WatchMethods.__doc__
 
-    def next(self, timeout: Length | None = None) -> Notice | None:
+    def next(self, timeout: Duration | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended. Interrupting it loses no notice.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
@@ -98,14 +98,14 @@ class Watch(WatchMethods, Blocking):
         return self._run(self._native.next_batch(1000, timeout), _signal_safe.first)
 
     def next_batch(
-        self, max_events: int = 1000, timeout: Length | None = None, *, most: int | None = None
+        self, max_events: int = 1000, timeout: Duration | None = None, *, most: int | None = None
     ) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `max_events` changes or slightly more: a list.
         `most` is an alias that overrides `max_events`.
         """
         return self._run(self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch)
 
-    def events(self, timeout: Length | None = None) -> Iterator[Event]:
+    def events(self, timeout: Duration | None = None) -> Iterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key. If the loop ends early, the next call of `events` continues with the next change.
 
@@ -165,7 +165,7 @@ class AsyncWatch(WatchMethods, OnLoop):
     __doc__ = WatchMethods.__doc__
 
     @awaited
-    async def next(self, timeout: Length | None = None) -> Notice | None:
+    async def next(self, timeout: Duration | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended. Cancelling it loses no notice.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
@@ -177,7 +177,7 @@ class AsyncWatch(WatchMethods, OnLoop):
 
     @awaited
     async def next_batch(
-        self, max_events: int = 1000, timeout: Length | None = None, *, most: int | None = None
+        self, max_events: int = 1000, timeout: Duration | None = None, *, most: int | None = None
     ) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `max_events` changes or slightly more: a list.
         `most` is an alias that overrides `max_events`.
@@ -186,7 +186,7 @@ class AsyncWatch(WatchMethods, OnLoop):
             self._native.next_batch(max_events if most is None else most, timeout), _signal_safe.batch
         )
 
-    async def events(self, timeout: Length | None = None) -> AsyncIterator[Event]:
+    async def events(self, timeout: Duration | None = None) -> AsyncIterator[Event]:
         """Iterates over single changes, each an `Event`. With `state_first` it begins with a put for each existing
         key. If the loop ends early, the next call of `events` continues with the next change.
 

@@ -9,7 +9,7 @@ from typing import Any
 from ._cron import CronSchedule
 from ._job import Job
 from ._tick import Tick
-from ._values import Length
+from ._values import Duration
 
 __all__ = ["schedule", "sent_tick"]
 
@@ -43,7 +43,7 @@ class _Schedule:
         return self.cron.after(last_run_at) <= now, (self.cron.after(now) - now).total_seconds()
 
 
-def sent_tick(offset: Length = 0) -> Callable[[], Tick]:
+def sent_tick(offset: Duration = 0) -> Callable[[], Tick]:
     """The `tick` for the job of a task: the one that was due when the task was sent. `offset` is as in `Tick.clock`.
 
     From this call on, the process writes the time into a header of each task that it sends. So call it in a module that

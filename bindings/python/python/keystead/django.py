@@ -14,7 +14,7 @@ from . import _log
 from ._client import Client
 from ._errors import KeysteadError
 from ._guard import Guard
-from ._values import Data, Length
+from ._values import Data, Duration
 
 __all__ = ["client", "transaction_lock"]
 
@@ -58,7 +58,7 @@ setting_changed.connect(_follow_override)
 
 
 def transaction_lock(
-    name: Data, *, timeout: Length | None = None, ttl: Length | None = None, using: str | None = None
+    name: Data, *, timeout: Duration | None = None, ttl: Duration | None = None, using: str | None = None
 ) -> Guard:
     """Takes a lock, and holds it until the current transaction of the database `using` has committed or rolled back. So
     the next holder sees what this one wrote. Returns the guard, which the caller need not keep.
