@@ -178,9 +178,11 @@ __attribute__((section(".fini_array.00098"), used)) void (*linger)() = [] { usle
 struct UsedByCallback {
     ~UsedByCallback() {
         if (!client) return;
+        // The item that no callback takes returns to the queue, so polling could miss its removal.
+        Watch removals = client->watch(prefix("late/"), {.no_put = true});
         client->queue("late").enqueue("item");
+        removals.events().next();
         // Callbacks run in order, so the earlier one has had its turn afterwards.
-        while (client->range(prefix("late")).count > 0) std::this_thread::yield();
         std::atomic<bool> ran = false;
         const auto note = [&](auto&&) { ran = true; };
         client->async().get("k").then(note, note);
