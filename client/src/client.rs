@@ -7,11 +7,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use prost::Message;
 
-use crate::channel::{Boxed, Channel, DrivenBy, Rpc};
-use crate::error::Result;
+use crate::background::{Executor, Tasks};
+use crate::channel::{Boxed, Channel, Rpc};
+use crate::error::{Code, Error, Kind, Result};
 use crate::namespace::Namespace;
 use crate::once_slots::Slots;
-use crate::options::{CallOptions, ConnectOptions};
+use crate::options::{CallOptions, ConnectOptions, Pem};
 use crate::process::Process;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
@@ -19,17 +20,18 @@ use crate::wait_queue::deletions::QueueWatches;
 use crate::wait_queue::idle::IdleQueues;
 use crate::watch::stream::StreamHandles;
 
-/// A client of one cluster. Clones are cheap and share the connection.
+/// A client of one cluster. Clones are cheap and share the connections.
 ///
-/// All methods may be called from any number of tasks at once. They need a tokio runtime.
+/// Any number of tasks may call it at once, on any number of Tokio runtimes. Leases, locks, watches and caches run on a
+/// thread of this crate, so a blocked runtime does not affect them. Stop the client with [`Client::shutdown`].
 ///
 /// ```no_run
 /// # async fn tour() -> keystead_client::Result<()> {
 /// use keystead_client::{Client, ConnectOptions};
 ///
 /// let client = Client::connect(ConnectOptions::new(["http://127.0.0.1:2379"])).await?;
-/// client.put("greeting", "hello").await?;
-/// let greeting = client.get("greeting").await?;
+/// client.kv().put("greeting", "hello").await?;
+/// let greeting = client.kv().get("greeting").await?;
 /// assert_eq!(greeting.map(|kv| kv.value), Some("hello".into()));
 /// # Ok(())
 /// # }
@@ -37,8 +39,7 @@ use crate::watch::stream::StreamHandles;
 #[derive(Clone)]
 pub struct Client {
     channel: Channel,
-    /// The options it was created with.
-    connect: Arc<ConnectOptions>,
+    settings: Arc<Settings>,
     namespace: Arc<Namespace>,
     call: CallOptions,
     sessions: Arc<Sessions>,
@@ -46,19 +47,21 @@ pub struct Client {
     queue_watches: Arc<QueueWatches>,
     idle_queues: Arc<IdleQueues>,
     slots: Arc<Slots>,
+    /// For the client of a lock or an election: how often the sessions had been ended when that was created.
+    epoch: Option<u64>,
+}
+
+debug_fields!(Client, |it| endpoints: it.endpoints(), namespace: it.namespace);
+
+/// What a client was created with.
+#[derive(Clone, Debug)]
+pub(crate) struct Settings {
+    pub options: ConnectOptions,
+    pub pem: Pem,
+    pub executor: Option<Executor>,
 }
 
 impl Client {
-    /// Connects to a randomly chosen endpoint, so that many clients spread over the members.
-    ///
-    /// # Errors
-    /// `InvalidArgument`: an endpoint is not valid. `Unavailable`: no endpoint could be reached.
-    pub async fn connect(options: ConnectOptions) -> Result<Client> {
-        let client = Client::lazy(options)?;
-        client.ready().await?;
-        Ok(client)
-    }
-
     /// Connects if there is no connection. Otherwise the next call would do so.
     ///
     /// # Errors
@@ -67,26 +70,28 @@ impl Client {
         self.channel.connect(self.call).await
     }
 
-    /// Creates a client without connecting; the first call connects.
-    ///
-    /// # Errors
-    /// `InvalidArgument`: an endpoint is not valid, or there is none.
-    pub fn lazy(options: ConnectOptions) -> Result<Client> {
+    pub(crate) fn new(settings: Settings) -> Result<Client> {
+        let options = &settings.options;
         if options.endpoints.is_empty() {
             // `from_env` cannot report a profile that is unusable.
             ConnectOptions::try_from_env()?;
         }
-        let channel = Channel::new(&options)?;
+        let channel = Channel::new(
+            options,
+            &settings.pem,
+            Tasks::new(settings.executor.clone()),
+        )?;
         Ok(Client {
             sessions: Arc::new(Sessions::new(channel.clone(), options.call)),
-            watches: Arc::new(StreamHandles::new(&channel, &options)),
+            watches: Arc::new(StreamHandles::new(&channel, options)),
             queue_watches: Arc::default(),
             idle_queues: Arc::default(),
             slots: Arc::default(),
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
             call: options.call,
-            connect: Arc::new(options),
+            settings: Arc::new(settings),
+            epoch: None,
         })
     }
 
@@ -101,15 +106,13 @@ impl Client {
 
     /// Like [`Client::at`], for several endpoints.
     pub(crate) fn among(&self, endpoints: Vec<String>) -> Result<Client> {
-        let connect = ConnectOptions {
-            endpoints,
-            sync_interval: None,
-            ..ConnectOptions::clone(&self.connect)
-        };
+        let mut settings = Settings::clone(&self.settings);
+        settings.options.endpoints = endpoints;
+        settings.options.sync_interval = None;
         Ok(Client {
             namespace: self.namespace.clone(),
             call: self.call,
-            ..Client::lazy(connect)?
+            ..Client::new(settings)?
         })
     }
 
@@ -124,11 +127,12 @@ impl Client {
 
     /// The endpoints in the options that the client was created with.
     pub fn endpoints(&self) -> &[String] {
-        &self.connect.endpoints
+        &self.settings.options.endpoints
     }
 
     /// The same client, restricted to keys below `prefix`. Inside a client with a namespace, the prefix is added to
     /// that namespace.
+    #[must_use = "this returns a new client and does not change the original"]
     pub fn namespace(&self, prefix: impl Into<Bytes>) -> Client {
         Client {
             namespace: Arc::new(self.namespace.inner(prefix.into())),
@@ -137,6 +141,7 @@ impl Client {
     }
 
     /// The same client with another deadline for its calls.
+    #[must_use = "this returns a new client and does not change the original"]
     pub fn with_deadline(&self, deadline: Duration) -> Client {
         self.with_options(CallOptions {
             deadline,
@@ -145,6 +150,7 @@ impl Client {
     }
 
     /// The same client with other options for its calls.
+    #[must_use = "this returns a new client and does not change the original"]
     pub fn with_options(&self, call: CallOptions) -> Client {
         Client {
             call,
@@ -157,9 +163,10 @@ impl Client {
     ///
     /// Make one call at a time, and only calls for keys and transactions: watches, leases and locks need a runtime that
     /// runs all the time. The connection stays open until the runtime is dropped.
+    #[doc(hidden)]
     pub fn for_waiting_thread(self) -> Client {
         Client {
-            channel: self.channel.over(DrivenBy::WaitingThread),
+            channel: self.channel.for_waiting_thread(),
             ..self
         }
     }
@@ -169,28 +176,42 @@ impl Client {
         self.call
     }
 
-    /// Closes all sessions of this client and its clones, including those of locks and registrations, and waits until
-    /// their leases are revoked. Call it before [`Client::close`], so that other clients need not wait for the leases
-    /// to expire. Services are not registered again. An unfinished run of a job is lost, but its lease is left to expire, so
-    /// that its work has time to stop before the next run. Queue items that are being acknowledged or returned are
-    /// settled first, within the client's deadline.
-    ///
-    /// # Errors
-    /// A lease could not be revoked. The client keeps trying until it is closed; otherwise the lease expires.
-    pub async fn end_sessions(&self) -> Result<()> {
-        self.sessions.end().await
+    /// The same client for a lock or an election, which must not be acquired again after [`Client::end_sessions`].
+    pub(crate) fn until_sessions_end(&self) -> Client {
+        Client {
+            epoch: Some(self.sessions.ledger().epoch()),
+            ..self.clone()
+        }
     }
 
-    /// Closes this client and its clones. Later calls and open watches fail with kind `Closed`. Running calls continue,
-    /// and leases of open sessions expire after their TTL: see [`Client::end_sessions`].
-    pub fn close(&self) {
-        self.channel.close();
-        self.watches.close();
+    /// # Errors
+    /// `Closed`: the sessions were ended after [`Client::until_sessions_end`].
+    pub(crate) fn check_epoch(&self) -> Result<()> {
+        if self
+            .epoch
+            .is_none_or(|it| it == self.sessions.ledger().epoch())
+        {
+            return Ok(());
+        }
+        Err(Error::local(
+            Kind::Closed,
+            Code::Cancelled,
+            "the client's sessions were ended",
+        ))
+    }
+
+    pub(crate) fn tasks(&self) -> &Tasks {
+        self.channel.tasks()
+    }
+
+    /// The certificates that it was given in memory.
+    pub(crate) fn pem(&self) -> &Pem {
+        &self.settings.pem
     }
 
     /// The options that the client was created with.
     pub(crate) fn connect_options(&self) -> &ConnectOptions {
-        &self.connect
+        &self.settings.options
     }
 
     /// The channel, for calls with their own options and for streams.
@@ -230,7 +251,7 @@ impl Client {
 
     /// This process, as its locks and registrations describe it.
     pub(crate) fn process(&self) -> Process {
-        Process::current(&self.connect.program)
+        Process::current(&self.settings.options.program)
     }
 
     /// The prefix of all keys.

@@ -58,6 +58,9 @@ impl Client {
         let options = self.connect_options();
         match (&options.credentials, &options.tls.identity) {
             (Some(credentials), _) => format!("the user {:?}", credentials.user),
+            (None, _) if self.pem().identity.is_some() => {
+                "the user of the client certificate".to_owned()
+            }
             (None, Some(identity)) => {
                 let file = keystead_tls::redact(&identity.certificate.to_string_lossy());
                 format!("the user of the certificate {file}")

@@ -156,6 +156,7 @@ impl Outcome {
     ///
     /// # Errors
     /// The writer failed.
+    #[doc(hidden)]
     pub fn tell(self, to: &mut impl fmt::Write, message: &str, endpoint: &str) -> fmt::Result {
         to.write_str(message)?;
         if !endpoint.is_empty() {

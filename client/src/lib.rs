@@ -1,7 +1,7 @@
 //! The Rust client for Keystead and for etcd 3.4 and later.
 //!
-//! A [`Client`] keeps one connection to one of the endpoints and switches to another when it fails. Clones share the
-//! connection. Its methods take and return plain structs.
+//! A [`Client`] connects to one of the endpoints and switches to another when it fails. Clones share its
+//! connections. Its methods take and return plain structs.
 //!
 //! ```
 //! # #[tokio::main] async fn main() -> keystead_client::Result<()> {
@@ -11,7 +11,8 @@
 //! let client = Client::connect(ConnectOptions::from_env()).await?; // or ::new(["https://10.0.0.1:2379", ...])
 //! // This client sees only keys with this prefix.
 //! let client = client.namespace("tour/");
-//! client.put("greeting", "hello").await?;
+//! client.kv().put("greeting", "hello").await?;
+//! client.shutdown().await?;
 //! # Ok(())
 //! # }
 //! ```
@@ -25,8 +26,8 @@
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
 //! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/keys/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
-//! client.put("greeting", "hello").await?;
-//! let greeting = client.get("greeting").await?.expect("it was just written");
+//! client.kv().put("greeting", "hello").await?;
+//! let greeting = client.kv().get("greeting").await?.expect("it was just written");
 //! let page = client.range(Range { limit: 10, ..Range::new(KeyRange::prefix("gree")) }).await?;
 //! assert_eq!(page.kvs, [greeting.clone()]);
 //!
@@ -208,6 +209,28 @@
 //! the current state ([`Notice::Reset`]) or the differences ([`Notice::Diff`]). [`Watcher::lag`] says how far it is
 //! behind.
 //!
+//! # Threads and runtimes
+//!
+//! A plain call runs on the caller's Tokio runtime, over a connection for that runtime. Sessions, locks, registrations,
+//! watches and caches run on the thread `keystead-io`, which all clients of a process share, over another connection.
+//! They continue while the application's runtime is blocked, and after it has ended. A process that hangs therefore
+//! keeps its locks; only a [`Check`] notices that. A forked child must create its own clients.
+//!
+//! [`Client::shutdown`] releases everything. So does a normal exit of the process, within a second.
+//!
+//! # Cargo features
+//!
+//! | feature | default | provides |
+//! |---|---|---|
+//! | `tls` | yes | `https://` endpoints, with rustls and AWS-LC, which needs a C compiler |
+//! | `srv` | yes | `srv://` endpoints |
+//! | `cron` | yes | `Cron` and `Client::cron_job` |
+//! | `serde` | no | `Serialize` and `Deserialize` for [`ConnectOptions`] |
+//! | `testing` | no | `testing::TestServer` |
+//!
+//! An application that enables both `tls` and rustls's feature `ring` must call `CryptoProvider::install_default` for
+//! its own connections.
+//!
 //! # Metrics and logs
 //!
 //! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of watches and
@@ -222,6 +245,8 @@
 //! Keys and values are [`bytes::Bytes`] that share the memory of the response in which they arrived. Copy values that
 //! you keep for long.
 
+#![warn(missing_debug_implementations)]
+
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[cfg(feature = "failpoints")]
 #[macro_use]
@@ -233,45 +258,79 @@ macro_rules! failpoint {
     };
 }
 
-mod auth;
-mod backoff;
-mod cache;
-mod channel;
-mod client;
-mod cluster;
-mod denial;
-mod election;
-mod endpoints;
-mod error;
-mod header;
-mod job;
-mod key_range;
+/// Implements `Debug` with the fields that identify a handle. Values and credentials are left out.
+macro_rules! debug_fields {
+    ($type:ident, |$it:ident| $($name:ident: $value:expr),+) => {
+        impl std::fmt::Debug for $type {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                let $it = self;
+                f.debug_struct(stringify!($type))
+                    $(.field(stringify!($name), &$value))+
+                    .finish_non_exhaustive()
+            }
+        }
+    };
+}
+
+// The order of the groups is that of the client's methods in rustdoc.
+mod connect;
 mod kv;
+mod txn;
+mod watcher;
+
+mod cache;
+mod election;
 mod lease;
 mod lock;
+mod registry;
+mod shutdown;
+
+mod client;
+mod job;
+mod recipes;
+
+mod auth;
+mod cluster;
 mod maintenance;
-pub mod mutex;
+
+mod backoff;
+mod channel;
+mod deadline;
+mod denial;
+mod endpoints;
+mod error;
+mod event_stream;
+mod header;
+mod key_range;
 mod namespace;
 mod once_slots;
+#[cfg(feature = "serde")]
+mod option_text;
 mod options;
 mod platform;
 mod process;
-pub mod profile;
-mod recipes;
-mod registry;
-pub mod relay;
 mod session;
 mod session_state;
 #[cfg(all(test, unix))]
 mod simulation;
 mod status_codes;
 mod telemetry;
+#[cfg(feature = "testing")]
+pub mod testing;
 mod time_limit;
 mod ttl;
-mod txn;
 mod wait_queue;
 mod watch;
-mod watcher;
+
+// For the bindings and the command line.
+#[doc(hidden)]
+pub mod background;
+#[doc(hidden)]
+pub mod mutex;
+#[doc(hidden)]
+pub mod profile;
+#[doc(hidden)]
+pub mod relay;
 
 pub use auth::roles::{Access, Permission, Role, Roles};
 pub use auth::status::AuthStatus;
@@ -282,12 +341,16 @@ pub use cache::{Cache, CacheOptions, CacheView};
 pub use channel::srv::look_up_endpoints;
 pub use client::Client;
 pub use cluster::members::{AddedMember, Member, Members};
+pub use connect::ClientBuilder;
 pub use election::observe::{LeaderEvent, Observer};
 pub use election::{Election, Leadership};
+#[doc(hidden)]
 pub use endpoints::split_endpoints;
 pub use error::{Code, Error, Kind, Outcome, Result};
+pub use event_stream::EventStream;
 pub use header::Header;
 pub use job::Job;
+#[cfg(feature = "cron")]
 pub use job::cron::Cron;
 pub use job::record::JobResult;
 pub use job::run::JobRun;
@@ -297,6 +360,7 @@ pub use key_range::KeyRange;
 pub use keystead_proto::mvccpb::KeyValue;
 #[doc(hidden)]
 pub use keystead_tls::text_file;
+pub use kv::borrowed::Kv;
 pub use kv::compact::Compact;
 pub use kv::delete::{Delete, DeleteResult};
 pub use kv::put::{Put, PutResult};
@@ -320,6 +384,9 @@ pub use maintenance::status::{Downgrade, Status};
 #[doc(hidden)]
 pub use mutex as locks;
 pub use options::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
+#[doc(hidden)]
+pub use platform::process as host_process;
+#[doc(hidden)]
 pub use platform::public::*;
 pub use process::Process;
 pub use recipes::barrier::Barrier;
@@ -330,6 +397,7 @@ pub use recipes::semaphore::Semaphore;
 pub use registry::check::{Check, Probe};
 pub use registry::endpoint::Endpoint;
 pub use registry::entry::{CheckFailure, RegistryEntry};
+#[doc(hidden)]
 pub use registry::host_name;
 pub use registry::location::{BadAddress, Host, Location};
 pub use registry::maintenance::mark::{MaintenanceMark, MaintenanceTarget};

@@ -23,7 +23,12 @@ use crate::text_file;
 ///     ..ConnectOptions::new(["http://10.0.0.1:2379", "http://10.0.0.2:2379", "unix:///run/etcd.sock"])
 /// };
 /// ```
+///
+/// With the feature `serde`, the options can be part of a configuration file. Missing fields have their defaults, and
+/// durations are texts such as `"1500ms"`. Serializing writes the password and omits `telemetry`.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct ConnectOptions {
     /// The endpoints: `https://host:port`, `http://host:port`, `host:port` (http), `:port` (on this host) or
     /// `unix:///path`. `srv://domain` stands for the DNS SRV records `_etcd-client-ssl._tcp.domain` (https) and
@@ -36,6 +41,7 @@ pub struct ConnectOptions {
     /// How often the client replaces `endpoints` with the client URLs from the member list, beginning with the first
     /// call; `None` for never. A list without URLs changes nothing, and if all listed endpoints fail, the configured
     /// ones are tried too.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub sync_interval: Option<Duration>,
     /// The TLS settings for https endpoints.
     pub tls: Tls,
@@ -43,15 +49,19 @@ pub struct ConnectOptions {
     /// whenever a server rejects it.
     pub credentials: Option<Credentials>,
     /// A prefix that is added to all keys in requests and removed from keys in responses.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub namespace: Bytes,
     /// The default options for calls.
     pub call: CallOptions,
     /// How long an endpoint may take to accept a connection and send its first data.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub dial_timeout: Duration,
     /// The minimum time between pings on a connection that is in use but silent. etcd closes connections that ping more
     /// often than every five seconds.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub keepalive_interval: Duration,
     /// How long to wait for any data after a ping before the connection is closed.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub keepalive_timeout: Duration,
     /// Whether calls wait, until their deadline, for a server that does not run yet. Otherwise they fail at once if all
     /// endpoints refuse the first connection. After that, the client always waits for servers to return.
@@ -60,6 +70,7 @@ pub struct ConnectOptions {
     /// the name of the executable file.
     pub program: String,
     /// Receives telemetry events.
+    #[cfg_attr(feature = "serde", serde(skip))]
     pub telemetry: Option<TelemetrySink>,
 }
 
@@ -200,7 +211,7 @@ fn is_true(word: &str) -> bool {
 }
 
 /// TLS settings for https endpoints. The PEM files are read again for every new connection; if that fails, the last
-/// valid ones are used.
+/// valid ones are used. For certificates in memory, see [`ClientBuilder`](crate::ClientBuilder).
 ///
 /// ```
 /// # use keystead_client::{ConnectOptions, Tls};
@@ -210,6 +221,8 @@ fn is_true(word: &str) -> bool {
 /// };
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct Tls {
     /// The certificate authorities for server certificates; `None` for those of the system.
     pub ca: Option<PathBuf>,
@@ -224,6 +237,8 @@ pub struct Tls {
 
 /// A client certificate and its private key.
 #[derive(Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(deny_unknown_fields))]
 pub struct Identity {
     /// The PEM file with the certificate, followed by any intermediate certificates.
     pub certificate: PathBuf,
@@ -242,8 +257,26 @@ impl fmt::Debug for Identity {
     }
 }
 
+/// Certificates in memory, which replace the files of [`Tls`].
+#[derive(Clone, Default)]
+pub(crate) struct Pem {
+    pub ca: Option<Vec<u8>>,
+    /// The certificate and its private key.
+    pub identity: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+impl Pem {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.ca.is_none() && self.identity.is_none()
+    }
+}
+
+debug_fields!(Pem, |it| has_ca: it.ca.is_some(), has_identity: it.identity.is_some());
+
 /// A user and a password.
 #[derive(Clone, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(deny_unknown_fields))]
 pub struct Credentials {
     /// The user.
     pub user: String,
@@ -271,9 +304,12 @@ impl fmt::Debug for Credentials {
 
 /// Options for calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
+#[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct CallOptions {
     /// The time limit for a call, including retries and waits. The default of ten seconds exceeds etcd's own limit of
     /// seven seconds, so that etcd's error arrives first.
+    #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub deadline: Duration,
     /// Let a member without a leader refuse the call immediately instead of waiting for a leader. Applies to streams
     /// too, but not to serializable reads, which need no leader.

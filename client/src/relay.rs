@@ -1,6 +1,7 @@
 //! Makes another program's calls with a client's endpoints, certificates and password, as a proxy or a backup does.
 //! The messages pass unchanged, so the client's namespace does not apply.
 
+use std::fmt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -23,6 +24,8 @@ pub struct Relay {
     channel: Channel,
     options: CallOptions,
 }
+
+debug_fields!(Relay, |it| options: it.options);
 
 impl Relay {
     /// Calls with `token` if there is one, and otherwise as the client's user.
@@ -119,6 +122,8 @@ pub struct RelayedWatch {
     responses: Receiver<WatchResponse>,
 }
 
+debug_fields!(RelayedWatch, |it| endpoint: it.responses.endpoint());
+
 impl RelayedWatch {
     /// Sends a request without waiting. It stays in memory until the server reads it, so the caller must limit the
     /// number of unanswered requests.
@@ -156,6 +161,8 @@ pub struct RelayedChanges {
     batches: Receiver<Batch>,
 }
 
+debug_fields!(RelayedChanges, |it| endpoint: it.batches.endpoint());
+
 impl RelayedChanges {
     /// The next batch; `None` when the server has ended the stream. No batch is lost when the future is dropped.
     ///
@@ -173,6 +180,12 @@ impl RelayedChanges {
 
 /// The endpoint that a stream is connected to.
 pub struct StreamEndpoint<'a, A>(&'a Receiver<A>);
+
+impl<A> fmt::Debug for StreamEndpoint<'_, A> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.0.endpoint())
+    }
+}
 
 impl<A> StreamEndpoint<'_, A> {
     /// Whether the client's calls still use the stream's connection. If so, all calls since the stream was opened have

@@ -9,7 +9,8 @@ use crate::error::{Kind, Outcome};
 use crate::session_state::SessionState;
 
 /// Receives telemetry events. The methods are called synchronously on the task that caused the event, so they must not
-/// block, panic or call the client. The default implementations do nothing.
+/// block, panic or call the client. That task may be on the thread that renews all leases. The default implementations
+/// do nothing.
 ///
 /// ```
 /// # use std::sync::atomic::{AtomicU64, Ordering};

@@ -83,7 +83,10 @@ impl BlockingRuntime {
             State::New => {
                 let started = SmallRuntime::start();
                 if started.is_some() {
-                    inbox.tokio.spawn(close_when_idle(Arc::downgrade(self)));
+                    inbox
+                        .executor
+                        .runtime()
+                        .spawn(close_when_idle(Arc::downgrade(self)));
                 } else {
                     // There are no free descriptors. Try again later.
                     shared.state = State::New;

@@ -31,13 +31,11 @@ impl Client {
     /// See [`client::Client::connect`].
     pub fn open(options: ConnectOptions, eagerly: bool) -> Call<Client> {
         Call::new(async move {
-            let client = if eagerly {
-                client::Client::connect(options.clone()).await?
-            } else {
-                client::Client::lazy(options.clone())?
-            };
             let opened = Client::new(options);
-            opened.0.origin.put(client)?;
+            let client = opened.0.origin.get()?;
+            if eagerly {
+                client.ready().await?;
+            }
             Ok(opened)
         })
     }
@@ -111,9 +109,8 @@ impl Client {
         };
         let (namespace, call) = (self.0.namespace.clone(), self.0.call);
         Call::new(async move {
-            let client = client::Client::lazy(options.clone())?;
             let there = Client::new(options);
-            there.0.origin.put(client)?;
+            there.0.origin.get()?;
             Ok(there.view(namespace, call))
         })
     }
@@ -134,7 +131,7 @@ impl Client {
             let cached = origin.cached.load_full();
             if let Some(client) = cached.as_ref().and_then(|cached| cached.get()) {
                 // A lease that could not be revoked expires.
-                let _ = tokio::time::timeout(REVOKE_TIMEOUT, client.end_sessions()).await;
+                let _ = tokio::time::timeout(REVOKE_TIMEOUT, client.shutdown()).await;
                 client.close();
             }
             origin.blocking.with(|runtime| runtime.close());

@@ -33,7 +33,7 @@ pub fn keep_values_while(exiting: fn() -> bool) {
     KEEPS_VALUES.get_or_init(|| exiting);
 }
 
-pub(crate) fn keeps_values() -> bool {
+fn keeps_values() -> bool {
     KEEPS_VALUES.get().is_some_and(|exiting| exiting())
 }
 

@@ -4,30 +4,25 @@
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Once, Weak};
+use std::sync::{Arc, Once};
 use std::task::{Context, Poll};
-use std::thread::JoinHandle;
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::task::AtomicWaker;
-use keystead_client as client;
+use keystead_client::background::{Executor, IoRuntime, IoThread};
 use keystead_client::mutex::{Condvar, Mutex};
-use tokio::runtime::{Builder, Handle, Runtime as Tokio};
+use tokio::runtime::Builder;
 
 use crate::error::{Error, Result};
-use crate::fork::{OnePerProcess, ProcessLocal};
+use crate::fork::OnePerProcess;
 use crate::notifier::Notifier;
 use crate::platform::{self, without_signals};
 use crate::task::Task;
 
-/// How long the runtime may take to revoke the clients' leases when the process exits.
-const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// How long the exit waits for the threads of DNS lookups. Idle ones end at once; if the exit overtakes them, a leak checker reports
-/// the resolver's memory.
-const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
+/// How long the end of the runtime waits for threads that run their requests themselves.
+const LEAVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 static CURRENT: OnePerProcess<Current> = OnePerProcess::new();
 /// The number of I/O threads that the next runtime starts with.
@@ -113,13 +108,11 @@ pub(crate) fn current() -> Result<Arc<Inbox>> {
 
 /// The calls that were submitted but not yet started, and the waker of the resident task.
 pub(crate) struct Inbox {
-    pub(crate) tokio: Handle,
+    pub(crate) executor: Executor,
     submitted: Mutex<Submitted>,
     /// Notified after the end when a [`WaitingThread`] has gone.
     thread_left: Condvar,
     waker: AtomicWaker,
-    /// The clients whose sessions end with the runtime. Adding a client removes the dropped ones.
-    clients: Mutex<Vec<Weak<ProcessLocal<client::Client>>>>,
 }
 
 #[derive(Default)]
@@ -184,70 +177,38 @@ impl Inbox {
         let mut submitted = self.submitted.lock();
         (std::mem::take(&mut submitted.calls), submitted.ended)
     }
-
-    /// Ends the client's sessions when the runtime ends, unless the client was dropped before.
-    pub(crate) fn remember(&self, client: &Arc<ProcessLocal<client::Client>>) {
-        let mut clients = self.clients.lock();
-        clients.retain(|client| client.strong_count() > 0);
-        clients.push(Arc::downgrade(client));
-    }
-
-    /// The clients whose sessions have not ended.
-    fn take_clients(&self) -> Vec<Arc<ProcessLocal<client::Client>>> {
-        let clients = std::mem::take(&mut *self.clients.lock());
-        clients.iter().filter_map(Weak::upgrade).collect()
-    }
-}
-
-/// Revokes the leases of all clients.
-async fn revoke_leases(clients: Vec<Arc<ProcessLocal<client::Client>>>) {
-    let ends = clients.iter().map(|client| async move {
-        if let Some(client) = client.get() {
-            // A lease that could not be revoked expires.
-            let _ = client.end_sessions().await;
-        }
-    });
-    let all: FuturesUnordered<_> = ends.collect();
-    let _ = tokio::time::timeout(REVOKE_TIMEOUT, all.collect::<Vec<()>>()).await;
 }
 
 struct Runtime {
     inbox: Arc<Inbox>,
-    thread: Mutex<Option<JoinHandle<()>>>,
+    thread: Mutex<Option<IoThread>>,
 }
 
 impl Runtime {
     fn start(threads: usize) -> Result<Runtime> {
-        let tokio = match threads {
+        let builder = match threads {
             1 => Builder::new_current_thread(),
             _ => {
                 let mut builder = Builder::new_multi_thread();
                 builder.worker_threads(threads);
                 builder
             }
-        }
-        .enable_all()
-        .thread_name("keystead-io")
-        .build()
-        .map_err(|error| Error::no_runtime(&error))?;
+        };
+        let runtime = IoRuntime::new(builder).map_err(|error| Error::no_runtime(&error))?;
         let inbox = Arc::new(Inbox {
-            tokio: tokio.handle().clone(),
+            executor: runtime.executor(),
             submitted: Mutex::default(),
             thread_left: Condvar::default(),
             waker: AtomicWaker::new(),
-            clients: Mutex::default(),
         });
         let resident = Resident {
             inbox: inbox.clone(),
             running: FuturesUnordered::new(),
             to_wake: Vec::new(),
         };
-        let thread = without_signals(|| {
-            std::thread::Builder::new()
-                .name("keystead-io".into())
-                .spawn(move || run(tokio, resident))
-        })
-        .map_err(|error| Error::no_runtime(&error))?;
+        let thread = runtime
+            .start(resident)
+            .map_err(|error| Error::no_runtime(&error))?;
         Ok(Runtime {
             inbox,
             thread: Mutex::new(Some(thread)),
@@ -258,13 +219,13 @@ impl Runtime {
         self.inbox.submitted.lock().ended = true;
         self.inbox.waker.wake();
         if let Some(thread) = self.thread.lock().take() {
-            let _ = thread.join();
+            thread.join();
         }
         // Threads that run their requests themselves notice the end within a tick.
         let submitted = self.inbox.submitted.lock();
         let is_waited_for = |submitted: &mut Submitted| submitted.waiting_threads > 0;
         let left = &self.inbox.thread_left;
-        drop(left.wait_while_for(submitted, is_waited_for, REVOKE_TIMEOUT));
+        drop(left.wait_while_for(submitted, is_waited_for, LEAVE_TIMEOUT));
     }
 }
 
@@ -281,7 +242,7 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
 /// Calls `step` after each `pause` until it returns false or the runtime ends. It runs on the I/O thread and must not block.
 pub fn repeat(pause: Duration, mut step: impl FnMut() -> bool + Send + 'static) {
     let Ok(inbox) = current() else { return };
-    inbox.tokio.spawn(async move {
+    inbox.executor.runtime().spawn(async move {
         loop {
             tokio::time::sleep(pause).await;
             if !step() {
@@ -291,13 +252,7 @@ pub fn repeat(pause: Duration, mut step: impl FnMut() -> bool + Send + 'static) 
     });
 }
 
-/// Runs the I/O thread.
-fn run(tokio: Tokio, resident: Resident) {
-    tokio.block_on(async { revoke_leases(resident.await).await });
-    tokio.shutdown_timeout(LOOKUP_TIMEOUT);
-}
-
-/// The task that polls every running call. When the runtime ends, it fails the remaining calls and returns the clients.
+/// The task that polls every running call. When the runtime ends, it fails the remaining calls.
 struct Resident {
     inbox: Arc<Inbox>,
     running: FuturesUnordered<Pin<Box<dyn Task>>>,
@@ -306,7 +261,7 @@ struct Resident {
 }
 
 impl Future for Resident {
-    type Output = Vec<Arc<ProcessLocal<client::Client>>>;
+    type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let this = &mut *self;
@@ -322,8 +277,6 @@ impl Future for Resident {
                 Poll::Ready(None) | Poll::Pending => break false,
             }
         };
-        // A release that is under way may be the last to hold its client, whose leases must still be revoked.
-        let clients = ended.then(|| this.inbox.take_clients());
         if ended {
             for call in std::mem::take(&mut this.running) {
                 this.to_wake.extend(call.fail(Error::closed()));
@@ -332,6 +285,10 @@ impl Future for Resident {
         for notifier in this.to_wake.drain(..) {
             notifier.notify();
         }
-        clients.map_or(Poll::Pending, Poll::Ready)
+        if ended {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
     }
 }

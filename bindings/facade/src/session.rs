@@ -16,8 +16,6 @@ use crate::fork::ProcessLocal;
 /// A lease that the client keeps alive until the session is closed or its last clone is dropped.
 #[derive(Clone)]
 pub struct Session {
-    /// Keeps the client alive, which ends the session when the process exits.
-    _client: Client,
     lease: i64,
     ttl: Duration,
     inner: Arc<ProcessLocal<client::Session>>,
@@ -26,11 +24,9 @@ pub struct Session {
 impl Client {
     /// Grants a lease of `ttl` and keeps it alive.
     pub fn session(&self, ttl: Duration) -> Call<Session> {
-        let this = self.clone();
         self.call(move |client| async move {
             let session = client.session(ttl).await?;
             Ok(Session {
-                _client: this,
                 lease: session.lease(),
                 ttl: session.ttl(),
                 inner: Arc::new(ProcessLocal::new(session)),

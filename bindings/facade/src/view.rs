@@ -10,7 +10,7 @@ use keystead_client::{CallOptions, ConnectOptions};
 
 use crate::blocking::BlockingRuntime;
 use crate::error::{Error, Result};
-use crate::fork::{self, OnePerProcess, ProcessLocal};
+use crate::fork::{OnePerProcess, ProcessLocal};
 use crate::runtime;
 
 /// A client with its own namespace and call options.
@@ -60,28 +60,15 @@ impl View {
 }
 
 impl Origin {
-    fn get(&self) -> Result<client::Client> {
+    pub(crate) fn get(&self) -> Result<client::Client> {
         if let Some(client) = self.cached.load().as_ref().and_then(|cached| cached.get()) {
             return Ok(client.clone());
         }
-        let client = client::Client::lazy(self.options.clone())?;
-        self.put(client.clone())?;
+        let executor = runtime::current()?.executor.clone();
+        let builder = client::Client::builder(self.options.clone());
+        let client = builder.executor(executor).lazy()?;
+        self.cached
+            .store(Some(Arc::new(ProcessLocal::new(client.clone()))));
         Ok(client)
-    }
-
-    pub(crate) fn put(&self, client: client::Client) -> Result<()> {
-        let cached = Arc::new(ProcessLocal::new(client));
-        runtime::current()?.remember(&cached);
-        self.cached.store(Some(cached));
-        Ok(())
-    }
-}
-
-impl Drop for Origin {
-    fn drop(&mut self) {
-        // The runtime, which revokes the client's leases, has only a weak reference.
-        if fork::keeps_values() {
-            std::mem::forget(self.cached.swap(None));
-        }
     }
 }

@@ -151,7 +151,7 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
     let lock = locks.iter().filter(|lock| lock.name == name.as_bytes());
     let mut handovers = Vec::new();
     for holder in lock.clone().flat_map(|lock| &lock.holders) {
-        if let Some(handover) = client.take_away(holder, grace).await? {
+        if let Some(handover) = client.force_release(holder, grace).await? {
             let time = keystead_duration::format(handover.grace());
             let holder = text(describe(holder).as_bytes(), false);
             let fields = json!({"holder": holder, "grace_seconds": handover.grace().as_secs_f64()});

@@ -57,6 +57,7 @@ pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
         .enable_all()
         .build()
         .map_err(|error| CommandError::new(Exit::Error, error.to_string()))?;
+    keystead_client::background::use_runtime_of_this_thread();
     let done = runtime.block_on(command);
     crate::error_output::drain();
     done

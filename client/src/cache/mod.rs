@@ -21,11 +21,12 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::task::AbortHandle;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{timeout, timeout_at};
 use tonic::Code;
 
 use crate::channel::Effect;
 use crate::client::Client;
+use crate::deadline;
 use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::watch::Watch;
@@ -44,6 +45,7 @@ const PROGRESS_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which keys to cache, and the size limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[must_use = "options do nothing until they are passed to `cache_with`"]
 pub struct CacheOptions {
     /// The keys to cache.
     pub keys: KeyRange,
@@ -89,7 +91,10 @@ impl CacheOptions {
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "dropping the last clone ends the cache"]
 pub struct Cache(Arc<Inner>);
+
+debug_fields!(Cache, |it| keys: it.keys(), lag: it.lag());
 
 struct Inner {
     client: Client,
@@ -143,7 +148,7 @@ impl Client {
         let reflector = Reflector::new(self.watch_dedicated(watch).await?, max_bytes);
         let cache = Cache(Arc::new(Inner {
             client: self.clone(),
-            task: tokio::spawn(reflector.clone().run()).abort_handle(),
+            task: self.tasks().spawn(reflector.clone().run()).abort_handle(),
             read_index: ReadIndex::default(),
             reflector,
         }));
@@ -300,7 +305,7 @@ impl Cache {
 
     /// Runs `wait` within the client's deadline.
     async fn with_deadline<T>(&self, wait: impl Future<Output = Result<T>>) -> Result<T> {
-        let deadline = Instant::now() + self.0.client.call_options().deadline;
+        let deadline = deadline::after(self.0.client.call_options().deadline);
         timeout_at(deadline, wait).await.unwrap_or_else(|_| {
             let interruption = self.0.reflector.contents().interruption();
             let late = || Error::new(self.0.client.channel().timeout_failure(), Effect::Read, "");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tonic::Code;
 
 use super::contents::{Contents, Keys, detached_copy};
+use crate::channel::closed;
 use crate::error::{Error, Kind, Result, is_refusal};
 use crate::watch::notice::{Event, Notice, ResetCause};
 use crate::watcher::Watcher;
@@ -23,6 +24,15 @@ struct Incomplete {
     state: Keys,
     events: Vec<Event>,
     events_bytes: usize,
+}
+
+/// Ends the cache with its task, so that it never serves keys that nothing updates.
+struct Running(Arc<Reflector>);
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.0.contents.end(closed());
+    }
 }
 
 impl Reflector {
@@ -43,8 +53,13 @@ impl Reflector {
         &self.contents
     }
 
-    /// Runs until the watch ends or the keys exceed the size limit.
-    pub(super) async fn run(self: Arc<Self>) {
+    /// Runs until the watch ends or the keys exceed the size limit. Dropping the future ends the cache.
+    pub(super) fn run(self: Arc<Self>) -> impl Future<Output = ()> {
+        let running = Running(self);
+        async move { running.0.follow().await }
+    }
+
+    async fn follow(&self) {
         let mut incomplete = Incomplete::default();
         let error = loop {
             let applied = match self.watcher.next().await {

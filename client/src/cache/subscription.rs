@@ -31,10 +31,13 @@ pub enum CacheNotice {
 
 /// The changes of a cache. It keeps the cache alive; dropping it ends the subscription. Several tasks may call its
 /// methods; each notice goes to one of them.
+#[must_use = "dropping it ends the subscription"]
 pub struct Subscription {
     cache: Cache,
     inbox: Arc<Inbox>,
 }
+
+debug_fields!(Subscription, |it| cache: it.cache);
 
 /// The queued changes of one subscriber.
 #[derive(Default)]

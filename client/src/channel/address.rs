@@ -34,8 +34,21 @@ pub(super) enum Target {
 /// etcd's port for clients.
 const DEFAULT_PORT: u16 = 2379;
 const LOCALHOST: &str = "127.0.0.1";
+pub(super) const NEEDS_TLS: &str = "https needs the Cargo feature `tls` of keystead-client";
 
 impl Address {
+    /// # Errors
+    /// `InvalidArgument`: this build cannot connect to the endpoint.
+    pub(super) fn check_supported(&self) -> Result<()> {
+        if self.scheme() == Scheme::HTTPS && !cfg!(feature = "tls") {
+            return Err(Error::invalid(format!(
+                "endpoint {:?}: {NEEDS_TLS}",
+                self.name
+            )));
+        }
+        Ok(())
+    }
+
     /// Parses `https://host:port`, `http://host:port`, `host:port`, `:port` or `unix:///path`. A path after the port is
     /// ignored, as in Go's client, because the URLs of proxies have one.
     ///

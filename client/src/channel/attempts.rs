@@ -56,10 +56,12 @@ impl Channel {
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         loop {
-            let paused = (last.number == 0).then(|| self.balancer.connection_during_pause());
+            let driven_by = self.driven_by();
+            let paused =
+                (last.number == 0).then(|| self.balancer.connection_during_pause(driven_by));
             let connection = match paused.flatten() {
                 Some(connection) => connection,
-                None => self.balancer.connection(self.driven_by).await?,
+                None => self.balancer.connection(driven_by).await?,
             };
             last.reads_before = connection.reads();
             last.connection = Some(connection.clone());

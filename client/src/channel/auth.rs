@@ -17,6 +17,8 @@ pub(super) struct Auth {
     issuer: Mutex<Weak<Connection>>,
     /// Held while a call requests a token; other calls wait for its result.
     pub(super) renewal: tokio::sync::Mutex<()>,
+    /// The same for background tasks, which must not wait for a call on a blocked runtime.
+    pub(super) background_renewal: tokio::sync::Mutex<()>,
 }
 
 /// A token, or the fact that the server has authentication disabled.
@@ -35,6 +37,7 @@ impl Auth {
             token: Mutex::new(None),
             issuer: Mutex::new(Weak::new()),
             renewal: tokio::sync::Mutex::new(()),
+            background_renewal: tokio::sync::Mutex::new(()),
         }
     }
 

@@ -136,7 +136,7 @@ pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io:
             let register = || RegisteredDescriptor::new(&descriptor);
             if *encrypted {
                 let wrapped = encryption.wrap(host, socket).await;
-                Ok(Dialled::new(wrapped.map_err(not_encrypted)?, register()))
+                Ok(Dialled::new(wrapped?, register()))
             } else {
                 Ok(Dialled::new(socket, register()))
             }
@@ -178,27 +178,6 @@ async fn handshake(
     driver.report_to(sink, address.name());
     tokio::spawn(driver);
     Ok(Connection::new(requests, activity, address, user_agent))
-}
-
-/// The error for a failed TLS handshake. Ports without TLS answer it with text or close the connection.
-fn not_encrypted(error: io::Error) -> io::Error {
-    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
-    if keystead_tls::is_plain_text(&error) {
-        io::Error::other("this port speaks plain text; use http://")
-    } else if [
-        BrokenPipe,
-        ConnectionAborted,
-        ConnectionReset,
-        UnexpectedEof,
-    ]
-    .contains(&error.kind())
-    {
-        io::Error::other(
-            "the server ended the TLS handshake: the port may need http://, or be a peer port (clients use another, 2379 by default)",
-        )
-    } else {
-        error
-    }
 }
 
 /// The error for a port that serves something else. Keystead closes a client's connection to the peer port, etcd answers it

@@ -8,13 +8,15 @@ use super::address::Address;
 use super::dial::open_socket;
 use super::tls::Encryption;
 use crate::error::Result;
-use crate::options::Tls;
+use crate::options::{Pem, Tls};
 
 /// Opens sockets to one endpoint, with a client's certificates. The caller speaks HTTP/1.1 on them.
 pub struct HttpDialler {
     address: Address,
     encryption: Encryption,
 }
+
+debug_fields!(HttpDialler, |it| host: it.host());
 
 impl HttpDialler {
     /// Creates a dialler without connecting.
@@ -24,7 +26,7 @@ impl HttpDialler {
     pub fn new(endpoint: &str, tls: Tls) -> Result<HttpDialler> {
         Ok(HttpDialler {
             address: Address::parse(endpoint)?,
-            encryption: Encryption::new(tls, "http/1.1"),
+            encryption: Encryption::new(tls, &Pem::default(), "http/1.1")?,
         })
     }
 

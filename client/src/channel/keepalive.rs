@@ -48,7 +48,7 @@ impl PingBackoff {
     }
 
     fn stretch(&self, interval: Duration) -> Duration {
-        interval * (1 << self.0.load(Ordering::Relaxed))
+        interval.saturating_mul(1 << self.0.load(Ordering::Relaxed))
     }
 }
 

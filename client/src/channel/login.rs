@@ -69,8 +69,11 @@ impl Channel {
             return Ok(with(token));
         }
         // A waiting thread does not take this lock, because it may be held up in the middle of a call.
-        let _renewal = match self.driven_by {
-            DrivenBy::Runtime => Some(auth.renewal.lock().await),
+        let _renewal = match self.driven_by() {
+            it if Some(it) == self.balancer.background() => {
+                Some(auth.background_renewal.lock().await)
+            }
+            DrivenBy::Runtime(_) => Some(auth.renewal.lock().await),
             DrivenBy::WaitingThread => None,
         };
         if let Some(token) = auth.token() {

@@ -33,6 +33,7 @@ mod socket;
 pub mod srv;
 mod stream;
 mod sync;
+#[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;
 
 use std::pin::Pin;
@@ -49,8 +50,8 @@ pub(crate) use address::Address;
 use attempts::Attempt;
 use auth::Auth;
 pub use balancer::Pacer;
-use balancer::{Balancer, Configured};
-pub(crate) use balancer::{DrivenBy, attempt_budget};
+pub(crate) use balancer::attempt_budget;
+use balancer::{Balancer, Configured, DrivenBy};
 use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
@@ -64,8 +65,10 @@ pub(crate) use stream::{Receiver, Sender};
 use sync::MemberSync;
 use tls::Encryption;
 
+use crate::background::Tasks;
+use crate::deadline;
 use crate::error::{Error, Result};
-use crate::options::{CallOptions, ConnectOptions};
+use crate::options::{CallOptions, ConnectOptions, Pem};
 use crate::telemetry::{Call, Failed, Sink};
 
 /// A client's access to a cluster. Clones share the same connections.
@@ -73,7 +76,7 @@ use crate::telemetry::{Call, Failed, Sink};
 pub(crate) struct Channel {
     balancer: Arc<Balancer>,
     /// Selects the connection for calls with a single response.
-    driven_by: DrivenBy,
+    is_for_waiting_thread: bool,
     /// Set when the client has a user and password.
     auth: Option<Arc<Auth>>,
     /// Another program's token, which is sent in place of the user's and never renewed.
@@ -102,7 +105,7 @@ impl Channel {
     ///
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
-    pub(crate) fn new(options: &ConnectOptions) -> Result<Channel> {
+    pub(crate) fn new(options: &ConnectOptions, pem: &Pem, tasks: Tasks) -> Result<Channel> {
         let mut configured = Configured {
             addresses: Vec::new(),
             services: Vec::new(),
@@ -118,7 +121,11 @@ impl Channel {
         if configured.addresses.is_empty() && configured.services.is_empty() {
             return Err(Error::invalid("a client needs at least one endpoint"));
         }
-        warn_of_plain_text(options);
+        configured
+            .addresses
+            .iter()
+            .try_for_each(Address::check_supported)?;
+        warn_of_plain_text(options, pem);
         let keepalive = Keepalive {
             interval: options.keepalive_interval,
             timeout: options.keepalive_timeout,
@@ -127,17 +134,17 @@ impl Channel {
             limit: options.dial_timeout,
             keepalive,
             ping_backoff: PingBackoff::default(),
-            encryption: Encryption::new(options.tls.clone(), "h2"),
+            encryption: Encryption::new(options.tls.clone(), pem, "h2")?,
             sink: options.telemetry.clone(),
             user_agent: connection::user_agent(&options.program),
         };
-        let balancer = Balancer::new(configured, dialler);
+        let balancer = Balancer::new(configured, dialler, tasks);
         let auth = options.credentials.clone().map(Auth::new);
         let member_sync = options.sync_interval;
         let member_sync = member_sync.map(|interval| MemberSync::new(interval, options.call));
         Ok(Channel {
             balancer: Arc::new(balancer),
-            driven_by: DrivenBy::Runtime,
+            is_for_waiting_thread: false,
             auth: auth.map(Arc::new),
             relayed_token: None,
             member_sync: member_sync.map(Arc::new),
@@ -145,9 +152,35 @@ impl Channel {
         })
     }
 
-    /// The same channel over the connection that `driven_by` names.
-    pub(crate) fn over(self, driven_by: DrivenBy) -> Channel {
-        Channel { driven_by, ..self }
+    /// The same channel over the connection of a waiting thread.
+    pub(crate) fn for_waiting_thread(self) -> Channel {
+        Channel {
+            is_for_waiting_thread: true,
+            ..self
+        }
+    }
+
+    fn driven_by(&self) -> DrivenBy {
+        match self.is_for_waiting_thread {
+            true => DrivenBy::WaitingThread,
+            false => DrivenBy::current_runtime(),
+        }
+    }
+
+    /// The client's background tasks.
+    pub(crate) fn tasks(&self) -> &Tasks {
+        &self.balancer.tasks
+    }
+
+    /// Checks that the caller may start new work.
+    ///
+    /// # Errors
+    /// `Closed`: the client is shutting down.
+    pub(crate) fn admit(&self) -> Result<()> {
+        self.tasks()
+            .admits_caller()
+            .then_some(())
+            .ok_or_else(closed)
     }
 
     /// The same channel with another program's token in place of the client's user.
@@ -173,12 +206,9 @@ impl Channel {
         Ok(self.balancer.names())
     }
 
-    /// Starts background tasks. This happens at the first call, because only then is a runtime certain to exist. The
-    /// runtime of a waiting thread stands still between calls, so no task starts there.
+    /// Starts the member sync, at the first call.
     fn start_tasks(&self) {
-        if self.driven_by == DrivenBy::Runtime
-            && let Some(member_sync) = &self.member_sync
-        {
+        if let Some(member_sync) = &self.member_sync {
             member_sync.start(self);
         }
     }
@@ -193,7 +223,7 @@ impl Channel {
 
     async fn first_connection(&self, options: CallOptions) -> Result<()> {
         self.start_tasks();
-        let deadline = Instant::now() + options.deadline;
+        let deadline = deadline::after(options.deadline);
         let connected = timeout_at(deadline, self.balancer.first_connection()).await;
         let failure = match connected {
             Ok(Ok(_)) => return Ok(()),
@@ -263,7 +293,7 @@ impl Channel {
         let begin = Instant::now();
         let span = tracing::debug_span!("call", rpc = path);
         let mut last = Attempt::default();
-        let deadline = begin + exchange.options.deadline;
+        let deadline = begin + deadline::capped(exchange.options.deadline);
         let answered = self.answered(exchange, deadline, accept, &mut last);
         let answer = answered.instrument(span).await;
         if let Some(sink) = &self.sink {
@@ -288,6 +318,7 @@ impl Channel {
         accept: Accept<'_>,
         last: &mut Attempt,
     ) -> Result<()> {
+        self.admit()?;
         let effect = exchange.effect;
         let request = exchange
             .request
@@ -332,6 +363,7 @@ impl Channel {
         options: CallOptions,
     ) -> Boxed<'_, Result<(RawStream, Origin)>> {
         Box::pin(async move {
+            self.admit()?;
             let opened = self.opened(path, options).await;
             opened.map_err(|failure| Error::new(failure, effect, ""))
         })
@@ -343,7 +375,7 @@ impl Channel {
         options: CallOptions,
     ) -> Result<(RawStream, Origin), Failure> {
         self.start_tasks();
-        let deadline = Instant::now() + options.deadline;
+        let deadline = deadline::after(options.deadline);
         let mut login = Attempt::default();
         let opened = timeout_at(deadline, async {
             let token = self.token(&mut login).await?;
@@ -395,6 +427,10 @@ impl Channel {
         self.balancer.close();
     }
 
+    pub(crate) fn is_closed(&self) -> bool {
+        self.balancer.is_closed()
+    }
+
     /// The failure of a call whose deadline passed before it was sent: the latest connection failure, if there is one.
     pub(crate) fn timeout_failure(&self) -> Failure {
         let unreachable = self.balancer.last_failure();
@@ -402,9 +438,14 @@ impl Channel {
     }
 }
 
+/// The error of a client that was closed.
+pub(crate) fn closed() -> Error {
+    Error::new(Failure::Closed, Effect::Read, "")
+}
+
 /// Warns of an endpoint without a scheme in options with TLS files. It means `http://`, so the files are not used.
-fn warn_of_plain_text(options: &ConnectOptions) {
-    let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some();
+fn warn_of_plain_text(options: &ConnectOptions, pem: &Pem) {
+    let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some() || !pem.is_empty();
     let is_bare = |it: &&String| !it.contains("://") && !it.starts_with("unix:");
     if let Some(endpoint) = options.endpoints.iter().find(is_bare).filter(|_| has_tls) {
         tracing::warn!(

@@ -4,6 +4,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+#[cfg(feature = "srv")]
 use keystead_lookup::Dns;
 use tokio::time::timeout;
 
@@ -47,9 +48,12 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
 }
 
 /// etcd's service names for client ports, with the scheme of each.
+#[cfg(feature = "srv")]
 const SERVICES: [(&str, &str); 2] = [("etcd-client-ssl", "https"), ("etcd-client", "http")];
 /// The most endpoints taken from DNS. No cluster has this many members.
+#[cfg(feature = "srv")]
 const MAX_TARGETS: usize = 64;
+const NEEDS_SRV: &str = "srv:// needs the Cargo feature `srv` of keystead-client";
 
 impl Srv {
     /// Returns `None` for endpoints of another kind.
@@ -69,6 +73,9 @@ impl Srv {
             let message = format!("endpoint {name:?}: must be srv://domain or srv://domain/name");
             return Err(Error::invalid(message));
         }
+        if !cfg!(feature = "srv") {
+            return Err(Error::invalid(format!("endpoint {name:?}: {NEEDS_SRV}")));
+        }
         Ok(Some(Srv {
             name: name.to_owned(),
             domain: domain.to_owned(),
@@ -77,6 +84,7 @@ impl Srv {
     }
 
     /// The names to look up, with the scheme of the endpoints they lead to.
+    #[cfg(feature = "srv")]
     fn queries(&self) -> [(String, &'static str); 2] {
         SERVICES.map(|(service, scheme)| {
             let dash = if self.suffix.is_empty() { "" } else { "-" };
@@ -99,6 +107,12 @@ impl Srv {
         found.map_err(|message| format!("{message} ({})", self.name))
     }
 
+    #[cfg(not(feature = "srv"))]
+    async fn resolve(&self, _: &[SocketAddr]) -> Result<Vec<Address>, String> {
+        Err(NEEDS_SRV.to_owned())
+    }
+
+    #[cfg(feature = "srv")]
     async fn resolve(&self, nameservers: &[SocketAddr]) -> Result<Vec<Address>, String> {
         // Reads the system's configuration every time, because it may change while the process runs.
         let dns = Dns::new(nameservers)?;
@@ -120,6 +134,7 @@ impl Srv {
     }
 }
 
+#[cfg(feature = "srv")]
 fn addresses(targets: Vec<(String, u16)>, scheme: &'static str) -> impl Iterator<Item = Address> {
     targets.into_iter().filter_map(move |(host, port)| {
         let host = host.trim_end_matches('.');

@@ -36,12 +36,14 @@ impl MemberSync {
             return;
         }
         let (interval, options) = (self.interval, self.options);
+        let tasks = channel.tasks();
         // Without `member_sync`, because the task would otherwise keep itself alive.
         let channel = Channel {
             member_sync: None,
+            is_for_waiting_thread: false,
             ..channel.clone()
         };
-        let running = tokio::spawn(async move {
+        let running = tasks.spawn(async move {
             let mut was_failing = false;
             while !channel.balancer.is_closed() {
                 let failure = sync(&channel, &options).await.err();

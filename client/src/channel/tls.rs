@@ -14,8 +14,9 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
+use crate::error::{Error, Result};
 use crate::mutex::Mutex;
-use crate::options::Tls;
+use crate::options::{Pem, Tls};
 
 /// Wraps sockets in TLS.
 pub(super) struct Encryption {
@@ -27,12 +28,23 @@ pub(super) struct Encryption {
 }
 
 impl Encryption {
-    pub(super) fn new(options: Tls, alpn: &'static str) -> Encryption {
-        Encryption {
+    /// # Errors
+    /// `InvalidArgument`: `pem` is not valid. Unlike a file, it cannot be corrected later.
+    pub(super) fn new(options: Tls, pem: &Pem, alpn: &'static str) -> Result<Encryption> {
+        let from_memory = || {
+            Connector::with_pem(
+                connector_settings(&options, alpn),
+                pem.ca.clone(),
+                pem.identity.clone(),
+            )
+        };
+        let connector = (!pem.is_empty()).then(from_memory).transpose();
+        let connector = connector.map_err(|error| Error::invalid(error.to_string()))?;
+        Ok(Encryption {
             options,
             alpn,
-            connector: Mutex::new(None),
-        }
+            connector: Mutex::new(connector.map(Arc::new)),
+        })
     }
 
     /// Performs the TLS handshake with the server at `host` and verifies its certificate.
@@ -46,7 +58,8 @@ impl Encryption {
         socket: TcpStream,
     ) -> io::Result<ClientStream<SingleWrites>> {
         let socket = SingleWrites(socket);
-        self.connector().await?.connect(host, socket).await
+        let wrapped = self.connector().await?.connect(host, socket).await;
+        wrapped.map_err(not_encrypted)
     }
 
     async fn connector(&self) -> io::Result<Arc<Connector>> {
@@ -58,6 +71,27 @@ impl Encryption {
         let connector = Arc::new(connector);
         *self.connector.lock() = Some(connector.clone());
         Ok(connector)
+    }
+}
+
+/// The error for a failed TLS handshake. Ports without TLS answer it with text or close the connection.
+fn not_encrypted(error: io::Error) -> io::Error {
+    use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
+    if keystead_tls::is_plain_text(&error) {
+        io::Error::other("this port speaks plain text; use http://")
+    } else if [
+        BrokenPipe,
+        ConnectionAborted,
+        ConnectionReset,
+        UnexpectedEof,
+    ]
+    .contains(&error.kind())
+    {
+        io::Error::other(
+            "the server ended the TLS handshake: the port may need http://, or be a peer port (clients use another, 2379 by default)",
+        )
+    } else {
+        error
     }
 }
 

@@ -72,17 +72,24 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::range`].
+    #[doc(alias = "member_list")]
     pub async fn members(&self) -> Result<Members> {
         let request = MemberListRequest { linearizable: true };
         let answer = self.call(&rpc::MEMBER_LIST, &request).await?;
         Ok(Members::new(answer.header, answer.members))
     }
 
+    /// The earlier name of [`Client::members_serializable`].
+    #[doc(hidden)]
+    pub async fn members_of_one(&self) -> Result<Members> {
+        self.members_serializable().await
+    }
+
     /// Lists the members as known to the member that responds. The list may be outdated. It works without a leader.
     ///
     /// # Errors
     /// See [`Client::range`].
-    pub async fn members_of_one(&self) -> Result<Members> {
+    pub async fn members_serializable(&self) -> Result<Members> {
         let options = CallOptions {
             requires_leader: false,
             ..self.call_options()

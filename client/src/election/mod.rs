@@ -1,6 +1,7 @@
 //! Elections. Candidates join a queue like that of a lock. Each candidate's key holds a value, and the oldest key
 //! belongs to the leader.
 
+mod lead;
 pub(crate) mod observe;
 
 use std::ops::Deref;
@@ -35,18 +36,21 @@ use crate::txn::Txn;
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "an election does nothing until `campaign` or `lead` is awaited"]
 pub struct Election {
     client: Client,
     name: Bytes,
     session_source: SessionSource,
 }
 
+debug_fields!(Election, |it| name: it.name);
+
 impl Client {
     /// Returns an election by name, without a call to the server. By default candidates use the session with a TTL of
     /// ten seconds that this client shares between its locks and elections.
     pub fn election(&self, name: impl Into<Bytes>) -> Election {
         Election {
-            client: self.clone(),
+            client: self.until_sessions_end(),
             name: name.into(),
             session_source: SessionSource::default(),
         }
@@ -129,6 +133,8 @@ impl Election {
 }
 
 /// A leadership that was won. See [`Guard`] for its other methods.
+#[derive(Debug)]
+#[must_use = "dropping it resigns at once; keep it in a variable while leading"]
 pub struct Leadership(Guard);
 
 impl Leadership {

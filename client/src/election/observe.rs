@@ -27,6 +27,7 @@ pub enum LeaderEvent {
 }
 
 /// Reports the leader of an election. It reconnects by itself, and ends when it is dropped.
+#[must_use = "an observer does nothing until `next` is awaited"]
 pub struct Observer {
     client: Client,
     keys: KeyRange,
@@ -39,6 +40,8 @@ pub struct Observer {
     /// The latest event, to skip repetitions.
     latest: Option<LeaderEvent>,
 }
+
+debug_fields!(Observer, |it| keys: it.keys);
 
 impl Election {
     /// Reports the current leader, and then every change: each proclaimed value, each new leader, and when there is

@@ -13,6 +13,7 @@
 //! Everything is in one key, so one compare-and-swap decides who runs, and a job needs a permission for only that key.
 
 mod backlog;
+#[cfg_attr(not(feature = "cron"), path = "without_cron.rs")]
 pub(crate) mod cron;
 mod protocol;
 pub(crate) mod record;
@@ -31,6 +32,7 @@ use bytes::Bytes;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
 use crate::ttl::ttl_secs;
+#[cfg(feature = "cron")]
 use cron::Cron;
 use protocol::Definition;
 use record::{PREFIX, key};
@@ -55,13 +57,17 @@ use tick::{Tick, since_epoch};
 /// A scheduled time is called a tick. Each tick runs once, or its callers get an error and
 /// [`JobStatus::skipped`](crate::JobStatus::skipped) lists it.
 #[derive(Clone)]
+#[must_use = "a job does nothing until `start` is awaited"]
 pub struct Job {
     client: Client,
     definition: Definition,
 }
 
+debug_fields!(Job, |it| key: it.definition.key);
+
 impl Client {
     /// Returns a job that runs once for each scheduled time of `cron`. Makes no call to the server.
+    #[cfg(feature = "cron")]
     pub fn cron_job(&self, name: impl Into<Bytes>, cron: Cron) -> Job {
         Job::new(self, &name.into(), Schedule::Cron(Box::new(cron)))
     }

@@ -16,6 +16,7 @@ use crate::session_state::{Loss, SessionState};
 
 /// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If it is dropped
 /// instead, or the process dies, the job counts as died. Stop its work when [`JobRun::lost`] returns.
+#[must_use = "a run that is dropped without `finish` counts as died"]
 pub struct JobRun {
     client: Client,
     key: Bytes,
@@ -24,6 +25,8 @@ pub struct JobRun {
     began: Instant,
     tick: Option<i64>,
 }
+
+debug_fields!(JobRun, |it| key: it.key, lease: it.session.lease());
 
 impl JobRun {
     /// The default of [`Job::with_ttl`](super::Job::with_ttl), the same as that of a lock.

@@ -17,6 +17,7 @@ const MAX_EARLY_FOR_CRON: Duration = Duration::from_secs(5);
 pub(super) enum Schedule {
     /// A period in whole seconds.
     Every(Duration),
+    #[cfg_attr(not(feature = "cron"), allow(dead_code))]
     Cron(Box<Cron>),
 }
 

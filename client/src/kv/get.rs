@@ -10,6 +10,7 @@ use crate::kv::range::Range;
 
 impl Client {
     /// Reads a key with a linearizable read; `None` when it does not exist. [`Client::range`] has more options.
+    /// For a borrowed key, use [`Client::kv`].
     ///
     /// # Errors
     /// See [`Client::range`].

@@ -68,7 +68,7 @@ impl PutResult {
 }
 
 impl Client {
-    /// Writes a key.
+    /// Writes a key without copying it or its value. For borrowed ones, use [`Client::kv`].
     ///
     /// # Errors
     /// See [`Client::put_with`].

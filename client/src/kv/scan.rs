@@ -45,6 +45,7 @@ impl Scan {
 
 /// Returns the keys of a [`Scan`] one by one. It keeps one page in memory; flow control stops the server while it is
 /// not read.
+#[must_use = "a scanner does nothing until `next` is awaited"]
 pub struct Scanner {
     client: Client,
     scan: Scan,
@@ -53,6 +54,8 @@ pub struct Scanner {
     more: bool,
     source: Source,
 }
+
+debug_fields!(Scanner, |it| scan: it.scan);
 
 /// How the next keys are read.
 enum Source {

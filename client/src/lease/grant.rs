@@ -36,6 +36,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::grant_with`].
+    #[doc(alias = "lease_grant")]
     pub async fn grant(&self, ttl: Duration) -> Result<Granted> {
         self.grant_with(Grant { ttl, lease: 0 }).await
     }

@@ -13,6 +13,7 @@ impl Client {
     /// # Errors
     /// `LeaseNotFound`. With the outcome `Unknown`, the lease may have been revoked or may still be; it is safe to
     /// repeat the call.
+    #[doc(alias = "lease_revoke")]
     pub async fn revoke(&self, lease: i64) -> Result<Header> {
         let request = LeaseRevokeRequest { id: lease };
         let answer = self.call(&rpc::LEASE_REVOKE, &request).await?;

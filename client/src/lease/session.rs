@@ -29,10 +29,13 @@ use crate::session_state::{Loss, SessionState};
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "dropping the last clone revokes the lease and deletes its keys"]
 pub struct Session {
     client: Client,
     handle: Arc<SessionHandle>,
 }
+
+debug_fields!(Session, |it| lease: it.lease());
 
 impl Session {
     pub(crate) fn new(client: Client, handle: Arc<SessionHandle>) -> Session {
@@ -119,6 +122,7 @@ impl Client {
     /// # Errors
     /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to respond. Otherwise see
     /// [`Client::grant`].
+    #[doc(alias = "lease_keep_alive")]
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
         let handle = self.start_session(ttl).await?;
         Ok(Session::new(self.clone(), handle))

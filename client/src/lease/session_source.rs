@@ -35,10 +35,13 @@ impl SessionSource {
         client: &'a Client,
     ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
         Box::pin(async move {
+            client.channel().admit()?;
             match self {
                 SessionSource::Shared(ttl) => {
                     let (channel, call) = (client.channel(), client.call_options());
-                    client.sessions().shared(channel, call, *ttl).await
+                    client.check_epoch()?;
+                    let session = client.sessions().shared(channel, call, *ttl).await?;
+                    client.check_epoch().map(|()| session)
                 }
                 SessionSource::Own(session) => {
                     session.handle().usable()?;

@@ -34,12 +34,15 @@ const MAX_OPS: usize = 127;
 /// [`Guard::fencing_token`].
 ///
 /// Dropping the guard releases the lock in the background. Release a lost guard too, once the work has stopped: if an
-/// operator [takes the lock away](crate::Client::take_away), the next holder waits for that.
+/// operator [takes the lock away](crate::Client::force_release), the next holder waits for that.
+#[must_use = "dropping the guard releases the lock at once"]
 pub struct Guard {
     entry: QueueEntry,
     ownership: Ownership,
     released: AtomicBool,
 }
+
+debug_fields!(Guard, |it| key: it.key(), fencing_token: it.fencing_token());
 
 impl Guard {
     pub(super) fn new(entry: QueueEntry) -> Guard {

@@ -36,6 +36,8 @@ pub struct Handover {
     grace: Duration,
 }
 
+debug_fields!(Handover, |it| holder: it.holder, grace: it.grace);
+
 impl Client {
     /// Takes a lock, a permit or a leadership away from a holder that [`Client::locks`] has listed. `None` if it has let
     /// go already.
@@ -48,7 +50,7 @@ impl Client {
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
     /// for lock in client.locks("locks/").await? {
     ///     for holder in &lock.holders {
-    ///         if let Some(handover) = client.take_away(holder, None).await? {
+    ///         if let Some(handover) = client.force_release(holder, None).await? {
     ///             handover.wait().await?;
     ///         }
     ///     }
@@ -60,7 +62,7 @@ impl Client {
     /// # Errors
     /// `PermissionDenied`: the user may not read and write the holder's key. Otherwise see [`Client::txn`]; it is safe
     /// to repeat the call.
-    pub async fn take_away(
+    pub async fn force_release(
         &self,
         holder: &LockClient,
         grace: Option<Duration>,
@@ -68,7 +70,7 @@ impl Client {
         let current = self.time_to_live(holder.lease).await?;
         let grace = match current.remaining {
             None => None,
-            Some(remaining) if holder.is_being_taken_away() => Some(remaining),
+            Some(remaining) if holder.is_being_released() => Some(remaining),
             Some(_) => {
                 let grace = grace.unwrap_or(current.granted * DEFAULT_GRACE_TTLS);
                 self.move_key(holder, grace).await?
@@ -79,6 +81,16 @@ impl Client {
             holder: holder.clone(),
             grace,
         }))
+    }
+
+    /// The earlier name of [`Client::force_release`].
+    #[doc(hidden)]
+    pub async fn take_away(
+        &self,
+        holder: &LockClient,
+        grace: Option<Duration>,
+    ) -> Result<Option<Handover>> {
+        self.force_release(holder, grace).await
     }
 
     /// Moves the holder's key to the lease of its handover, and returns that lease's TTL. `None` if the key is gone.
@@ -113,7 +125,7 @@ impl Client {
 }
 
 impl Handover {
-    /// The time that the holder had left when [`Client::take_away`] returned.
+    /// The time that the holder had left when [`Client::force_release`] returned.
     pub fn grace(&self) -> Duration {
         self.grace
     }

@@ -34,7 +34,7 @@ pub struct LockClient {
     pub process: Option<Process>,
     /// The value of its key if that does not describe a process: what a candidate has proclaimed. Otherwise empty.
     pub value: Bytes,
-    /// Its key in the queue. Deleting the key hands the lock over at once; [`Client::take_away`] waits for the holder.
+    /// Its key in the queue. Deleting the key hands the lock over at once; [`Client::force_release`] waits for the holder.
     pub key: Bytes,
     /// The lease of its session, or that of the handover while the lock is being taken away.
     pub lease: i64,
@@ -44,8 +44,14 @@ pub struct LockClient {
 
 impl LockClient {
     /// Whether an operator has begun to take the lock away from this holder.
-    pub fn is_being_taken_away(&self) -> bool {
+    pub fn is_being_released(&self) -> bool {
         self.lease == handover_lease(self.fencing_token)
+    }
+
+    /// The earlier name of [`LockClient::is_being_released`].
+    #[doc(hidden)]
+    pub fn is_being_taken_away(&self) -> bool {
+        self.is_being_released()
     }
 }
 

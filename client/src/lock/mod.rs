@@ -42,18 +42,21 @@ use value::Sharing;
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "this only names the lock; await its `lock` method to acquire it"]
 pub struct Lock {
     client: Client,
     name: Bytes,
     session_source: SessionSource,
 }
 
+debug_fields!(Lock, |it| name: it.name);
+
 impl Client {
     /// Returns a lock by name, without a call to the server. By default it uses the session with a TTL of ten seconds
     /// that this client shares between its locks.
     pub fn lock(&self, name: impl Into<Bytes>) -> Lock {
         Lock {
-            client: self.clone(),
+            client: self.until_sessions_end(),
             name: name.into(),
             session_source: SessionSource::default(),
         }
@@ -143,6 +146,8 @@ pub(crate) fn queue(name: &[u8]) -> Bytes {
 }
 
 /// A held lock. See [`Guard`] for its other methods.
+#[derive(Debug)]
+#[must_use = "dropping the guard releases the lock at once; keep it in a variable"]
 pub struct LockGuard(pub(crate) Guard);
 
 impl LockGuard {

@@ -51,7 +51,8 @@ impl QueueWatches {
             }),
             log: sender,
         };
-        tokio::spawn(task.run(
+        drop(queues);
+        client.tasks().spawn(task.run(
             client.for_background_task(),
             KeyRange::prefix(prefix.clone()),
         ));

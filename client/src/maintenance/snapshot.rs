@@ -46,12 +46,15 @@ pub struct SavedSnapshot {
 
 /// A snapshot that arrives in parts. Flow control stops the server while parts are not read. Dropping it cancels the
 /// snapshot.
+#[must_use = "dropping it cancels the download"]
 pub struct Snapshot {
     client: Client,
     parts: Receiver<SnapshotResponse>,
     progress: SnapshotProgress,
     version: String,
 }
+
+debug_fields!(Snapshot, |it| progress: it.progress);
 
 impl Snapshot {
     /// The next part; `None` after the last one. The last 32 bytes of the snapshot are the SHA-256 of the rest.

@@ -1,8 +1,10 @@
-//! What the client does differently on each operating system. `unix.rs` and `windows.rs` define the same names, and no
-//! other file of the client asks which system it runs on.
+//! What the client does differently on each operating system. The files for Unix and for Windows define the same names.
 
 #[cfg(unix)]
 mod descriptors;
+#[cfg_attr(unix, path = "process_unix.rs")]
+#[cfg_attr(windows, path = "process_windows.rs")]
+pub mod process;
 #[cfg_attr(unix, path = "unix.rs")]
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;

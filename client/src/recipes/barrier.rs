@@ -16,10 +16,13 @@ use crate::txn::swap::{Change, Expected, Swap};
 /// A named barrier. Its key has no lease, so it remains until a client releases it. It is compatible with Go's
 /// `recipes.Barrier`.
 #[derive(Clone)]
+#[must_use = "a barrier does nothing until `hold` or `wait` is awaited"]
 pub struct Barrier {
     client: Client,
     key: Bytes,
 }
+
+debug_fields!(Barrier, |it| key: it.key);
 
 impl Client {
     /// Returns a barrier by name, without a call to the server.

@@ -35,18 +35,21 @@ const NESTING_CHECK_AFTER: Duration = Duration::from_secs(5);
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "this only names the lock; await `read` or `write` to acquire it"]
 pub struct RwLock {
     client: Client,
     name: Bytes,
     session_source: SessionSource,
 }
 
+debug_fields!(RwLock, |it| name: it.name);
+
 impl Client {
     /// Returns a reader-writer lock by name, without a call to the server. By default it uses the session with a TTL of
     /// ten seconds that this client shares between its locks.
     pub fn rwlock(&self, name: impl Into<Bytes>) -> RwLock {
         RwLock {
-            client: self.clone(),
+            client: self.until_sessions_end(),
             name: name.into(),
             session_source: SessionSource::default(),
         }

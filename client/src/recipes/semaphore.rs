@@ -27,6 +27,7 @@ use crate::txn::Txn;
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "a semaphore does nothing until `acquire` is awaited"]
 pub struct Semaphore {
     client: Client,
     name: Bytes,
@@ -34,12 +35,14 @@ pub struct Semaphore {
     session_source: SessionSource,
 }
 
+debug_fields!(Semaphore, |it| name: it.name, permits: it.permits);
+
 impl Client {
     /// Returns a semaphore by name, without a call to the server. By default it uses the session with a TTL of ten
     /// seconds that this client shares between its locks.
     pub fn semaphore(&self, name: impl Into<Bytes>, permits: NonZeroU32) -> Semaphore {
         Semaphore {
-            client: self.clone(),
+            client: self.until_sessions_end(),
             name: name.into(),
             permits,
             session_source: SessionSource::default(),

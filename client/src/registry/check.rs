@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use tokio::runtime::Handle;
 use tokio::sync::{Mutex, oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
@@ -56,6 +57,8 @@ pub(super) enum Verdict {
 impl Check {
     /// A check that calls `probe`, which returns the reason if the endpoint is not healthy. A panic counts as a
     /// failure. At the timeout the future is dropped. It must not block its thread: see [`Check::blocking`].
+    ///
+    /// It runs on the runtime that registered the endpoint, so it also fails while that runtime is blocked.
     pub fn new<F>(probe: impl Fn() -> F + Send + Sync + 'static) -> Check
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
@@ -112,12 +115,19 @@ impl Check {
     /// # Errors
     /// The reason of the failure, in at most 512 bytes.
     pub async fn run(&self) -> Result<(), String> {
+        self.run_on(&Handle::current()).await
+    }
+
+    async fn run_on(&self, runtime: &Handle) -> Result<(), String> {
         // The task contains a panic, and dropping the set aborts it.
         let mut task = JoinSet::new();
         let Probe(probe) = self.probe.clone();
-        task.spawn(async move { probe().await });
+        task.spawn_on(async move { probe().await }, runtime);
         match timeout(self.timeout, task.join_next()).await {
             Ok(Some(Ok(result))) => result.map_err(shorten),
+            Ok(Some(Err(error))) if error.is_cancelled() => {
+                Err("the runtime of the check has shut down".to_owned())
+            }
             Ok(_) => Err(PANICKED.to_owned()),
             Err(_) => Err(format!(
                 "the check did not finish within {:?}",
@@ -127,13 +137,17 @@ impl Check {
     }
 
     /// Runs the check at its interval. It publishes every change of the verdict, and every failure while failing.
-    pub(super) async fn repeat(&self, verdicts: &watch::Sender<Verdict>) -> Infallible {
+    pub(super) async fn repeat(
+        &self,
+        runtime: &Handle,
+        verdicts: &watch::Sender<Verdict>,
+    ) -> Infallible {
         let mut streak = 0;
         let mut started = Instant::now();
         loop {
             sleep(self.interval.saturating_sub(started.elapsed())).await;
             started = Instant::now();
-            let result = self.run().await;
+            let result = self.run_on(runtime).await;
             verdicts.send_if_modified(|verdict| self.count(result, verdict, &mut streak));
         }
     }

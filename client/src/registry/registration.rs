@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::runtime::Handle;
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 use tonic::Code;
@@ -48,6 +49,7 @@ impl Register {
 
 /// A registered endpoint. If its session is lost, it is registered again as soon as possible. Dropping this value
 /// removes the endpoint in the background.
+#[must_use = "dropping it withdraws the endpoint at once; keep it in a variable"]
 pub struct Registration {
     key: Bytes,
     limit: Duration,
@@ -59,6 +61,8 @@ pub struct Registration {
     /// The result of the removal, once it has one.
     withdrawal: watch::Receiver<Option<Result<()>>>,
 }
+
+debug_fields!(Registration, |it| key: it.key, state: it.state());
 
 impl Client {
     /// Registers an endpoint of a service. Resolvers find it once this method has returned, unless it is in
@@ -140,6 +144,7 @@ impl Client {
         ttl: Duration,
         check: Option<Check>,
     ) -> Result<Registration> {
+        self.channel().admit()?;
         check.as_ref().map_or(Ok(()), Check::validate)?;
         let subject = Subject::new(service.into(), endpoint, self.process())?;
         let key = subject.key();
@@ -161,13 +166,14 @@ impl Client {
             marked,
             first,
         );
+        let application = Handle::current();
         let checking = async move {
             match check {
-                Some(check) => check.repeat(&judge).await,
+                Some(check) => check.repeat(&application, &judge).await,
                 None => std::future::pending().await,
             }
         };
-        tokio::spawn(task.run(checking, dropped, withdrawn));
+        self.tasks().spawn(task.run(checking, dropped, withdrawn));
         let registration = Registration {
             key,
             limit: self.call_options().deadline,

@@ -64,10 +64,13 @@ impl Resolve {
 /// # }
 /// ```
 #[derive(Clone)]
+#[must_use = "dropping the last clone ends the resolver"]
 pub struct Resolver {
     cache: Cache,
     shared: Arc<Shared>,
 }
+
+debug_fields!(Resolver, |it| cache: it.cache);
 
 struct Shared {
     resolve: Resolve,
@@ -152,7 +155,6 @@ impl Resolver {
     /// # Ok(())
     /// # }
     /// ```
-    #[must_use]
     pub fn with_tags(&self, tags: impl IntoIterator<Item = impl Into<String>>) -> Resolver {
         let mut all = self.shared.tags.clone();
         all.extend(tags.into_iter().map(Into::into));

@@ -16,6 +16,7 @@ use super::state::RegistrationState;
 use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
+use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::lease::session_source::SessionSource;
 use crate::session::task::SessionHandle;
@@ -41,6 +42,16 @@ pub(super) struct RegistrationTask {
     failures: u32,
     /// One of those failures was logged as a warning.
     warned: bool,
+    has_completed: bool,
+}
+
+impl Drop for RegistrationTask {
+    /// A task that was cancelled must not leave the state at `Registered`.
+    fn drop(&mut self) {
+        if !self.has_completed && !matches!(*self.states.borrow(), RegistrationState::Lost(_)) {
+            self.publish(RegistrationState::Lost(Loss::Revoked));
+        }
+    }
 }
 
 impl RegistrationTask {
@@ -54,7 +65,7 @@ impl RegistrationTask {
         first: oneshot::Sender<Result<()>>,
     ) -> RegistrationTask {
         RegistrationTask {
-            first: Some((first, Instant::now() + client.call_options().deadline)),
+            first: Some((first, deadline::after(client.call_options().deadline))),
             client,
             subject,
             session_source: SessionSource::Shared(ttl),
@@ -65,6 +76,7 @@ impl RegistrationTask {
             lost_sessions: Vec::new(),
             failures: 0,
             warned: false,
+            has_completed: false,
         }
     }
 
@@ -94,6 +106,7 @@ impl RegistrationTask {
             }
             withdrawal.send_replace(Some(left));
         }
+        self.has_completed = true;
         drop((self, withdrawal));
         if let Some(claim) = claim {
             claim.finish().await;

@@ -224,6 +224,18 @@ impl LeaseValidity {
         self.publish(SessionState::Lost(Loss::Revoked));
     }
 
+    /// Nothing renews the lease any more, or would publish its loss in time. Telemetry is not notified, because its
+    /// panic may be the cause.
+    pub(crate) fn abandoned(&self) {
+        self.states.send_if_modified(|state| {
+            let was_valid = state.loss().is_none();
+            if was_valid {
+                *state = SessionState::Lost(Loss::Expired);
+            }
+            was_valid
+        });
+    }
+
     /// When the state next changes without a renewal, after `now`.
     pub(crate) fn next_change(&self, now: BootInstant) -> BootInstant {
         let renewal = self.renewal.lock();

@@ -12,6 +12,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod lease_validity;
+mod ledger;
 pub(crate) mod names;
 mod renewal;
 mod renewal_link;

@@ -42,7 +42,7 @@ struct Stream {
 }
 
 enum Order {
-    KeepAlive(Arc<LeaseValidity>),
+    KeepAlive(LeaseEntry),
     Stop(i64),
 }
 
@@ -68,14 +68,17 @@ impl KeepaliveStreams {
         let mut streams = self.streams.lock();
         let index = streams
             .iter()
-            .position(|stream| stream.leases < LEASES_PER_STREAM);
+            .position(|stream| stream.leases < LEASES_PER_STREAM && !stream.orders.is_closed());
         let index = index.unwrap_or_else(|| {
             streams.push(self.start());
             streams.len() - 1
         });
         let stream = &mut streams[index];
         stream.leases += 1;
-        let _ = stream.orders.send(Order::KeepAlive(validity));
+        let next = validity.counts_from().after(interval(validity.ttl()));
+        let _ = stream
+            .orders
+            .send(Order::KeepAlive(LeaseEntry { validity, next }));
         KeepaliveGuard {
             streams: self.clone(),
             orders: stream.orders.clone(),
@@ -90,7 +93,7 @@ impl KeepaliveStreams {
             leases: HashMap::new(),
             link: Link::new(self.channel.clone(), self.options),
         };
-        tokio::spawn(task.run(receiver));
+        self.channel.tasks().spawn(task.run(receiver));
         Stream { orders, leases: 0 }
     }
 }
@@ -122,6 +125,12 @@ struct LeaseEntry {
     next: BootInstant,
 }
 
+impl Drop for LeaseEntry {
+    fn drop(&mut self) {
+        self.validity.abandoned();
+    }
+}
+
 impl Task {
     async fn run(mut self, mut orders: UnboundedReceiver<Order>) {
         let mut wake = BootInstant::now();
@@ -146,10 +155,8 @@ impl Task {
 
     fn handle_order(&mut self, order: Order) {
         match order {
-            Order::KeepAlive(validity) => {
-                let next = validity.counts_from().after(interval(validity.ttl()));
-                self.leases
-                    .insert(validity.lease(), LeaseEntry { validity, next });
+            Order::KeepAlive(entry) => {
+                self.leases.insert(entry.validity.lease(), entry);
             }
             Order::Stop(lease) => {
                 self.leases.remove(&lease);
@@ -161,6 +168,7 @@ impl Task {
     fn check(&mut self, now: BootInstant) -> BootInstant {
         self.leases
             .retain(|_, entry| entry.validity.state_at(now).loss().is_none());
+        let is_closed = self.link.close_with_client();
         self.link.replace_late_stream(now);
         let mut wake = now.after(MAX_SLEEP);
         for entry in self.leases.values() {
@@ -171,7 +179,7 @@ impl Task {
                 wake = wake.min(entry.next);
             }
         }
-        if !self.leases.is_empty() {
+        if !self.leases.is_empty() && !is_closed {
             self.link.open();
         }
         let wake = self.link.late_from().map_or(wake, |late| late.min(wake));

@@ -91,6 +91,15 @@ impl Link {
         }));
     }
 
+    /// Drops the streams if the client was closed, so that its leases expire. Returns whether it was.
+    pub(super) fn close_with_client(&mut self) -> bool {
+        let is_closed = self.channel.is_closed();
+        if is_closed {
+            (self.current, self.late) = (Current::Closed(None), Vec::new());
+        }
+        is_closed
+    }
+
     /// Sends a renewal, unless the stream has one for this lease. Without a stream, it tells the balancer how long the
     /// lease can wait.
     pub(super) fn renew(&mut self, lease: &LeaseValidity, now: BootInstant) {

@@ -2,24 +2,23 @@
 //! them all alive.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::OnceCell;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
 use tonic::Code;
 
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
+use super::ledger::Ledger;
 use super::renewal::KeepaliveStreams;
-use super::task::{SessionHandle, session_lost};
-use crate::channel::{Boxed, Channel, rpc};
+use super::task::SessionHandle;
+use crate::channel::{Boxed, Channel, closed, rpc};
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
-use crate::session_state::Loss;
 use crate::ttl::{ttl_duration, ttl_secs};
 
 /// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
@@ -34,10 +33,7 @@ pub(crate) struct Sessions {
     options: CallOptions,
     /// Shared sessions by TTL in seconds. A lost session is replaced when it is next needed.
     shared: Mutex<HashMap<i64, Arc<OnceCell<Arc<SessionHandle>>>>>,
-    /// All sessions that were started, shared or not. Dropped ones are removed when another one is added.
-    started: Mutex<Vec<Weak<SessionHandle>>>,
-    /// Has a receiver for each piece of background work that must complete before the sessions end.
-    unsettled: watch::Sender<()>,
+    ledger: Arc<Ledger>,
     /// Dropped with the client, which stops the attempts to revoke leases.
     alive: Arc<()>,
 }
@@ -45,11 +41,10 @@ pub(crate) struct Sessions {
 impl Sessions {
     pub(crate) fn new(channel: Channel, options: CallOptions) -> Sessions {
         Sessions {
+            ledger: Arc::new(Ledger::new(channel.clone(), options)),
             streams: Arc::new(KeepaliveStreams::new(channel, options)),
             options,
             shared: Mutex::default(),
-            started: Mutex::default(),
-            unsettled: watch::Sender::new(()),
             alive: Arc::default(),
         }
     }
@@ -61,7 +56,10 @@ impl Sessions {
         call: CallOptions,
         ttl: Duration,
     ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
-        Box::pin(self.started(channel, call, ttl))
+        Box::pin(async move {
+            channel.admit()?;
+            self.started(channel, call, ttl).await
+        })
     }
 
     async fn started(
@@ -70,9 +68,10 @@ impl Sessions {
         call: CallOptions,
         ttl: Duration,
     ) -> Result<Arc<SessionHandle>> {
+        let (tasks, ledger) = (channel.tasks(), self.ledger.clone());
         let (channel, streams, options) = (channel.clone(), self.streams.clone(), self.options);
         let client = Arc::downgrade(&self.alive);
-        let started = tokio::spawn(async move {
+        let started = tasks.spawn(async move {
             let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
             let sink = channel.sink().clone();
             let validity = LeaseValidity::new(
@@ -84,34 +83,22 @@ impl Sessions {
             );
             let validity = Arc::new(validity);
             let keepalive = streams.keep(validity.clone());
-            Ok(SessionHandle::new(
-                validity, keepalive, channel, options, client,
-            ))
+            let handle = SessionHandle::new(
+                validity,
+                keepalive,
+                &channel,
+                options,
+                client,
+                ledger.unrevoked(),
+            );
+            ledger.add(&handle)?;
+            Ok(handle)
         });
-        let handle = started
-            .await
-            .unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))?;
-        let mut started = self.started.lock();
-        started.retain(|handle| handle.strong_count() > 0);
-        started.push(Arc::downgrade(&handle));
-        Ok(handle)
+        started.await.ok().flatten().ok_or_else(closed)?
     }
 
-    /// Delays [`Sessions::end`] until the result is dropped.
-    pub(crate) fn unsettled(&self) -> watch::Receiver<()> {
-        self.unsettled.subscribe()
-    }
-
-    /// Closes all sessions concurrently.
-    pub(crate) async fn end(&self) -> Result<()> {
-        let _ = timeout(self.options.deadline, self.unsettled.closed()).await;
-        let started = std::mem::take(&mut *self.started.lock());
-        let mut closing = JoinSet::new();
-        for handle in started.iter().filter_map(Weak::upgrade) {
-            closing.spawn(async move { handle.close_with_client().await });
-        }
-        let closing = closing.join_all().await;
-        closing.into_iter().collect()
+    pub(crate) fn ledger(&self) -> &Arc<Ledger> {
+        &self.ledger
     }
 
     /// Stops sharing a session. It then ends with its last user, and so do the keys that could not be deleted.
@@ -127,10 +114,37 @@ impl Sessions {
         call: CallOptions,
         ttl: Duration,
     ) -> Result<Arc<SessionHandle>> {
+        let current = self
+            .shared
+            .lock()
+            .get(&ttl_secs(ttl))
+            .and_then(|cell| cell.get().cloned());
+        if let Some(session) = current.filter(|it| it.usable().is_ok()) {
+            return Ok(session);
+        }
+        // Other users wait for this start, so it must not depend on the caller's runtime. Dropping the set cancels it.
+        let (mut task, runtime) = (JoinSet::new(), channel.tasks().executor().runtime());
+        let (this, channel) = (self.clone(), channel.clone());
+        task.spawn_on(
+            async move { this.start_shared(&channel, call, ttl).await },
+            runtime,
+        );
+        task.join_next()
+            .await
+            .and_then(Result::ok)
+            .ok_or_else(closed)?
+    }
+
+    async fn start_shared(
+        self: &Arc<Self>,
+        channel: &Channel,
+        call: CallOptions,
+        ttl: Duration,
+    ) -> Result<Arc<SessionHandle>> {
         loop {
             let cell = self.shared.lock().entry(ttl_secs(ttl)).or_default().clone();
             let start = || async {
-                let handle = self.start(channel, call, ttl).await?;
+                let handle = self.started(channel, call, ttl).await?;
                 self.retire_when_lost(&handle);
                 Ok::<_, Error>(handle)
             };

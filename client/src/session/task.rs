@@ -15,14 +15,19 @@ use tonic::Code;
 use super::lease_validity::LeaseValidity;
 use super::names::Names;
 use super::renewal::KeepaliveGuard;
+use crate::background::Tasks;
 use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, rpc};
+use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::options::CallOptions;
 use crate::session_state::Loss;
 
 /// An acquisition or a release that runs in the session's task.
 type Job = Pin<Box<dyn Future<Output = ()> + Send>>;
+
+/// Makes a client that stops wait until this is dropped.
+pub(crate) type Obligation = Box<dyn Send + Sync>;
 
 /// The state shared by all users of a session.
 pub(crate) struct SessionHandle {
@@ -48,19 +53,21 @@ impl SessionHandle {
     pub(crate) fn new(
         validity: Arc<LeaseValidity>,
         keepalive: KeepaliveGuard,
-        channel: Channel,
+        channel: &Channel,
         options: CallOptions,
         client: Weak<()>,
+        unrevoked: Obligation,
     ) -> Arc<SessionHandle> {
         let (orders, receiver) = unbounded_channel();
         let task = Task {
             validity: validity.clone(),
-            channel,
+            channel: channel.clone(),
+            unrevoked: Some(unrevoked),
             options,
             revoke_failed: false,
             client: Some(client),
         };
-        tokio::spawn(async move {
+        channel.tasks().spawn(async move {
             task.run(receiver).await;
             drop(keepalive);
         });
@@ -84,10 +91,12 @@ impl SessionHandle {
     }
 
     /// Runs `job` in the background until it completes, even if its caller has gone. The job must hold a reference to
-    /// the session for as long as it needs it. Never blocks. Without a runtime the job does not run, and the lease's
+    /// the session for as long as it needs it. Never blocks. After a shutdown the job does not run, and the lease's
     /// end deletes the keys instead.
     pub(crate) fn run(&self, job: impl Future<Output = ()> + Send + 'static) {
-        let _ = self.orders.send(Order::Run(Box::pin(job)));
+        let _ = self
+            .orders
+            .send(Order::Run(Box::pin(Tasks::background(job))));
     }
 
     /// # Errors
@@ -133,9 +142,8 @@ impl SessionHandle {
         self.closed.store(true, Ordering::Relaxed);
         let (reply, closed) = oneshot::channel();
         let _ = self.orders.send(Order::Close(reply));
-        closed
-            .await
-            .unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))
+        // Only a shutdown ends the task early, and that has closed the session.
+        closed.await.unwrap_or(Ok(()))
     }
 }
 
@@ -153,6 +161,7 @@ struct Task {
     revoke_failed: bool,
     /// `None` once the revocation is being repeated in the background.
     client: Option<Weak<()>>,
+    unrevoked: Option<Obligation>,
 }
 
 impl Task {
@@ -182,6 +191,7 @@ impl Task {
     /// Revokes the lease, unless the server does not have it any more. If the cluster is unreachable, that continues in
     /// the background: an outage extends leases, so the keys would block others for another TTL afterwards.
     async fn revoke(&mut self) -> Result<()> {
+        let _unrevoked = self.unrevoked.take();
         let gone = matches!(
             self.validity.state().loss(),
             Some(Loss::Revoked | Loss::Forgotten)
@@ -198,7 +208,7 @@ impl Task {
             && let Some(client) = self.client.take()
         {
             let (channel, options) = (self.channel.clone(), self.options);
-            tokio::spawn(async move {
+            self.channel.tasks().spawn(async move {
                 let mut failures = 1_u32;
                 loop {
                     sleep(ATTEMPTS.after(failures)).await;
@@ -218,7 +228,7 @@ impl Task {
 
 /// Revokes a lease if it exists. That is safe to repeat, so it is also retried after a broken connection.
 async fn revoke(channel: &Channel, mut options: CallOptions, id: i64) -> Result<()> {
-    let deadline = Instant::now() + options.deadline;
+    let deadline = deadline::after(options.deadline);
     let request = LeaseRevokeRequest { id };
     loop {
         let error = match channel.call(&rpc::LEASE_REVOKE, &request, &options).await {

@@ -233,7 +233,7 @@ fn a_stalled_consumer_delays_the_others_only_briefly() {
         cluster.cut(0, Cut::Silence, secs(300));
         let began = Instant::now();
         alive.enqueue("item").await.expect("no faults");
-        alive.claim().await.expect("no faults");
+        let _ = alive.claim().await.expect("no faults");
         assert!(began.elapsed() < secs(4), "{:?}", began.elapsed());
     });
 }

@@ -3,10 +3,11 @@
 use std::pin::pin;
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, Cut, Faults};
-use super::{in_virtual_time, secs};
+use super::{in_virtual_time, secs, without_faults};
+use crate::{Endpoint, Kind, Loss};
 
 #[test]
 fn a_dead_connection_costs_no_lock() {
@@ -52,4 +53,39 @@ fn after_an_outage_a_lost_key_is_removed_at_once_and_a_waiter_gets_the_lock() {
         let elected = timeout(secs(7), waiting).await.expect("old keys block it");
         assert!(elected.expect("it has queued again").held());
     });
+}
+
+#[test]
+fn a_closed_client_renews_no_lease() {
+    without_faults(async |_| {
+        let (client, other) = (Cluster::client(0), Cluster::client(1));
+        let guard = client.lock("lock").lock().await.expect("it is free");
+        sleep(secs(5)).await;
+        client.close();
+        assert_eq!(guard.lost().await, Loss::Expired);
+        assert!(other.lock("lock").lock_within(secs(2)).await.is_ok());
+    });
+}
+
+#[test]
+fn a_shutdown_ends_all_tasks_even_during_an_outage() {
+    for is_down in [false, true] {
+        without_faults(async |cluster| {
+            let client = Cluster::client(0);
+            let _guard = client.lock("lock").lock().await.expect("it is free");
+            let _resolver = client.resolve("api").await.expect("a resolver");
+            let registration = client.register("api", Endpoint::new("a:1")).await;
+            let _registration = registration.expect("it is registered");
+            sleep(secs(1)).await;
+            if is_down {
+                cluster.cut(0, Cut::Break, secs(300));
+            }
+            let (stopped, refused) = futures::join!(client.shutdown(), client.get("key"));
+            assert_eq!(stopped.is_err(), is_down);
+            assert_eq!(refused.expect_err("it is new").kind, Kind::Closed);
+            sleep(secs(5)).await;
+            let metrics = tokio::runtime::Handle::current().metrics();
+            assert_eq!(metrics.num_alive_tasks(), 0);
+        });
+    }
 }

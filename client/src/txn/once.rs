@@ -19,6 +19,7 @@ use tonic::Code;
 
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
+use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::header::Header;
 use crate::key_range::KeyRange;
@@ -37,12 +38,15 @@ const SLOTS_TTL: Duration = Duration::from_secs(60);
 /// The minimum time limit for an attempt, unless the deadline is sooner. Repeating is safe, but it has a cost.
 const MIN_ATTEMPT: Duration = Duration::from_secs(1);
 /// A transaction that runs exactly once, even if it is sent several times: see [`Client::once`].
+#[must_use = "the transaction does nothing until `run` is awaited"]
 pub struct Once {
     client: Client,
     txn: Txn,
     /// Locked during a run, so that there is only one at a time.
     state: AsyncMutex<State>,
 }
+
+debug_fields!(Once, |it| client: it.client);
 
 /// The response to a [`Once`].
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -98,7 +102,7 @@ impl Once {
         if let Some(end) = &state.end {
             return end.clone();
         }
-        let deadline = Instant::now() + self.client.call_options().deadline;
+        let deadline = deadline::after(self.client.call_options().deadline);
         let mut last = None;
         let end = match timeout_at(deadline, self.attempts(state, deadline, &mut last)).await {
             Ok(end) => end,

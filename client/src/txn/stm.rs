@@ -34,7 +34,7 @@ pub enum Isolation {
     ReadCommitted,
 }
 
-/// One run of the function passed to [`Client::stm`], or of [`StmRuns`]. Clones belong to the same run. Writes after
+/// One run of the function passed to [`Client::stm`]. Clones belong to the same run. Writes after
 /// the end of the run are lost.
 #[derive(Clone)]
 pub struct Stm {
@@ -42,6 +42,8 @@ pub struct Stm {
     isolation: Isolation,
     run: Arc<Mutex<Run>>,
 }
+
+debug_fields!(Stm, |it| isolation: it.isolation);
 
 /// The reads and the pending writes of a run.
 #[derive(Default)]
@@ -108,6 +110,7 @@ impl Client {
     }
 
     /// Like [`Client::stm`], one step at a time, for callers that cannot pass a closure. Makes no call to the server.
+    #[doc(hidden)]
     pub fn stm_runs(&self, isolation: Isolation) -> StmRuns {
         StmRuns {
             client: self.clone(),
@@ -118,11 +121,15 @@ impl Client {
 }
 
 /// The consecutive runs of a function until one is committed.
+#[must_use = "nothing is written until `commit` is awaited"]
+#[doc(hidden)]
 pub struct StmRuns {
     client: Client,
     isolation: Isolation,
     contention: Contention,
 }
+
+debug_fields!(StmRuns, |it| isolation: it.isolation);
 
 impl StmRuns {
     /// Starts a run. A run that is never committed changes nothing.

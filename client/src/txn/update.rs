@@ -71,6 +71,7 @@ impl Client {
     ///
     /// # Errors
     /// See [`Client::range`].
+    #[doc(hidden)]
     pub async fn updater(&self, key: impl Into<Bytes>) -> Result<Updater> {
         let key = key.into();
         Ok(Updater {
@@ -83,12 +84,16 @@ impl Client {
 }
 
 /// An update in progress: the key has been read but not written.
+#[must_use = "nothing is written until `write` is awaited"]
+#[doc(hidden)]
 pub struct Updater {
     client: Client,
     key: Bytes,
     current: Option<KeyValue>,
     contention: Contention,
 }
+
+debug_fields!(Updater, |it| key: it.key);
 
 impl Updater {
     /// The key as last read; `None` when it did not exist.

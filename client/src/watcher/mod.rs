@@ -5,11 +5,12 @@ mod resync;
 
 use std::sync::Arc;
 
-use tokio::time::{Instant, sleep, sleep_until, timeout_at};
+use tokio::time::{sleep, sleep_until, timeout_at};
 
 use crate::backoff::ATTEMPTS;
 use crate::channel::Effect;
 use crate::client::Client;
+use crate::deadline;
 use crate::error::{Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::watch::feed::{Feed, Idle, Settings};
@@ -23,6 +24,7 @@ use resync::{Page, Resync};
 ///
 /// It returns every change to its keys exactly once, in order and grouped by revision. Where history is missing, it
 /// says so and reports the current state. Several tasks may call its methods; each notice goes to one of them.
+#[must_use = "dropping it cancels the watch"]
 pub struct Watcher {
     client: Client,
     handle: Arc<StreamHandle>,
@@ -33,6 +35,8 @@ pub struct Watcher {
     /// Locked while a task reads the state, so that only one does.
     resync: tokio::sync::Mutex<Option<Resync>>,
 }
+
+debug_fields!(Watcher, |it| watch: it.watch);
 
 impl Client {
     /// Watches keys. Every change made after this method has returned is reported.
@@ -112,7 +116,7 @@ impl Client {
             known_keys,
             resync: tokio::sync::Mutex::new(None),
         };
-        let deadline = Instant::now() + options.deadline;
+        let deadline = deadline::after(options.deadline);
         match timeout_at(deadline, watcher.feed.started()).await {
             Ok(Ok(())) => Ok(watcher),
             Ok(Err(error)) => Err(watcher.explain(error)),

@@ -229,7 +229,7 @@ async fn a_watch_without_permission_ends_after_one_new_token() {
     })
     .expect("the URL is valid");
     let refused = client.watch(Watch::new(KeyRange::all())).await;
-    let error = refused.err().expect("it is denied");
+    let error = refused.expect_err("it is denied");
     assert_eq!(error.kind, Kind::PermissionDenied);
     assert_eq!(member.calls("Authenticate").len(), 2);
 }

@@ -33,8 +33,7 @@ async fn connecting_to_a_closed_port_fails_immediately_with_the_reason() {
     let begin = Instant::now();
     let error = Client::connect(ConnectOptions::new([url.clone()]))
         .await
-        .err()
-        .expect("the port is closed");
+        .expect_err("the port is closed");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::Unavailable, Outcome::NotApplied)
@@ -301,8 +300,7 @@ async fn the_error_suggests_the_right_scheme_or_port() {
         };
         let error = Client::connect(options)
             .await
-            .err()
-            .expect("the server is not a member");
+            .expect_err("the server is not a member");
         assert!(error.message.contains(hint), "{error}");
     }
 }

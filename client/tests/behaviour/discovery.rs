@@ -209,7 +209,7 @@ async fn known_members_remain_in_use_when_dns_fails() {
 async fn the_error_for_a_domain_without_records_names_the_endpoint() {
     let dns = Dns::start().await;
     let connected = Client::connect(dns.options("srv://nowhere.test")).await;
-    let error = connected.err().expect("the server has stopped");
+    let error = connected.expect_err("the server has stopped");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::Unavailable, Outcome::NotApplied)

@@ -279,7 +279,7 @@ async fn a_refused_registration_fails_without_a_retry() {
     let (member, _) = member(|_, _| Reply::Fail(3, "etcdserver: request is too large")).await;
     let client = member.client();
     let refused = client.register("services/api", endpoint()).await;
-    assert_eq!(refused.err().expect("it is refused").kind, Kind::TooLarge);
+    assert_eq!(refused.expect_err("it is refused").kind, Kind::TooLarge);
     assert_eq!(member.calls("Txn").len(), 1);
 }
 
@@ -313,7 +313,7 @@ async fn an_unusable_endpoint_or_check_is_refused_before_any_request() {
         let refused = client
             .register_checked(Register::new("services/api", endpoint), check)
             .await;
-        let error = refused.err().expect("it is refused");
+        let error = refused.expect_err("it is refused");
         assert_eq!(
             (error.kind, &*error.message),
             (Kind::InvalidArgument, message)

@@ -272,7 +272,7 @@ async fn a_watch_with_too_large_keys_is_refused_before_it_can_break_the_shared_s
     let client = default_client(&server);
     let (_watcher, mut stream) = begin(&client, &mut server, all()).await;
     let large = Watch::new(KeyRange::prefix(vec![b'x'; 600 << 10]));
-    let refused = client.watch(large).await.err().expect("it is refused");
+    let refused = client.watch(large).await.expect_err("it is refused");
     assert_eq!(refused.kind, Kind::TooLarge);
     let (next, request) = tokio::join!(
         client.watch(Watch::new(KeyRange::key("small"))),
@@ -882,7 +882,7 @@ async fn a_refused_watch_returns_the_reason_and_does_not_affect_others() {
             });
         };
         let (refused, ()) = tokio::join!(client.watch(all()), refuse);
-        let error = refused.err().expect("it was refused");
+        let error = refused.expect_err("it was refused");
         assert_eq!(error.kind, kind);
         assert!(text.ends_with(error.server_message()), "{error}");
     }
@@ -913,7 +913,7 @@ async fn creating_a_watch_without_a_reachable_server_fails_at_the_deadline() {
     let options = ConnectOptions::new(["http://127.0.0.1:1"]);
     let client = Client::lazy(options).expect("the URL is valid");
     let client = client.with_deadline(Duration::from_millis(300));
-    let error = client.watch(all()).await.err().expect("the port is closed");
+    let error = client.watch(all()).await.expect_err("the port is closed");
     assert!(
         matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded),
         "{error:?}"
@@ -985,7 +985,7 @@ async fn contradicting_watch_options_are_refused_without_a_request() {
         },
     ];
     for watch in wrong {
-        let error = client.watch(watch).await.err().expect("it is refused");
+        let error = client.watch(watch).await.expect_err("it is refused");
         assert_eq!(error.kind, Kind::InvalidArgument);
     }
     assert!(!server.has_stream());

@@ -91,8 +91,7 @@ async fn the_client_gets_and_renews_tokens() {
         let denied = tokio::time::timeout(super::TIMEOUT, lock.lock()).await;
         let error = denied
             .expect("it is not repeated")
-            .err()
-            .expect("not permitted");
+            .expect_err("not permitted");
         assert_eq!(error.kind, Kind::PermissionDenied);
         let anonymous = client(server)
             .put("a/k", "2")

@@ -129,7 +129,7 @@ async fn a_lock_that_is_too_large_for_the_proxy_is_not_requested_again() {
     let (_proxy, client) = Proxy::start(&server, None, &["--namespace=ns/"]);
     let lock = client.lock("l".repeat(MESSAGE_BYTES));
     let refused = tokio::time::timeout(super::TIMEOUT, lock.lock()).await;
-    let error = refused.expect("in time").err().expect("it is too large");
+    let error = refused.expect("in time").expect_err("it is too large");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::TooLarge, Outcome::Unknown)

@@ -335,7 +335,7 @@ async fn a_user_with_few_permissions_still_registers_and_leaves() {
         let refused = as_user(server, "service")
             .register_with(lasting("other", ADDRESS))
             .await;
-        assert_eq!(refused.err().expect("refused").kind, Kind::PermissionDenied);
+        assert_eq!(refused.expect_err("refused").kind, Kind::PermissionDenied);
     })
     .await;
 }

@@ -168,7 +168,7 @@ async fn a_period_shorter_than_the_shortest_lease_is_refused() {
     on_each(async |server| {
         let client = connect(server);
         let short = client.job("report", Duration::from_secs(1)).start().await;
-        let error = short.err().expect("etcd's shortest lease has two seconds");
+        let error = short.expect_err("etcd's shortest lease has two seconds");
         assert_eq!(error.kind, Kind::InvalidArgument, "{error}");
         assert_eq!(client.get("__jobs/report").await.expect("a read"), None);
         let nameless = client.job("", HOUR).start().await;

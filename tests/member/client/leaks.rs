@@ -114,6 +114,8 @@ async fn round(client: &Client) {
 #[ignore = "a test above runs it in a separate process"]
 async fn open_and_close() {
     let rounds = if is_long() { 5_000 } else { 50 };
+    // `tasks` can count only those of this runtime.
+    keystead_client::background::use_runtime_of_this_thread();
     let client = member();
     // These stay open: the session that all locks share, its stream, and the stream of the watches.
     let held = client.lock("held").lock().await.expect("free");

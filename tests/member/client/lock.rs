@@ -61,7 +61,7 @@ async fn fencing_tokens_increase_and_a_held_lock_cannot_be_acquired() {
         let lock = other.lock("locks/x");
         assert!(lock.try_lock().await.expect("an answer").is_none());
         let late = lock.lock_within(Duration::from_millis(200)).await;
-        let error = late.err().expect("the lock is held by the other client");
+        let error = late.expect_err("the lock is held by the other client");
         assert_eq!(
             (error.kind, error.outcome),
             (Kind::DeadlineExceeded, Outcome::NotApplied)
@@ -400,7 +400,7 @@ async fn a_lock_shows_its_holders_and_waiting_clients_in_order() {
             .expect("there is one");
         assert_eq!(leader.value, "10.0.0.1:80");
         drop((permits, readers, leadership, holder));
-        waiting.await.expect("no panic").expect("it is acquired");
+        let _ = waiting.await.expect("no panic").expect("it is acquired");
     })
     .await;
 }

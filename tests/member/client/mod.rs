@@ -1,6 +1,7 @@
 //! Tests of the Rust client against whole members. Each test runs on Keystead, and in the long run also on etcd, and
 //! expects the same from both. There is one file per part of the client.
 
+mod api;
 mod auth;
 mod balanced_channel;
 mod budget;
@@ -18,6 +19,7 @@ mod job;
 mod kill;
 mod kv;
 mod leaks;
+mod lifecycle;
 mod lock;
 mod lock_oracle;
 mod maintenance;

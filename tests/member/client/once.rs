@@ -23,6 +23,8 @@ async fn version(client: &Client, key: &'static str) -> i64 {
 
 /// A relay to `server`, and a client with a long deadline that uses it.
 async fn connect_through_relay(server: &keystead_tests::Server) -> (Relay, Client) {
+    // With a second connection, its late failure could make the client dial while responses are discarded.
+    keystead_client::background::use_runtime_of_this_thread();
     let relay = Relay::before(server.address()).await;
     let client_of_relay = client_of([relay.address()]).with_deadline(TIMEOUT);
     (relay, client_of_relay)

@@ -316,7 +316,7 @@ async fn a_user_of_one_service_follows_its_host_and_learns_at_once_of_a_missing_
         let refused = api
             .register_checked(lasting("services/db", ADDRESS), check)
             .await;
-        assert_eq!(refused.err().expect("refused").kind, Kind::PermissionDenied);
+        assert_eq!(refused.expect_err("refused").kind, Kind::PermissionDenied);
     })
     .await;
 }

@@ -62,7 +62,11 @@ async fn telemetry_reports_a_lost_and_a_restored_connection_once_each() {
                 .expect("the watch is not cancelled");
             assert!(matches!(notice, Notice::Resumed { .. }), "{notice:?}");
         }
-        let reported = recorder.watches.lock().expect("not poisoned").clone();
+        let reported = eventually("both reports", async || {
+            let reported = recorder.watches.lock().expect("not poisoned").clone();
+            (reported.len() >= 2).then_some(reported)
+        })
+        .await;
         assert_eq!(
             reported,
             [(WatchEvent::Disconnected, 2), (WatchEvent::Resumed, 2)]

@@ -205,6 +205,35 @@ async fn a_tls_proxy_accepts_only_clients_with_a_trusted_certificate() {
 }
 
 #[tokio::test]
+async fn certificates_may_come_from_memory() {
+    let server = Server::keystead().await;
+    let ca = Authority::new("authority");
+    let proxy = TlsProxy::before(server.address(), ca.acceptor()).await;
+    let (endpoint, (certificate, key)) = (format!("https://{}", proxy.address), ca.issue());
+    let builder = |ca: &str, key: &KeyPair| {
+        Client::builder(ConnectOptions::new([&endpoint]))
+            .ca_pem(ca)
+            .identity_pem(certificate.pem(), key.serialize_pem())
+    };
+    let client = builder(&ca.pem, &key).lazy().expect("they are valid");
+    let derived = client
+        .at(&endpoint)
+        .expect("it is valid")
+        .with_deadline(super::TIMEOUT);
+    derived
+        .put("k", "v")
+        .await
+        .expect("both sides trust each other");
+    let distrusting = builder(&Authority::new("other").pem, &key).lazy();
+    refused(&distrusting.expect("they are valid"), "UnknownIssuer").await;
+    for invalid in [builder("text", &key), builder(&ca.pem, &ca.issue().1)] {
+        let error = invalid.lazy().expect_err("it is refused at once");
+        assert_eq!(error.kind, Kind::InvalidArgument);
+        assert!(error.message.contains("in memory"), "{error}");
+    }
+}
+
+#[tokio::test]
 async fn an_untrusted_server_is_accepted_only_with_dangerously_skip_verify() {
     let server = Server::keystead().await;
     let other_authority = Authority::new("other");

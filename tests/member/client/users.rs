@@ -229,7 +229,7 @@ async fn a_consumer_without_access_to_claims_can_dequeue_and_learns_what_it_lack
         root.enable_auth().await.expect("root exists");
         let queue = as_user(server, "worker", "secret").queue("jobs");
         queue.enqueue("job").await.expect("it is permitted");
-        let denied = queue.claim().await.err().expect("it is not permitted");
+        let denied = queue.claim().await.expect_err("it is not permitted");
         let names = ["#claims/jobs/", "the user \"worker\""];
         assert!(
             names.iter().all(|it| denied.message.contains(it)),

@@ -154,6 +154,8 @@ async fn a_watch_reports_that_a_member_was_restored_from_an_older_backup() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn thousands_of_closed_watches_leave_no_tasks() {
+    // Only the tasks of this runtime can be counted.
+    keystead_client::background::use_runtime_of_this_thread();
     on_each(async |server| {
         let client = client(server);
         let held = client.watch(Watch::new(KeyRange::key("held"))).await;

@@ -15,7 +15,7 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use crate::client_stream::ClientStream;
 use crate::crl::{self, Revoked};
 use crate::files;
-use crate::files::KeyPair;
+use crate::files::{KeyPair, Source};
 use crate::protocol::Protocols;
 use crate::reload::{Reload, ReloadStatus};
 use crate::roots::{self, Roots};
@@ -91,19 +91,39 @@ impl Connector {
     /// # Errors
     /// A file cannot be read or used, or the key does not belong to the certificate.
     pub fn new(settings: impl Into<ConnectorSettings>) -> io::Result<Self> {
-        let settings = settings.into();
+        Self::with_pem(settings.into(), None, None)
+    }
+
+    /// Like [`Connector::new`], with PEM text in the place of the trusted certificates, or of the certificate and its key.
+    ///
+    /// # Errors
+    /// See [`Connector::new`].
+    pub fn with_pem(
+        settings: ConnectorSettings,
+        ca: Option<Vec<u8>>,
+        identity: Option<(Vec<u8>, Vec<u8>)>,
+    ) -> io::Result<Self> {
         let shared = Shared {
-            roots: match &settings.trust {
-                Trust::System => Some(roots::follow(None)?),
-                Trust::File(path) => Some(roots::follow(Some(path.clone()))?),
-                Trust::AnyServer => None,
+            roots: match (&settings.trust, ca) {
+                (Trust::AnyServer, _) => None,
+                (_, Some(ca)) => Some(Reload::new(Vec::new(), move || {
+                    roots::parse(Source::memory("the CA in memory", &ca))
+                })?),
+                (Trust::System, None) => Some(roots::follow(None)?),
+                (Trust::File(path), None) => Some(roots::follow(Some(path.clone()))?),
             },
             revoked: settings
                 .revocation_list
                 .clone()
                 .map(crl::follow)
                 .transpose()?,
-            identity: settings.identity.clone().map(files::key_pair).transpose()?,
+            identity: match identity {
+                Some((certificate, key)) => Some(Reload::new(Vec::new(), move || {
+                    let certificate = Source::memory("the certificate in memory", &certificate);
+                    files::certified_key(certificate, Source::memory("the key in memory", &key))
+                })?),
+                None => settings.identity.clone().map(files::key_pair).transpose()?,
+            },
             settings,
         };
         // Refuse unusable protocols now, not at the first handshake.

@@ -24,32 +24,63 @@ pub struct KeyPair {
     pub key: PathBuf,
 }
 
+/// PEM text, and the name that errors give it.
+#[derive(Clone, Copy)]
+pub(crate) struct Source<'a> {
+    pub(crate) name: &'a Path,
+    /// `None` if `name` is a file with the text.
+    text: Option<&'a [u8]>,
+}
+
+impl<'a> Source<'a> {
+    pub(crate) fn file(name: &'a Path) -> Self {
+        Self { name, text: None }
+    }
+
+    pub(crate) fn memory(name: &'a str, text: &'a [u8]) -> Self {
+        Self {
+            name: Path::new(name),
+            text: Some(text),
+        }
+    }
+
+    fn read(self) -> io::Result<Vec<u8>> {
+        self.text
+            .map_or_else(|| contents(self.name), |text| Ok(text.to_vec()))
+    }
+}
+
 /// Returns the certificates in the blocks with one of these labels. A file without any is an error.
-pub(crate) fn certificates(path: &Path, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {
-    let mut blocks = pem::blocks(&contents(path)?);
+pub(crate) fn certificates(source: Source<'_>, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {
+    let mut blocks = pem::blocks(&source.read()?);
     blocks.retain(|block| labels.contains(&block.label.as_str()));
     if blocks.is_empty() {
         let none = "the file contains no certificate: no line is -----BEGIN CERTIFICATE-----";
-        return named(path, Err(none));
+        return named(source.name, Err(none));
     }
-    named(path, blocks.iter().map(pem::Block::decode).collect())
+    named(source.name, blocks.iter().map(pem::Block::decode).collect())
 }
 
-/// Reads a certificate and its key, and checks that they belong together.
+/// Like [`certified_key`], and reads the files again when they change.
 pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<CertifiedKey>> {
     let files = vec![pair.certificate.clone(), pair.key.clone()];
     Reload::new(files, move || {
-        let chain = certificates(&pair.certificate, &["CERTIFICATE"])?;
-        let own = named(&pair.certificate, Certificate::parse(&chain[0]))?;
-        named(&pair.certificate, own.check_key())?;
-        let key = named(&pair.key, private_key(&contents(&pair.key)?))?;
-        if key.public_key().is_none_or(|public| *public != own.key.der) {
-            let mismatch = "tls: private key does not match public key";
-            return named(&pair.certificate, Err(mismatch));
-        }
-        let chain = chain.into_iter().map(Into::into).collect();
-        Ok(CertifiedKey::new(chain, key))
+        certified_key(Source::file(&pair.certificate), Source::file(&pair.key))
     })
+}
+
+/// Reads a certificate and its key, and checks that they belong together.
+pub(crate) fn certified_key(certificate: Source<'_>, key: Source<'_>) -> io::Result<CertifiedKey> {
+    let chain = certificates(certificate, &["CERTIFICATE"])?;
+    let own = named(certificate.name, Certificate::parse(&chain[0]))?;
+    named(certificate.name, own.check_key())?;
+    let key = named(key.name, private_key(&key.read()?))?;
+    if key.public_key().is_none_or(|public| *public != own.key.der) {
+        let mismatch = "tls: private key does not match public key";
+        return named(certificate.name, Err(mismatch));
+    }
+    let chain = chain.into_iter().map(Into::into).collect();
+    Ok(CertifiedKey::new(chain, key))
 }
 
 /// Returns the first private key. As in Go, its content decides the format, not its label.

@@ -13,12 +13,14 @@ mod system;
 
 #[cfg(target_os = "linux")]
 pub(crate) use eventfd::WakeFd;
+pub use keystead_client::host_process::{at_exit, exit_has_ended_threads};
+pub(crate) use keystead_client::host_process::{block_signals, without_signals};
 #[cfg(windows)]
 pub(crate) use loopback::WakeFd;
 #[cfg(all(unix, not(target_os = "linux")))]
 pub(crate) use pipe::WakeFd;
-pub use system::{at_exit, exit_has_ended_threads, path_from_bytes, without_cancellation};
-pub(crate) use system::{block_signals, descriptor_number, in_forked_child, without_signals};
+pub(crate) use system::{descriptor_number, in_forked_child};
+pub use system::{path_from_bytes, without_cancellation};
 
 #[cfg(test)]
 mod tests {

@@ -5,17 +5,6 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
-/// Runs `handler` when the process exits normally, before the handlers that were registered earlier. Without memory it is not registered.
-pub fn at_exit(handler: extern "C" fn()) {
-    // SAFETY: the handler is safe to call at any time. The libraries of the bindings are never unloaded.
-    unsafe { libc::atexit(handler) };
-}
-
-/// Whether the exit has already ended all other threads. Here they run until the last handler has returned.
-pub fn exit_has_ended_threads() -> bool {
-    false
-}
-
 /// Runs `handler` in the child after each `fork`, once the child's copies of the client's sockets are closed. The parent's connections
 /// stay open.
 ///
@@ -34,38 +23,6 @@ pub(crate) unsafe fn in_forked_child(handler: extern "C" fn()) {
     unsafe {
         libc::pthread_atfork(None, None, Some(close_sockets));
         libc::pthread_atfork(None, None, Some(handler));
-    }
-}
-
-/// Starts a thread with all signals blocked, which its own threads inherit. Signals must reach the threads of the host program, because its
-/// handlers may rely on running there.
-pub(crate) fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
-    let before = replace_signal_mask(&all_signals());
-    let spawned = spawn();
-    replace_signal_mask(&before);
-    spawned
-}
-
-/// Blocks all signals on this thread.
-pub(crate) fn block_signals() {
-    replace_signal_mask(&all_signals());
-}
-
-fn all_signals() -> libc::sigset_t {
-    // SAFETY: a signal set is plain data, and outlives the call.
-    unsafe {
-        let mut all = std::mem::zeroed();
-        libc::sigfillset(&mut all);
-        all
-    }
-}
-
-fn replace_signal_mask(mask: &libc::sigset_t) -> libc::sigset_t {
-    // SAFETY: both signal sets are valid and outlive the call.
-    unsafe {
-        let mut before = std::mem::zeroed();
-        libc::pthread_sigmask(libc::SIG_SETMASK, mask, &mut before);
-        before
     }
 }
 

@@ -1,7 +1,6 @@
 //! Makes the dials that the policy asks for, until one succeeds, and resolves the configured SRV names before each.
 
 use std::future::poll_fn;
-use std::sync::atomic::Ordering;
 use std::task::Poll;
 
 use tokio::time::{Instant, sleep_until, timeout};
@@ -24,10 +23,14 @@ enum Dial<'a> {
 
 impl Balancer {
     /// Dials until there is one more connection, or no call waits for one.
-    pub(super) async fn connect(&self, driven_by: DrivenBy) {
+    pub(super) async fn connect(
+        &self,
+        driven_by: DrivenBy,
+        is_awaited: &(dyn Fn() -> bool + Sync),
+    ) {
         // One is added per `HEDGE_DELAY` at most, and each ends within the dial timeout.
         let mut slow = Vec::new();
-        while self.waiting.load(Ordering::Relaxed) > 0 && !self.is_closed() {
+        while is_awaited() && !self.is_closed() {
             let dial = tokio::select! {
                 biased;
                 () = first_success(&mut slow) => Dial::Connected,
@@ -79,7 +82,9 @@ impl Balancer {
         let state = self.state.lock();
         let budget = state.policy.budget(Instant::now());
         budget.is_some_and(|budget| state.met_silence || began.elapsed() >= budget)
-            && state.pool.main(DrivenBy::Runtime).is_none()
+            && self
+                .background()
+                .is_some_and(|it| state.pool.main(it).is_none())
             && !failpoint!(WaitForSlowDial)
     }
 

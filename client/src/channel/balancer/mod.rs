@@ -16,8 +16,8 @@ mod policy;
 mod pool;
 
 use std::net::SocketAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use tokio::sync::Notify;
@@ -36,6 +36,7 @@ use super::dial::Dialler;
 use super::failure::Failure;
 use super::routes::Routes;
 use super::srv::Srv;
+use crate::background::Tasks;
 use crate::mutex::Mutex;
 use crate::telemetry::{self, ConnectionEvent};
 
@@ -63,11 +64,10 @@ pub(super) struct Balancer {
     state: Mutex<State>,
     /// Notified when a connection was made or an attempt to connect failed.
     changed: Notify,
-    /// The number of calls that wait for a connection. While it is above 0, a task tries to connect.
-    waiting: AtomicUsize,
     dialler: Dialler,
     configured: Configured,
     pub(super) routes: Routes,
+    pub(super) tasks: Tasks,
 }
 
 /// The endpoints from the user's options.
@@ -85,7 +85,7 @@ struct State {
     policy: Policy,
     pool: Pool,
     /// The last ejected connection, if its member still responded.
-    refusing: Option<Arc<Connection>>,
+    refusing: Option<(DrivenBy, Arc<Connection>)>,
     ejections: u64,
     /// The last ejection was for silence, so a slow attempt has probably reached that member again. After a restart,
     /// slowness rather means that all clients are reconnecting, and more attempts would add to that load.
@@ -94,8 +94,7 @@ struct State {
     from_member_list: bool,
     /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
     needs_other_cluster: bool,
-    /// A task is connecting.
-    connecting: bool,
+    demands: Vec<Weak<Demand>>,
     last_failure: Option<Failure>,
     /// Refused connections in a row; `None` after the first connection was made.
     refusals: Option<usize>,
@@ -104,7 +103,7 @@ struct State {
 
 impl Balancer {
     /// Creates a balancer that is not connected. There must be at least one address or SRV name.
-    pub(super) fn new(configured: Configured, dialler: Dialler) -> Balancer {
+    pub(super) fn new(configured: Configured, dialler: Dialler, tasks: Tasks) -> Balancer {
         let mut state = State {
             refusals: (!configured.wait_for_server).then_some(0),
             ..State::default()
@@ -113,7 +112,7 @@ impl Balancer {
         Balancer {
             state: Mutex::new(state),
             changed: Notify::new(),
-            waiting: AtomicUsize::new(0),
+            tasks,
             dialler,
             configured,
             routes: Routes::default(),
@@ -132,7 +131,8 @@ impl Balancer {
         if driven_by == DrivenBy::WaitingThread {
             return self.connection_of_waiting_thread().await;
         }
-        self.wait_for(State::main, State::refused_by_all).await
+        self.wait_for(driven_by, State::main, State::refused_by_all)
+            .await
     }
 
     /// Like `connection`, with room for a stream.
@@ -140,8 +140,9 @@ impl Balancer {
         self: &Arc<Self>,
         is_keepalive: bool,
     ) -> Result<StreamSlot, Failure> {
-        let reserve = |state: &State| state.pool.reserve(is_keepalive);
-        self.wait_for(reserve, State::refused_by_all).await
+        let reserve = |state: &State, driven_by| state.pool.reserve(driven_by, is_keepalive);
+        self.wait_for(DrivenBy::current_runtime(), reserve, State::refused_by_all)
+            .await
     }
 
     async fn connection_of_waiting_thread(&self) -> Result<Arc<Connection>, Failure> {
@@ -149,7 +150,6 @@ impl Balancer {
         // arrived, and during the second one the connection reads it. So a connection that has ended is not used.
         yield_now().await;
         yield_now().await;
-        let _waiting = WaitingCall::new(&self.waiting);
         loop {
             let ready = {
                 let mut state = self.state.lock();
@@ -160,7 +160,7 @@ impl Balancer {
                 return Ok(connection);
             }
             // Not in a task, which would stand still if the call ended first.
-            Box::pin(self.connect(DrivenBy::WaitingThread)).await;
+            Box::pin(self.connect(DrivenBy::WaitingThread, &|| true)).await;
         }
     }
 
@@ -169,16 +169,24 @@ impl Balancer {
     /// # Errors
     /// The failure of the last endpoint.
     pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        self.wait_for(State::main, |state| state.policy.all_unreachable())
-            .await
+        self.wait_for(DrivenBy::current_runtime(), State::main, |state| {
+            state.policy.all_unreachable()
+        })
+        .await
     }
 
     /// During a pause, the connection of the member that refused last. It may serve other calls, such as serializable reads.
-    pub(super) fn connection_during_pause(&self) -> Option<Arc<Connection>> {
+    pub(super) fn connection_during_pause(&self, caller: DrivenBy) -> Option<Arc<Connection>> {
         let state = self.state.lock();
-        let connection = state.refusing.as_ref().filter(|it| it.is_open())?;
+        let (driven_by, connection) = state.refusing.as_ref()?;
         state.policy.pause_end(Instant::now())?;
-        Some(connection.clone())
+        let is_driven = *driven_by == caller || Some(*driven_by) == self.background();
+        (is_driven && connection.is_open()).then(|| connection.clone())
+    }
+
+    /// What drives the connections of the background tasks.
+    pub(super) fn background(&self) -> Option<DrivenBy> {
+        self.tasks.runtime_id().map(DrivenBy::Runtime)
     }
 
     /// The latest failure to connect; `None` while connected.
@@ -246,9 +254,9 @@ impl Balancer {
         self.state.lock().drop_connection(connection);
     }
 
-    /// Whether `connection` is the main one. Once it is not, it never will be again.
+    /// Whether `connection` is the main one of its runtime. Once it is not, it never will be again.
     pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
-        self.state.lock().is_main(connection)
+        self.state.lock().pool.driver_of_main(connection).is_some()
     }
 
     /// The number of endpoints.
@@ -271,7 +279,8 @@ impl Balancer {
     /// Has connections made until `take` finds what it needs, or `gives_up` after a failed dial.
     async fn wait_for<T>(
         self: &Arc<Self>,
-        take: impl Fn(&State) -> Result<Option<T>, Failure>,
+        driven_by: DrivenBy,
+        take: impl Fn(&State, DrivenBy) -> Result<Option<T>, Failure>,
         gives_up: fn(&State) -> bool,
     ) -> Result<T, Failure> {
         let mut waiting = None;
@@ -279,21 +288,22 @@ impl Balancer {
             let changed = {
                 let mut state = self.state.lock();
                 state.prune()?;
-                if let Some(found) = take(&state)? {
+                if let Some(found) = take(&state, driven_by)? {
                     return Ok(found);
                 }
-                if waiting.is_none() {
-                    waiting = Some(WaitingCall::new(&self.waiting));
-                } else if let Some(failure) =
-                    state.last_failure.as_ref().filter(|_| gives_up(&state))
+                if waiting.is_some()
+                    && let Some(failure) = state.last_failure.as_ref().filter(|_| gives_up(&state))
                 {
                     return Err(failure.clone());
                 }
-                if !std::mem::replace(&mut state.connecting, true) {
-                    let this = self.clone();
+                let demand = waiting.get_or_insert_with(|| state.demand(driven_by));
+                if !demand.has_task.swap(true, Ordering::AcqRel) {
+                    let (balancer, demand) = (self.clone(), demand.clone());
                     tokio::spawn(async move {
-                        let _connecting = ConnectingTask(&this);
-                        this.connect(DrivenBy::Runtime).await;
+                        let _connecting = ConnectingTask(&balancer, &demand);
+                        balancer
+                            .connect(driven_by, &|| Arc::strong_count(&demand) > 1)
+                            .await;
                     });
                 }
                 self.changed.notified()
@@ -318,13 +328,24 @@ impl State {
         Ok(())
     }
 
-    fn main(&self) -> Result<Option<Arc<Connection>>, Failure> {
-        Ok(self.pool.main(DrivenBy::Runtime).cloned())
+    fn main(&self, driven_by: DrivenBy) -> Result<Option<Arc<Connection>>, Failure> {
+        Ok(self.pool.main(driven_by).cloned())
     }
 
-    fn is_main(&self, connection: &Arc<Connection>) -> bool {
-        let main = self.pool.main(DrivenBy::Runtime);
-        main.is_some_and(|main| Arc::ptr_eq(main, connection))
+    fn demand(&mut self, driven_by: DrivenBy) -> Arc<Demand> {
+        self.demands.retain(|it| it.strong_count() > 0);
+        let mut demands = self.demands.iter().filter_map(Weak::upgrade);
+        demands
+            .find(|it| it.driven_by == driven_by)
+            .unwrap_or_else(|| {
+                let has_task = AtomicBool::new(false);
+                let demand = Arc::new(Demand {
+                    driven_by,
+                    has_task,
+                });
+                self.demands.push(Arc::downgrade(&demand));
+                demand
+            })
     }
 
     /// The next dial goes to the same endpoint, unless that closes its connections as soon as they are made.
@@ -346,7 +367,7 @@ impl State {
         let responds = matches!(fault, Fault::Refused | Fault::NotPrimary);
         if !self.pool.contains(connection) {
             self.refusing
-                .take_if(|it| !responds && Arc::ptr_eq(it, connection));
+                .take_if(|(_, it)| !responds && Arc::ptr_eq(it, connection));
             return false;
         }
         let address = connection.address();
@@ -359,7 +380,9 @@ impl State {
             self.policy.mark_not_primary(address);
         }
         self.policy.failed(address, Instant::now());
-        self.refusing = (responds && self.is_main(connection)).then(|| connection.clone());
+        let driven_by = self.pool.driver_of_main(connection);
+        let driven_by = driven_by.filter(|it| responds && *it != DrivenBy::WaitingThread);
+        self.refusing = driven_by.map(|it| (it, connection.clone()));
         self.pool = Pool::default();
         self.ejections += 1;
         self.met_silence = fault == Fault::Silent;
@@ -379,28 +402,21 @@ impl State {
     }
 }
 
-/// Counts a call that waits for a connection.
-struct WaitingCall<'a>(&'a AtomicUsize);
-
-impl<'a> WaitingCall<'a> {
-    fn new(count: &'a AtomicUsize) -> WaitingCall<'a> {
-        count.fetch_add(1, Ordering::Relaxed);
-        WaitingCall(count)
-    }
-}
-
-impl Drop for WaitingCall<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
+/// A runtime's need for a connection. Each call that waits holds a reference, and so does the task that connects.
+struct Demand {
+    driven_by: DrivenBy,
+    has_task: AtomicBool,
 }
 
 /// Wakes the waiting calls when the connecting task ends for any reason, so that one of them can start it again.
-struct ConnectingTask<'a>(&'a Balancer);
+struct ConnectingTask<'a>(&'a Balancer, &'a Demand);
 
 impl Drop for ConnectingTask<'_> {
     fn drop(&mut self) {
-        self.0.state.lock().connecting = false;
+        // Under the lock, so that a call which has seen the task is already waiting for the notification.
+        let state = self.0.state.lock();
+        self.1.has_task.store(false, Ordering::Release);
+        drop(state);
         self.0.changed.notify_waiters();
     }
 }

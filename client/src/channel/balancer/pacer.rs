@@ -19,6 +19,8 @@ pub struct Pacer {
     resumed: Instant,
 }
 
+debug_fields!(Pacer, |it| failures: it.failures);
+
 impl Pacer {
     pub(in crate::channel) fn new(balancer: Arc<Balancer>) -> Pacer {
         let ejections = balancer.state.lock().ejections;

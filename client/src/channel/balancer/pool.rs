@@ -1,10 +1,14 @@
 //! The connections to the current endpoint, and which of them a call or a stream gets.
 //!
+//! Each runtime has connections of its own. So a call never waits for another thread, and a runtime that is blocked or
+//! has ended delays no other.
+//!
 //! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch occupies its stream for
 //! as long as it runs. Watches therefore get only half of the main connection, and then overflow connections.
 
 use std::sync::Arc;
 
+use tokio::runtime::{Handle, Id};
 use tonic::Code;
 
 use crate::channel::connection::{Connection, StreamSlot};
@@ -17,45 +21,58 @@ const MAX_OVERFLOW_CONNECTIONS: usize = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DrivenBy {
     /// A runtime that runs all the time.
-    Runtime,
+    Runtime(Id),
     /// A runtime that runs only while a thread waits for a call. There is one such call at a time.
     WaitingThread,
+}
+
+impl DrivenBy {
+    pub(crate) fn current_runtime() -> DrivenBy {
+        DrivenBy::Runtime(Handle::current().id())
+    }
 }
 
 /// The connections that new calls use. Running calls and streams keep theirs open after it has left the pool.
 #[derive(Default)]
 pub(super) struct Pool {
-    /// Indexed by [`DrivenBy`].
-    main: [Option<Arc<Connection>>; 2],
-    overflow: Vec<Arc<Connection>>,
+    /// At most one for each runtime. It ends with its runtime.
+    main: Vec<(DrivenBy, Arc<Connection>)>,
+    overflow: Vec<(DrivenBy, Arc<Connection>)>,
 }
 
 impl Pool {
     /// Adds a connection, and removes those to other endpoints.
     pub(super) fn add(&mut self, connection: Connection, driven_by: DrivenBy) {
         self.retain(|it| it.address() == connection.address());
-        let main = &mut self.main[driven_by as usize];
-        if main.is_some() && driven_by == DrivenBy::Runtime {
-            self.overflow.push(Arc::new(connection));
-        } else {
-            *main = Some(Arc::new(connection));
-        }
+        let list = match self.main(driven_by) {
+            Some(_) => &mut self.overflow,
+            None => &mut self.main,
+        };
+        list.push((driven_by, Arc::new(connection)));
     }
 
     pub(super) fn retain(&mut self, keep: impl Fn(&Arc<Connection>) -> bool) {
-        for main in &mut self.main {
-            main.take_if(|it| !keep(it));
-        }
-        self.overflow.retain(keep);
+        self.main.retain(|(_, it)| keep(it));
+        self.overflow.retain(|(_, it)| keep(it));
     }
 
     /// The connection for unary calls.
     pub(super) fn main(&self, driven_by: DrivenBy) -> Option<&Arc<Connection>> {
-        self.main[driven_by as usize].as_ref()
+        let (_, main) = self.main.iter().find(|(by, _)| *by == driven_by)?;
+        Some(main)
+    }
+
+    /// What drives `connection`, if it is a main one.
+    pub(super) fn driver_of_main(&self, connection: &Arc<Connection>) -> Option<DrivenBy> {
+        let (by, _) = self
+            .main
+            .iter()
+            .find(|(_, it)| Arc::ptr_eq(it, connection))?;
+        Some(*by)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Connection>> {
-        self.main.iter().flatten().chain(&self.overflow)
+        self.main.iter().chain(&self.overflow).map(|(_, it)| it)
     }
 
     pub(super) fn contains(&self, connection: &Arc<Connection>) -> bool {
@@ -66,8 +83,12 @@ impl Pool {
     ///
     /// # Errors
     /// All connections are full, and there may be no more.
-    pub(super) fn reserve(&self, is_keepalive: bool) -> Result<Option<StreamSlot>, Failure> {
-        let Some(main) = self.main(DrivenBy::Runtime) else {
+    pub(super) fn reserve(
+        &self,
+        driven_by: DrivenBy,
+        is_keepalive: bool,
+    ) -> Result<Option<StreamSlot>, Failure> {
+        let Some(main) = self.main(driven_by) else {
             return Ok(None);
         };
         let limit = main.max_streams();
@@ -75,9 +96,10 @@ impl Pool {
             true => limit.saturating_sub(1),
             false => limit / 2,
         };
-        let mut overflow = self.overflow.iter();
+        let mut overflow = self.overflow.iter().filter(|(by, _)| *by == driven_by);
         let slot = main.reserve(share);
-        let slot = slot.or_else(|| overflow.find_map(|it| it.reserve(it.max_streams().max(1))));
+        let slot =
+            slot.or_else(|| overflow.find_map(|(_, it)| it.reserve(it.max_streams().max(1))));
         if slot.is_none() && self.overflow.len() >= MAX_OVERFLOW_CONNECTIONS {
             return Err(Failure::Status {
                 code: Code::ResourceExhausted,

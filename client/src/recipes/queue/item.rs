@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
-use tokio::runtime::Handle;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::Code;
@@ -21,6 +20,7 @@ use crate::lock::queue_entry::lost;
 /// until it is acknowledged. It becomes available again if this value is dropped or its session is lost.
 ///
 /// The claim is a lock on the item: see [`Guard`] for guarded writes and for the notification of its loss.
+#[must_use = "an item that is dropped without `ack` returns to its queue"]
 pub struct ClaimedItem {
     store: Store,
     item: KeyValue,
@@ -28,6 +28,8 @@ pub struct ClaimedItem {
     id: String,
     deliveries: u64,
 }
+
+debug_fields!(ClaimedItem, |it| id: it.id, deliveries: it.deliveries);
 
 impl ClaimedItem {
     pub(super) fn new(store: &Store, claim: Claim) -> ClaimedItem {
@@ -84,7 +86,7 @@ impl ClaimedItem {
             return Err(lost("the item was released or acknowledged before"));
         };
         let (store, item) = (self.store.clone(), self.item.clone());
-        let removal = settle(&Handle::current(), &self.store, async move {
+        let removal = settle(&self.store, async move {
             store.finish(&item, Some(claim), fate).await
         });
         let deadline = self.store.client.call_options().deadline;
@@ -122,13 +124,15 @@ impl Deref for ClaimedItem {
 
 /// An item that was removed from its queue and has not reached the application yet: see
 /// [`Queue::delivery`](crate::Queue::delivery). Dropping it appends the item to the queue again.
+#[must_use = "an item that is dropped without `accept` returns to its queue"]
+#[doc(hidden)]
 pub struct Delivery {
     store: Store,
     item: KeyValue,
     is_accepted: bool,
-    /// It may be dropped on any thread.
-    runtime: Handle,
 }
+
+debug_fields!(Delivery, |it| key: it.item.key);
 
 impl Delivery {
     /// Removes `item` in a task of its own, which completes even if the caller is cancelled. `None` if another consumer
@@ -143,7 +147,7 @@ impl Delivery {
         let (reply, removed) = tokio::sync::oneshot::channel::<Result<Option<Delivery>>>();
         let own = store.clone();
         let was_unsettled = is_unsettled.swap(true, Ordering::Relaxed);
-        settle(&Handle::current(), store, async move {
+        settle(store, async move {
             let is_removed = own.finish(&item, claim, Fate::Removed).await;
             if let Some(error) = unknown_outcome(&is_removed) {
                 let key = &item.key;
@@ -153,7 +157,6 @@ impl Delivery {
                 store: own,
                 item,
                 is_accepted: false,
-                runtime: Handle::current(),
             };
             drop(reply.send(is_removed.map(|is_removed| is_removed.then(delivery))));
         });
@@ -180,7 +183,7 @@ impl Drop for Delivery {
     fn drop(&mut self) {
         if !self.is_accepted && !failpoint!(LoseCancelledItem) {
             let put_back = self.store.clone().put_back(self.item.clone());
-            settle(&self.runtime, &self.store, put_back);
+            settle(&self.store, put_back);
         }
     }
 }
@@ -190,14 +193,13 @@ fn unknown_outcome<T>(result: &Result<T>) -> Option<&Error> {
     (error.outcome == Outcome::Unknown).then_some(error)
 }
 
-/// Runs `work` to its end in the background. [`Client::end_sessions`](crate::Client::end_sessions) waits for it.
+/// Runs `work` to its end in the background. [`Client::shutdown`](crate::Client::shutdown) waits for it.
 fn settle<T: Send + 'static>(
-    runtime: &Handle,
     store: &Store,
     work: impl Future<Output = T> + Send + 'static,
 ) -> JoinHandle<T> {
-    let unsettled = store.client.sessions().unsettled();
-    runtime.spawn(async move {
+    let unsettled = store.client.sessions().ledger().unsettled();
+    store.client.tasks().spawn_to_completion(async move {
         let _unsettled = unsettled;
         work.await
     })

@@ -25,7 +25,7 @@ use crate::key_range::KeyRange;
 const ID_DIGITS: RangeInclusive<usize> = 18..=19;
 
 /// The prefixes of a queue's items and claims.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Layout {
     items: Bytes,
     claims: Bytes,

@@ -48,7 +48,10 @@ use store::{Fate, Offer, Store, prevents_claims};
 /// consumer must be a client of this release or later that may read them. Other consumers, including Go's, take claimed
 /// items.
 #[derive(Clone)]
+#[must_use = "this only names the queue, and makes no call"]
 pub struct Queue(Store);
+
+debug_fields!(Queue, |it| layout: it.0.layout);
 
 impl Client {
     /// Returns a queue by name, without a call to the server. By default its claims use the session with a TTL of ten
@@ -96,6 +99,7 @@ impl Queue {
     ///
     /// # Errors
     /// See [`Client::range`].
+    #[doc(alias = "len")]
     pub async fn length(&self) -> Result<u64> {
         self.0.len().await
     }
@@ -169,6 +173,7 @@ impl Queue {
     ///
     /// # Errors
     /// See [`Queue::dequeue_within`].
+    #[doc(hidden)]
     pub async fn delivery(&self, limit: Option<Duration>) -> Result<Option<Delivery>> {
         let client = &self.0.client;
         let limit = limit.map_or(TimeLimit::NONE, |it| TimeLimit::after_or_once(it, client));

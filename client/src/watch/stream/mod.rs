@@ -18,8 +18,9 @@ use tokio::sync::Notify;
 
 use self::watch_stream::WatchStream;
 use super::feed::{Feed, Settings};
-use crate::channel::{Channel, Effect, Failure};
-use crate::error::{Error, Result};
+use crate::channel::{Channel, closed};
+use crate::deadline::capped;
+use crate::error::Result;
 use crate::mutex::Mutex;
 use crate::options::{CallOptions, ConnectOptions};
 
@@ -47,11 +48,11 @@ impl StreamHandles {
         let handle = |requires_leader| {
             let call = CallOptions {
                 requires_leader,
-                ..options.call
+                deadline: capped(options.call.deadline),
             };
             let timeouts = HealthTimeouts {
-                silence: options.keepalive_interval,
-                progress: options.keepalive_timeout,
+                silence: capped(options.keepalive_interval),
+                progress: capped(options.keepalive_timeout),
             };
             Arc::new(StreamHandle::new(channel.clone(), call, timeouts, false))
         };
@@ -155,6 +156,7 @@ impl StreamHandle {
         settings: Settings,
         state_first: bool,
     ) -> Result<Arc<Feed>> {
+        self.channel.admit()?;
         let mut registry = self.registry.lock();
         if registry.closed {
             return Err(closed());
@@ -168,10 +170,13 @@ impl StreamHandle {
         ));
         feed.mark_queued();
         registry.changed_feeds.push(feed.clone());
-        if !std::mem::replace(&mut registry.running, true) {
-            tokio::spawn(WatchStream::new(self.clone()).run());
-        }
+        let was_running = std::mem::replace(&mut registry.running, true);
         drop(registry);
+        if !was_running {
+            self.channel
+                .tasks()
+                .spawn(WatchStream::new(self.clone()).run());
+        }
         self.changed.notify_one();
         Ok(feed)
     }
@@ -196,8 +201,4 @@ impl StreamHandle {
         self.registry.lock().closed = true;
         self.changed.notify_one();
     }
-}
-
-fn closed() -> Error {
-    Error::new(Failure::Closed, Effect::Read, "")
 }

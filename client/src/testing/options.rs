@@ -1,29 +1,19 @@
-//! A Keystead member for scripts and tests: its options, and why it may not start. `unix.rs` runs it; `windows.rs` refuses to.
+//! How to start a member, and why it may not start.
 
-#[cfg(unix)]
-mod program;
-#[cfg_attr(unix, path = "unix.rs")]
-#[cfg_attr(windows, path = "windows.rs")]
-mod system;
-
-use std::fmt;
-use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-
-pub use system::Server;
-
-use crate::error::Error;
+use std::{fmt, io};
 
 /// How to start a member.
 #[derive(Clone, Debug)]
 pub struct ServerOptions {
     /// The data directory, which is kept afterwards. By default a temporary one, which is deleted at the end.
     pub directory: Option<PathBuf>,
-    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`, `packaged`, `keystead` on PATH. A program named
+    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`, `keystead` on PATH. A program named
     /// `etcd` is started with etcd's flags; it keeps running if this process is killed.
     pub binary: Option<PathBuf>,
-    /// A program that came with the language's package.
+    /// A program that came with the language's package. It takes precedence over PATH.
+    #[doc(hidden)]
     pub packaged: Option<PathBuf>,
     /// More arguments for `keystead serve`. They override those that the server passes itself.
     pub arguments: Vec<String>,
@@ -66,21 +56,21 @@ pub enum StartError {
     Io(io::Error),
 }
 
-impl From<io::Error> for StartError {
-    fn from(error: io::Error) -> StartError {
-        StartError::Io(error)
+impl fmt::Display for StartError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            StartError::NoProgram(missing) => missing.fmt(f),
+            StartError::Failed { reason, log } => write!(f, "{reason}; its log:\n{log}"),
+            StartError::Interrupted => f.write_str("the start was interrupted"),
+            StartError::Forked => f.write_str("the server belongs to the parent process"),
+            StartError::Io(error) => write!(f, "no member could be started: {error}"),
+        }
     }
 }
 
-impl From<StartError> for Error {
-    fn from(error: StartError) -> Error {
-        match error {
-            StartError::NoProgram(missing) => Error::file(missing.to_string()),
-            StartError::Failed { reason, log } => Error::file(format!("{reason}; its log:\n{log}")),
-            StartError::Interrupted => Error::interrupted(),
-            StartError::Forked => Error::forked(),
-            StartError::Io(error) => Error::file(format!("no member could be started: {error}")),
-        }
+impl From<io::Error> for StartError {
+    fn from(error: io::Error) -> StartError {
+        StartError::Io(error)
     }
 }
 

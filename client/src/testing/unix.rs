@@ -11,20 +11,16 @@ use std::os::unix::net::UnixDatagram;
 use std::os::unix::process::{CommandExt as _, ExitStatusExt as _};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::Arc;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use arc_swap::ArcSwapOption;
-use keystead_client::RegisteredDescriptor;
-use keystead_client::mutex::Mutex;
 use rustix::process::{Pid, Signal, kill_process};
 use socket2::{Domain, Socket, Type};
 use tempfile::TempDir;
 
+use super::options::{ServerOptions, StartError};
 use super::program::find;
-use super::{ServerOptions, StartError};
-use crate::fork::ProcessLocal;
+use crate::platform::public::RegisteredDescriptor;
 
 /// How long a stopping member may take before it is killed. It finishes running calls for two seconds, then flushes its data.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
@@ -39,127 +35,9 @@ const TEMPORARY: [&str; 2] = [
 /// The path of a Unix socket may have at most 107 bytes, and 103 on macOS.
 const LONGEST_DIRECTORY: usize = 80;
 
-/// A Keystead member: a process on two free ports of the loopback interface.
-///
-/// It also stops when this process exits, crashes or is killed. It keeps its ports until it is closed, so after [`Server::kill`] and
-/// [`Server::start`] it has the same address. In a forked child its endpoint is known, but the child cannot stop it.
+/// The ports, the directory and the process of a member. Dropping it kills the process.
 #[derive(Debug)]
-pub struct Server {
-    options: ServerOptions,
-    place: ArcSwapOption<Place>,
-    held: ProcessLocal<Mutex<Option<Held>>>,
-}
-
-/// Where a server that is not closed listens and stores its data.
-#[derive(Debug)]
-struct Place {
-    client_port: u16,
-    data: PathBuf,
-}
-
-impl Server {
-    /// Prepares a server. Starts nothing.
-    pub fn new(options: ServerOptions) -> Server {
-        Server {
-            options,
-            place: ArcSwapOption::empty(),
-            held: ProcessLocal::new(Mutex::new(None)),
-        }
-    }
-
-    /// Starts the member and returns when it serves clients. Later starts use the same ports and data. Does nothing if the member is running.
-    /// Calls `interrupted` about every 50 ms, and ends the start when it returns true.
-    ///
-    /// # Errors
-    /// See [`StartError`].
-    pub fn start(&self, interrupted: impl FnMut() -> bool) -> Result<(), StartError> {
-        let mut slot = self.held.get().ok_or(StartError::Forked)?.lock();
-        let held = match &mut *slot {
-            Some(held) => held,
-            none => {
-                let held = none.insert(Held::take(self.options.directory.clone())?);
-                self.place.store(Some(Arc::new(Place {
-                    client_port: held.client.port,
-                    data: held.data.clone(),
-                })));
-                held
-            }
-        };
-        if held.is_running() {
-            return Ok(());
-        }
-        let program = find(
-            self.options.binary.as_deref(),
-            self.options.packaged.as_deref(),
-        );
-        let program = program.map_err(StartError::NoProgram)?;
-        let started = held.run(&program, &self.options, interrupted);
-        if started.is_err() {
-            held.end(Signal::KILL);
-        }
-        started
-    }
-
-    /// Stops the member and waits until it has exited. After 20 s it is killed. Data and ports are kept.
-    pub fn stop(&self) {
-        self.end(Signal::TERM);
-    }
-
-    /// Kills the member, like a crash, and waits until it has exited. Data and ports are kept.
-    pub fn kill(&self) {
-        self.end(Signal::KILL);
-    }
-
-    fn end(&self, how: Signal) {
-        if let Some(held) = self.held.get()
-            && let Some(held) = &mut *held.lock()
-        {
-            held.end(how);
-        }
-    }
-
-    /// Kills the member if it is running, releases its ports, and deletes a temporary directory. Call [`Server::stop`] before for an orderly
-    /// end.
-    pub fn close(&self) {
-        if let Some(held) = self.held.get() {
-            self.place.store(None);
-            drop(held.lock().take());
-        }
-    }
-
-    /// The member's client URL, which stays the same until it is closed. `None` before the first start and after the end.
-    pub fn endpoint(&self) -> Option<String> {
-        let place = self.place.load();
-        let port = place.as_ref()?.client_port;
-        Some(url(port))
-    }
-
-    /// The data directory. `None` before the first start and after the end.
-    pub fn directory(&self) -> Option<PathBuf> {
-        Some(self.place.load().as_ref()?.data.clone())
-    }
-
-    /// The process id of the member. `None` if it is not running.
-    pub fn pid(&self) -> Option<u32> {
-        let mut held = self.held.get()?.lock();
-        let held = held.as_mut()?;
-        if !held.is_running() {
-            return None;
-        }
-        Some(held.process.as_ref()?.child.id())
-    }
-
-    /// The member's log as lines of JSON, including earlier starts.
-    pub fn log(&self) -> String {
-        let held = self.held.get().map(Mutex::lock);
-        held.and_then(|held| Some(read(&held.as_ref()?.log)))
-            .unwrap_or_default()
-    }
-}
-
-/// What a server that is not closed holds.
-#[derive(Debug)]
-struct Held {
+pub struct Launcher {
     // Dropped first: the member must not write into a directory that is being deleted.
     process: Option<Process>,
     client: ReservedPort,
@@ -169,8 +47,9 @@ struct Held {
     run: TempDir,
 }
 
-impl Held {
-    fn take(directory: Option<PathBuf>) -> io::Result<Held> {
+impl Launcher {
+    /// Reserves ports and a directory. Starts nothing.
+    pub fn new(directory: Option<PathBuf>) -> io::Result<Launcher> {
         let parent = std::env::temp_dir();
         let parent = match parent.as_os_str().len() < LONGEST_DIRECTORY {
             true => parent,
@@ -186,7 +65,7 @@ impl Held {
             .append(true)
             .create(true)
             .open(log)?;
-        Ok(Held {
+        Ok(Launcher {
             process: None,
             client: ReservedPort::new()?,
             peer: ReservedPort::new()?,
@@ -196,9 +75,50 @@ impl Held {
         })
     }
 
-    fn is_running(&mut self) -> bool {
-        let process = self.process.as_mut();
-        process.is_some_and(|process| matches!(process.child.try_wait(), Ok(None)))
+    /// Starts the member unless it is running, and returns when it serves clients. Calls `interrupted` about every 50 ms.
+    pub fn start(
+        &mut self,
+        options: &ServerOptions,
+        interrupted: impl FnMut() -> bool,
+    ) -> Result<(), StartError> {
+        if self.pid().is_some() {
+            return Ok(());
+        }
+        let program = find(options.binary.as_deref(), options.packaged.as_deref());
+        let program = program.map_err(StartError::NoProgram)?;
+        self.run(&program, options, interrupted)
+            .inspect_err(|_| self.kill())
+    }
+
+    /// Stops the member and waits until it has exited.
+    pub fn stop(&mut self) {
+        self.end(Signal::TERM);
+    }
+
+    /// Kills the member and waits until it has exited.
+    pub fn kill(&mut self) {
+        self.end(Signal::KILL);
+    }
+
+    /// The client URL.
+    pub fn endpoint(&self) -> String {
+        url(self.client.port)
+    }
+
+    /// The data directory.
+    pub fn directory(&self) -> &Path {
+        &self.data
+    }
+
+    /// The process id; `None` if the member is not running.
+    pub fn pid(&mut self) -> Option<u32> {
+        let child = &mut self.process.as_mut()?.child;
+        matches!(child.try_wait(), Ok(None)).then(|| child.id())
+    }
+
+    /// The log of all starts.
+    pub fn log(&self) -> String {
+        read(&self.log)
     }
 
     /// Starts the process and waits until it reports that it is ready, with systemd's notify protocol.

@@ -4,7 +4,7 @@ use std::env;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::NoProgram;
+use super::options::NoProgram;
 
 /// Finds the program: the chosen one, the one that `KEYSTEAD_BIN` names, the packaged one, or `keystead` on PATH.
 pub(crate) fn find(chosen: Option<&Path>, packaged: Option<&Path>) -> Result<PathBuf, NoProgram> {

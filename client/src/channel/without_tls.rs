@@ -1,0 +1,22 @@
+//! Replaces `tls.rs` in a build without the feature `tls`. An https endpoint fails; it never falls back to plain text.
+
+use std::io;
+
+use tokio::net::TcpStream;
+
+use super::address::NEEDS_TLS;
+use crate::error::Result;
+use crate::options::{Pem, Tls};
+
+pub(super) struct Encryption;
+
+impl Encryption {
+    pub(super) fn new(_: Tls, _: &Pem, _alpn: &'static str) -> Result<Encryption> {
+        Ok(Encryption)
+    }
+
+    /// Only endpoints from DNS or the member list get here. The others are refused when the client is created.
+    pub(super) async fn wrap(&self, _host: &str, _: TcpStream) -> io::Result<TcpStream> {
+        Err(io::Error::other(NEEDS_TLS))
+    }
+}

@@ -1,0 +1,95 @@
+//! Creates clients.
+
+use crate::background::Executor;
+use crate::client::{Client, Settings};
+use crate::error::Result;
+use crate::options::{ConnectOptions, Pem};
+
+impl Client {
+    /// Connects to a randomly chosen endpoint, so that many clients spread over the members.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: an endpoint is not valid. `Unavailable`: no endpoint could be reached.
+    pub async fn connect(options: ConnectOptions) -> Result<Client> {
+        Client::builder(options).connect().await
+    }
+
+    /// Creates a client without connecting; the first call connects. It needs no runtime, so it suits a `static`.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: an endpoint is not valid, or there is none.
+    pub fn lazy(options: ConnectOptions) -> Result<Client> {
+        Client::builder(options).lazy()
+    }
+
+    /// Prepares a client whose certificates are in memory instead of files.
+    pub fn builder(options: ConnectOptions) -> ClientBuilder {
+        ClientBuilder(Settings {
+            options,
+            pem: Pem::default(),
+            executor: None,
+        })
+    }
+}
+
+/// Creates a [`Client`] with certificates from memory, such as those of a secret manager. They take precedence over the
+/// files in [`Tls`](crate::Tls). Unlike those, they cannot be replaced while the client runs.
+///
+/// ```no_run
+/// # use keystead_client::{Client, ConnectOptions, Result};
+/// # async fn connect(ca: &str, certificate: &str, key: &str) -> Result<Client> {
+/// Client::builder(ConnectOptions::new(["https://10.0.0.1:2379"]))
+///     .ca_pem(ca)
+///     .identity_pem(certificate, key)
+///     .connect()
+///     .await
+/// # }
+/// ```
+#[derive(Clone, Debug)]
+#[must_use = "a builder does nothing until `connect` or `lazy` is called"]
+pub struct ClientBuilder(Settings);
+
+impl ClientBuilder {
+    /// Trusts these certificate authorities.
+    #[cfg(feature = "tls")]
+    pub fn ca_pem(mut self, certificates: impl AsRef<[u8]>) -> ClientBuilder {
+        self.0.pem.ca = Some(certificates.as_ref().to_vec());
+        self
+    }
+
+    /// Authenticates with this certificate, followed by any intermediate certificates, and its private key.
+    #[cfg(feature = "tls")]
+    pub fn identity_pem(
+        mut self,
+        certificate: impl AsRef<[u8]>,
+        key: impl AsRef<[u8]>,
+    ) -> ClientBuilder {
+        self.0.pem.identity = Some((certificate.as_ref().to_vec(), key.as_ref().to_vec()));
+        self
+    }
+
+    /// Runs the background tasks on the I/O thread of the bindings.
+    #[doc(hidden)]
+    pub fn executor(mut self, executor: Executor) -> ClientBuilder {
+        self.0.executor = Some(executor);
+        self
+    }
+
+    /// Like [`Client::connect`].
+    ///
+    /// # Errors
+    /// See [`ClientBuilder::lazy`]. `Unavailable`: no endpoint could be reached.
+    pub async fn connect(self) -> Result<Client> {
+        let client = self.lazy()?;
+        client.ready().await?;
+        Ok(client)
+    }
+
+    /// Like [`Client::lazy`].
+    ///
+    /// # Errors
+    /// `InvalidArgument`: an endpoint, a certificate or the key is not valid.
+    pub fn lazy(self) -> Result<Client> {
+        Client::new(self.0)
+    }
+}

@@ -1,0 +1,130 @@
+//! What a client must finish before it stops: queue items to settle, and leases to revoke. The ledger outlives the
+//! client while such work remains, because `main` drops its guards and clients just before the process exits.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Once, Weak};
+use std::time::Duration;
+
+use tokio::sync::watch;
+use tokio::task::JoinSet;
+use tokio::time::{sleep, timeout};
+
+use super::task::{Obligation, SessionHandle};
+use crate::background::Leaseholder;
+use crate::channel::{Boxed, Channel, closed};
+use crate::error::Result;
+use crate::mutex::Mutex;
+use crate::options::CallOptions;
+
+/// How often an exiting process checks whether any endpoint is still reachable.
+const REACHABILITY_CHECK: Duration = Duration::from_millis(20);
+
+/// The unfinished work of a client and its clones.
+pub(crate) struct Ledger {
+    channel: Channel,
+    options: CallOptions,
+    /// Dropped sessions are removed when another one is added. `None` once the client accepts no more.
+    sessions: Mutex<Option<Vec<Weak<SessionHandle>>>>,
+    /// How often the sessions were ended.
+    epoch: AtomicU64,
+    /// Has a receiver for each task that must complete before the sessions end.
+    unsettled: watch::Sender<()>,
+    /// Has a receiver for each session that has not tried to revoke its lease.
+    unrevoked: watch::Sender<()>,
+    registered: Once,
+}
+
+impl Ledger {
+    pub(super) fn new(channel: Channel, options: CallOptions) -> Ledger {
+        Ledger {
+            channel,
+            options,
+            sessions: Mutex::new(Some(Vec::new())),
+            epoch: AtomicU64::new(0),
+            unsettled: watch::Sender::new(()),
+            unrevoked: watch::Sender::new(()),
+            registered: Once::new(),
+        }
+    }
+
+    /// Delays the end of the sessions until the result is dropped.
+    pub(crate) fn unsettled(self: &Arc<Self>) -> Obligation {
+        self.obligation(&self.unsettled)
+    }
+
+    /// Delays the end of [`Ledger::close`] until the result is dropped.
+    pub(super) fn unrevoked(self: &Arc<Self>) -> Obligation {
+        self.obligation(&self.unrevoked)
+    }
+
+    fn obligation(self: &Arc<Self>, kind: &watch::Sender<()>) -> Obligation {
+        let executor = self.channel.tasks().executor();
+        self.registered
+            .call_once(|| executor.register(Arc::<Self>::downgrade(self)));
+        Box::new((self.clone(), kind.subscribe()))
+    }
+
+    /// # Errors
+    /// `Closed`: the client has stopped while the lease was being granted.
+    pub(super) fn add(&self, session: &Arc<SessionHandle>) -> Result<()> {
+        let mut sessions = self.sessions.lock();
+        let sessions = sessions.as_mut().ok_or_else(closed)?;
+        sessions.retain(|it| it.strong_count() > 0);
+        sessions.push(Arc::downgrade(session));
+        Ok(())
+    }
+
+    pub(crate) fn epoch(&self) -> u64 {
+        self.epoch.load(Ordering::SeqCst)
+    }
+
+    /// Closes the current sessions.
+    pub(crate) async fn end_sessions(&self) -> Result<()> {
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+        self.settled().await;
+        let sessions = self.sessions.lock().clone();
+        close_all(sessions.unwrap_or_default()).await
+    }
+
+    /// Closes all sessions for good. It also waits for those that were dropped and are revoking their leases.
+    pub(crate) async fn close(&self) -> Result<()> {
+        self.settled().await;
+        let sessions = self.sessions.lock().take();
+        let revoked = close_all(sessions.unwrap_or_default()).await;
+        self.unrevoked.closed().await;
+        revoked
+    }
+
+    async fn settled(&self) {
+        let _ = timeout(self.options.deadline, self.unsettled.closed()).await;
+    }
+
+    async fn unreachable(&self) {
+        loop {
+            sleep(REACHABILITY_CHECK).await;
+            if self.channel.connect(self.options).await.is_err() {
+                return;
+            }
+        }
+    }
+}
+
+impl Leaseholder for Ledger {
+    fn exit(self: Arc<Self>) -> Boxed<'static, ()> {
+        Box::pin(async move {
+            tokio::select! {
+                _ = self.close() => {}
+                // A test usually stops its server first.
+                () = self.unreachable() => {}
+            }
+        })
+    }
+}
+
+async fn close_all(sessions: Vec<Weak<SessionHandle>>) -> Result<()> {
+    let mut closing = JoinSet::new();
+    for session in sessions.iter().filter_map(Weak::upgrade) {
+        closing.spawn(async move { session.close_with_client().await });
+    }
+    closing.join_all().await.into_iter().collect()
+}

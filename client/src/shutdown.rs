@@ -1,0 +1,55 @@
+//! Stops a client.
+
+use crate::channel::closed;
+use crate::client::Client;
+use crate::error::Result;
+
+impl Client {
+    /// Stops this client and its clones. Stop the work that its locks protect first.
+    ///
+    /// 1. New calls fail with `Closed`. Requests that were already sent continue.
+    /// 2. Queue items that are being acknowledged or returned are settled.
+    /// 3. All sessions are revoked, which releases locks, leaderships and registrations. Guards report the loss, and
+    ///    calls that wait for a lock fail. An unfinished run of a job is lost too, but its lease is left to expire, so
+    ///    that its work has time to stop before the next run.
+    /// 4. Watches, caches and resolvers end with `Closed`, and the background tasks end.
+    ///
+    /// During an outage, steps 2 and 3 each take up to the deadline in the connect options. If the future is dropped,
+    /// the shutdown continues in the background. It is safe to call this more than once.
+    ///
+    /// Without it, a process that returns from `main` or calls `exit` spends up to a second on steps 2 and 3.
+    ///
+    /// # Errors
+    /// A lease could not be revoked, and expires after its TTL. The client has stopped nevertheless.
+    pub async fn shutdown(&self) -> Result<()> {
+        self.tasks().begin_to_stop();
+        let client = self.clone();
+        let stopped = self.tasks().spawn_to_completion(async move {
+            let revoked = client.sessions().ledger().close().await;
+            client.close();
+            client.tasks().cancel().await;
+            revoked
+        });
+        stopped.await.map_err(|_| closed())?
+    }
+
+    /// Performs only steps 2 and 3 of [`Client::shutdown`], which most applications should call instead.
+    ///
+    /// Services are not registered again. The locks and elections that the client has returned so far fail with
+    /// `Closed`, so that a loop does not acquire them again. New ones work.
+    ///
+    /// # Errors
+    /// A lease could not be revoked. The client keeps trying until it is closed; otherwise the lease expires.
+    pub async fn end_sessions(&self) -> Result<()> {
+        self.sessions().ledger().end_sessions().await
+    }
+
+    /// Closes this client and its clones without waiting or releasing anything. Prefer [`Client::shutdown`].
+    ///
+    /// Later calls and open watches fail with `Closed`, and running calls continue. Sessions are no longer renewed, so
+    /// they are lost and their leases expire after the TTL.
+    pub fn close(&self) {
+        self.channel().close();
+        self.watches().close();
+    }
+}
