@@ -8,6 +8,8 @@ mod availability;
 mod barriers;
 mod cluster;
 mod growth;
+#[path = "../../tests/behaviour/grpc.rs"]
+mod grpc;
 mod line;
 mod locks;
 mod queues;

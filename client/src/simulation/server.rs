@@ -2,20 +2,15 @@
 
 use std::sync::Arc;
 
-use bytes::{BufMut, Bytes, BytesMut};
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
-use h2::server::SendResponse;
-use h2::{RecvStream, SendStream};
-use http::{HeaderMap, HeaderValue, Request, Response};
+use bytes::Bytes;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::*;
-use prost::Message;
 use tokio::io::DuplexStream;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
 
+use super::grpc::{self, Rpc, decode, framed};
 use super::store::{Refusal, Store};
 use super::{millis, one_in};
 use crate::mutex::Mutex;
@@ -60,34 +55,20 @@ impl Shared {
 
 /// All calls run inside this future, so they stop when it is no longer polled.
 pub(super) async fn serve(shared: Arc<Shared>, host: usize, socket: DuplexStream) {
-    let Ok(mut connection) = h2::server::handshake(socket).await else {
-        return;
-    };
-    let mut calls = FuturesUnordered::new();
-    loop {
-        tokio::select! {
-            accepted = connection.accept() => match accepted {
-                Some(Ok((request, respond))) => calls.push(call(&shared, &shared.hosts[host], request, respond)),
-                _ => return,
-            },
-            Some(_) = calls.next() => {}
-        }
-    }
+    grpc::serve(socket, u32::MAX, |rpc| {
+        call(&shared, &shared.hosts[host], rpc)
+    })
+    .await;
 }
 
-pub(super) async fn call(
-    shared: &Shared,
-    host: &Host,
-    request: Request<RecvStream>,
-    respond: SendResponse<Bytes>,
-) -> Option<()> {
-    let method = request.uri().path().rsplit('/').next()?.to_owned();
-    let mut stream = Stream::accept(shared, request, respond)?;
+pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
+    let (method, traffic) = (stream.method.clone(), shared.traffic.clone());
+    stream.count_bytes = Box::new(move |bytes| traffic.lock().bytes += bytes);
     match method.as_str() {
         "Watch" => watches(shared, host, stream).await,
         "LeaseKeepAlive" => loop {
             let LeaseKeepAliveRequest { id } = decode(stream.next().await?);
-            stream.send(&shared.write(|store| store.renew(id)).encode_to_vec())?;
+            stream.send(framed(&shared.write(|store| store.renew(id))))?;
         },
         _ => {
             let request = stream.next().await?;
@@ -96,49 +77,42 @@ pub(super) async fn call(
             let result = shared.write(|store| unary(store, &method, request));
             sleep(millis(10)).await;
             if *shared.loses_responses.lock() && one_in(20) {
-                stream.send.send_reset(h2::Reason::INTERNAL_ERROR);
-                return None;
+                return stream.reset();
             }
             *host.responded.lock() = Some(Instant::now());
             match result {
-                Ok(response) => stream
-                    .send(&response)
-                    .and_then(|()| stream.end((Code::Ok, ""))),
+                Ok(response) => stream.finish(response),
                 Err(refusal) => stream.end(refusal),
             }
         }
     }
 }
 
-fn unary(store: &mut Store, method: &str, request: Bytes) -> Result<Vec<u8>, Refusal> {
+fn unary(store: &mut Store, method: &str, request: Bytes) -> Result<Bytes, Refusal> {
     let header = store.header();
     Ok(match method {
-        "Range" => store.range(&decode(request))?.encode_to_vec(),
-        "Put" => store.put(&decode(request))?.encode_to_vec(),
-        "DeleteRange" => store.delete(&decode(request)).encode_to_vec(),
-        "Txn" => store.txn(&decode(request))?.encode_to_vec(),
-        "LeaseGrant" => store.grant(&decode(request)).encode_to_vec(),
-        "LeaseRevoke" => store
-            .revoke(decode::<LeaseRevokeRequest>(request).id)?
-            .encode_to_vec(),
-        "MemberList" => MemberListResponse {
+        "Range" => framed(&store.range(&decode(request))?),
+        "Put" => framed(&store.put(&decode(request))?),
+        "DeleteRange" => framed(&store.delete(&decode(request))),
+        "Txn" => framed(&store.txn(&decode(request))?),
+        "LeaseGrant" => framed(&store.grant(&decode(request))),
+        "LeaseRevoke" => framed(&store.revoke(decode::<LeaseRevokeRequest>(request).id)?),
+        "MemberList" => framed(&MemberListResponse {
             header,
             ..MemberListResponse::default()
-        }
-        .encode_to_vec(),
-        "Status" => StatusResponse {
+        }),
+        "Status" => framed(&StatusResponse {
             header,
             version: "3.6.0".into(),
             leader: 1,
             ..StatusResponse::default()
-        }
-        .encode_to_vec(),
+        }),
         _ => return Err((Code::Unimplemented, "the simulation lacks this method")),
     })
 }
 
 /// Serves a watch stream. The start revision of each watch moves on as it gets events.
-async fn watches(shared: &Shared, host: &Host, mut stream: Stream) -> Option<()> {
+async fn watches(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
     let (mut watches, mut store) = (Vec::<WatchCreateRequest>::new(), shared.store.subscribe());
     loop {
         let request = tokio::select! {
@@ -147,14 +121,11 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Stream) -> Option<()>
         };
         let store = store.borrow_and_update();
         let mut send = |watch_id, response| {
-            stream.send(
-                &WatchResponse {
-                    header: store.header(),
-                    watch_id,
-                    ..response
-                }
-                .encode_to_vec(),
-            )
+            stream.send(framed(&WatchResponse {
+                header: store.header(),
+                watch_id,
+                ..response
+            }))
         };
         let empty = WatchResponse::default;
         match request.clone() {
@@ -206,66 +177,5 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Stream) -> Option<()>
         if matches!(request, Some(RequestUnion::ProgressRequest(_))) {
             send(-1, empty())?;
         }
-    }
-}
-
-fn decode<M: Message + Default>(message: Bytes) -> M {
-    M::decode(message).expect("the client sends what the method takes")
-}
-
-/// A gRPC call. Its methods return `None` when the client has ended it.
-pub(super) struct Stream {
-    body: RecvStream,
-    received: BytesMut,
-    traffic: Arc<Mutex<Traffic>>,
-    send: SendStream<Bytes>,
-}
-
-impl Stream {
-    pub(super) fn accept(
-        shared: &Shared,
-        request: Request<RecvStream>,
-        mut respond: SendResponse<Bytes>,
-    ) -> Option<Stream> {
-        Some(Stream {
-            body: request.into_body(),
-            received: BytesMut::new(),
-            traffic: shared.traffic.clone(),
-            send: respond.send_response(Response::new(()), false).ok()?,
-        })
-    }
-
-    async fn next(&mut self) -> Option<Bytes> {
-        loop {
-            if let [_, a, b, c, d, rest @ ..] = &self.received[..] {
-                let length = u32::from_be_bytes([*a, *b, *c, *d]) as usize;
-                if rest.len() >= length {
-                    return Some(self.received.split_to(5 + length).freeze().slice(5..));
-                }
-            }
-            let chunk = self.body.data().await?.ok()?;
-            self.body
-                .flow_control()
-                .release_capacity(chunk.len())
-                .ok()?;
-            self.traffic.lock().bytes += chunk.len();
-            self.received.extend_from_slice(&chunk);
-        }
-    }
-
-    pub(super) fn send(&mut self, message: &[u8]) -> Option<()> {
-        let mut frame = BytesMut::new();
-        frame.put_u8(0);
-        frame.put_u32(message.len() as u32);
-        frame.put_slice(message);
-        self.traffic.lock().bytes += frame.len();
-        self.send.send_data(frame.freeze(), false).ok()
-    }
-
-    pub(super) fn end(&mut self, (code, message): Refusal) -> Option<()> {
-        let mut trailers = HeaderMap::new();
-        trailers.insert("grpc-status", HeaderValue::from(code as i32));
-        trailers.insert("grpc-message", HeaderValue::from_static(message));
-        self.send.send_trailers(trailers).ok()
     }
 }

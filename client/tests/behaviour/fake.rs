@@ -5,15 +5,17 @@
 use std::collections::{HashSet, VecDeque};
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes};
 use keystead_client::ConnectOptions;
+use keystead_client::mutex::Mutex;
 use keystead_proto::etcdserverpb::{PutResponse, ResponseHeader};
 use prost::Message;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
-use tokio::task::AbortHandle;
+use tokio::net::TcpStream;
+
+use crate::grpc::{ANY_PORT, Listener, framed};
 
 const PREFACE_BYTES: usize = 24;
 const DATA: u8 = 0;
@@ -85,9 +87,8 @@ impl Act {
 
 /// A running server.
 pub struct Fake {
-    address: SocketAddr,
+    listener: Listener,
     shared: Arc<Shared>,
-    listening: AbortHandle,
 }
 
 #[derive(Default)]
@@ -104,43 +105,30 @@ struct Shared {
 impl Fake {
     /// Starts a server. Requests after the end of the script are answered normally.
     pub async fn start(script: impl IntoIterator<Item = Act>) -> Fake {
-        let anywhere = SocketAddr::from(([127, 0, 0, 1], 0));
-        Fake::start_at(anywhere, script).await
+        Fake::start_at(ANY_PORT, script).await
     }
 
     /// Starts a server on a given address.
     pub async fn start_at(address: SocketAddr, script: impl IntoIterator<Item = Act>) -> Fake {
-        let listener = TcpListener::bind(address).await.expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
         let shared = Arc::new(Shared {
             script: Mutex::new(script.into_iter().collect()),
             ..Shared::default()
         });
         let serving = shared.clone();
-        let listening = tokio::spawn(async move {
-            // Aborting this task also closes its connections.
-            let mut connections = tokio::task::JoinSet::new();
-            while let Ok((socket, _)) = listener.accept().await {
-                *serving
-                    .connections
-                    .lock()
-                    .expect("no thread panicked while it held the lock") += 1;
-                connections.spawn(Connection::serve(socket, serving.clone()));
-            }
-        });
-        Fake {
-            address,
-            shared,
-            listening: listening.abort_handle(),
-        }
+        let serve = move |socket| {
+            *serving.connections.lock() += 1;
+            Connection::serve(socket, serving.clone())
+        };
+        let listener = Listener::start(address, serve).await;
+        Fake { listener, shared }
     }
 
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.listener.address
     }
 
     pub fn url(&self) -> String {
-        format!("http://{}", self.address)
+        self.listener.url()
     }
 
     /// The options for connecting to this server.
@@ -150,58 +138,28 @@ impl Fake {
 
     /// The keys of the requests that ran.
     pub fn ran(&self) -> Vec<Bytes> {
-        self.shared
-            .ran
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .clone()
+        self.shared.ran.lock().clone()
     }
 
     /// The number of received requests.
     pub fn requests(&self) -> usize {
-        self.shared
-            .acts
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .len()
+        self.shared.acts.lock().len()
     }
 
     /// The number of accepted connections.
     pub fn connections(&self) -> usize {
-        *self
-            .shared
-            .connections
-            .lock()
-            .expect("no thread panicked while it held the lock")
+        *self.shared.connections.lock()
     }
 
     /// The number of received pings.
     pub fn pings(&self) -> usize {
-        *self
-            .shared
-            .pings
-            .lock()
-            .expect("no thread panicked while it held the lock")
+        *self.shared.pings.lock()
     }
 
     /// Stops the server and closes its connections.
     pub fn stop(&self) {
-        self.listening.abort();
+        self.listener.stop();
     }
-}
-
-impl Drop for Fake {
-    fn drop(&mut self) {
-        self.stop();
-    }
-}
-
-/// A message with gRPC's prefix.
-pub fn framed(message: &impl Message) -> Bytes {
-    let mut frame = vec![0];
-    frame.put_u32(message.encoded_len() as u32);
-    frame.extend_from_slice(&message.encode_to_vec());
-    frame.into()
 }
 
 /// A response that is valid for Put, Range and DeleteRange.
@@ -239,8 +197,6 @@ enum Next {
 
 impl Connection {
     async fn serve(socket: TcpStream, shared: Arc<Shared>) -> io::Result<()> {
-        // Without Nagle's algorithm, so that each frame is sent immediately.
-        socket.set_nodelay(true)?;
         let mut connection = Connection {
             socket,
             shared,
@@ -274,11 +230,7 @@ impl Connection {
         match kind {
             SETTINGS if flags & ACK == 0 => self.send(SETTINGS, ACK, 0, &[]).await?,
             PING if flags & ACK == 0 => {
-                *self
-                    .shared
-                    .pings
-                    .lock()
-                    .expect("no thread panicked while it held the lock") += 1;
+                *self.shared.pings.lock() += 1;
                 self.send(PING, ACK, 0, &payload).await?;
             }
             PING => {
@@ -310,18 +262,9 @@ impl Connection {
         if self.gone_away {
             return Ok(Next::On);
         }
-        let scripted = self
-            .shared
-            .script
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .pop_front();
+        let scripted = self.shared.script.lock().pop_front();
         let act = scripted.unwrap_or(Act::Answer);
-        self.shared
-            .acts
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .push(act.clone());
+        self.shared.acts.lock().push(act.clone());
         match act {
             Act::DropAtHead => return Ok(Next::Close),
             Act::ResetHead(code) => {
@@ -340,11 +283,7 @@ impl Connection {
 
     async fn ended(&mut self, stream: u32, act: Act, request: &[u8]) -> io::Result<Next> {
         if act.runs() {
-            let mut ran = self
-                .shared
-                .ran
-                .lock()
-                .expect("no thread panicked while it held the lock");
+            let mut ran = self.shared.ran.lock();
             ran.push(key(request));
         }
         match act {

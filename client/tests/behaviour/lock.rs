@@ -15,7 +15,7 @@ use keystead_proto::etcdserverpb::{
 use keystead_proto::mvccpb::event::EventType;
 use keystead_proto::mvccpb::{Event, KeyValue};
 
-use crate::fake::framed;
+use crate::grpc::framed;
 use crate::member::{Call, Member, Reply, eventually, say, say_all};
 use crate::watch_server::LIMIT;
 
@@ -301,7 +301,7 @@ async fn a_full_store_ends_an_acquisition_and_its_key_is_removed() {
     let client = member.client();
     let failed = tokio::time::timeout(LIMIT, client.lock("locks/x").lock()).await;
     let failed = failed.expect("the acquisition ends");
-    let error = failed.err().expect("the store is full");
+    let error = failed.expect_err("the store is full");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::NoSpace, Outcome::Unknown)
@@ -335,8 +335,7 @@ async fn a_waiter_whose_key_was_deleted_never_gets_the_lock() {
         .lock("locks/x")
         .lock()
         .await
-        .err()
-        .expect("it is not there");
+        .expect_err("it is not there");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::LockLost, Outcome::NotApplied)
@@ -445,7 +444,7 @@ async fn try_lock_and_lock_within_fail_while_the_lock_is_held() {
     let lock = member.client().lock("locks/x");
     assert!(lock.try_lock().await.expect("an answer").is_none());
     let error = lock.lock_within(Duration::from_millis(200)).await;
-    let error = error.err().expect("another client holds the lock");
+    let error = error.expect_err("another client holds the lock");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::DeadlineExceeded, Outcome::NotApplied)
@@ -693,7 +692,7 @@ async fn closing_a_session_loses_its_locks_immediately() {
     session.close().await.expect("revoked");
     assert!(!guard.held());
     assert_eq!(guard.lost().await, Loss::Revoked);
-    let error = lock.lock().await.err().expect("the session is over");
+    let error = lock.lock().await.expect_err("the session is over");
     assert_eq!(error.kind, Kind::LeaseNotFound);
     let error = guard.unlock().await.expect_err("it was lost");
     assert_eq!(error.kind, Kind::LockLost);

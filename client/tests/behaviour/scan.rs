@@ -5,7 +5,8 @@ use keystead_client::{Client, Header, KeyRange, Kind, Scan};
 use keystead_proto::etcdserverpb::{RangeResponse, RangeStreamResponse, ResponseHeader};
 use keystead_proto::mvccpb::KeyValue;
 
-use crate::fake::{Act, Fake, framed};
+use crate::fake::{Act, Fake};
+use crate::grpc::framed;
 
 fn keys(keys: &[&'static str]) -> Vec<KeyValue> {
     let kv = |key: &&'static str| KeyValue {

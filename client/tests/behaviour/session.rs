@@ -12,7 +12,7 @@ use keystead_proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseRevokeResponse, ResponseHeader,
 };
 
-use crate::fake::framed;
+use crate::grpc::framed;
 use crate::member::{Call, Member, Reply, eventually, say};
 use crate::time_limit::with_enough_time;
 

@@ -1,14 +1,11 @@
 //! A server whose watch streams a test controls message by message. Range reads from a store that the test sets. Other
 //! calls fail with UNIMPLEMENTED.
 
-use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{Buf, Bytes, BytesMut};
-use h2::server::SendResponse;
-use h2::{Reason, RecvStream};
-use http::{HeaderMap, Request, Response};
+use bytes::Bytes;
+use keystead_client::mutex::Mutex;
 use keystead_client::{Client, ConnectOptions, KeyRange, Watch, Watcher};
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
@@ -16,13 +13,11 @@ use keystead_proto::etcdserverpb::{
     WatchResponse,
 };
 use keystead_proto::mvccpb::{Event, KeyValue};
-use prost::Message;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{sleep, timeout};
 
-use crate::fake::framed;
+use crate::grpc::{ANY_PORT, Listener, Rpc, decode, framed, serve};
 
 /// Time limit for each step of a test.
 pub const LIMIT: Duration = Duration::from_secs(60);
@@ -84,17 +79,16 @@ impl Store {
 
 /// A running server.
 pub struct WatchServer {
-    address: SocketAddr,
+    listener: Listener,
     store: Arc<Mutex<Store>>,
     streams: UnboundedReceiver<Stream>,
-    listening: AbortHandle,
 }
 
 impl WatchServer {
     /// Starts a server at revision 10 of cluster 1 in term 2, without keys.
     pub async fn start() -> WatchServer {
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("it is bound");
+        // The test and the client take turns, so the script decides the order of events.
+        keystead_client::background::use_runtime_of_this_thread();
         let store = Arc::new(Mutex::new(Store {
             cluster_id: 1,
             raft_term: 2,
@@ -103,24 +97,16 @@ impl WatchServer {
         }));
         let (opened, streams) = unbounded_channel();
         let serving = store.clone();
-        let listening = tokio::spawn(async move {
-            let mut connections = JoinSet::new();
-            while let Ok((socket, _)) = listener.accept().await {
-                let (store, opened) = (serving.clone(), opened.clone());
-                let (disconnect, disconnected) = unbounded_channel();
-                connections.spawn(connection(socket, store, opened, disconnect, disconnected));
-            }
-        });
+        let serve = move |socket| connection(socket, serving.clone(), opened.clone());
         WatchServer {
-            address,
+            listener: Listener::start(ANY_PORT, serve).await,
             store,
             streams,
-            listening: listening.abort_handle(),
         }
     }
 
     pub fn url(&self) -> String {
-        format!("http://{}", self.address)
+        self.listener.url()
     }
 
     pub fn options(&self) -> ConnectOptions {
@@ -129,19 +115,11 @@ impl WatchServer {
 
     /// Changes the store, and with it the headers of later messages.
     pub fn set(&self, change: impl FnOnce(&mut Store)) {
-        change(
-            &mut self
-                .store
-                .lock()
-                .expect("no thread panicked while it held the lock"),
-        );
+        change(&mut self.store.lock());
     }
 
     pub fn reads(&self) -> usize {
-        self.store
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .reads
+        self.store.lock().reads
     }
 
     /// The next watch stream that a client opens.
@@ -155,12 +133,6 @@ impl WatchServer {
     /// Whether a client has opened a stream that the test has not received yet.
     pub fn has_stream(&mut self) -> bool {
         !self.streams.is_empty()
-    }
-}
-
-impl Drop for WatchServer {
-    fn drop(&mut self) {
-        self.listening.abort();
     }
 }
 
@@ -234,11 +206,7 @@ impl Stream {
 
     /// Sends a message, with the store's header unless it has its own.
     pub fn send(&self, message: WatchResponse) {
-        let header = self
-            .store
-            .lock()
-            .expect("no thread panicked while it held the lock")
-            .header();
+        let header = self.store.lock().header();
         let message = WatchResponse {
             header: message.header.or(Some(header)),
             ..message
@@ -259,10 +227,7 @@ impl Stream {
     fn events(&self, watch_id: i64, puts: &[(&'static str, i64)], fragment: bool) {
         let newest = puts.iter().map(|&(_, revision)| revision).max();
         {
-            let mut store = self
-                .store
-                .lock()
-                .expect("no thread panicked while it held the lock");
+            let mut store = self.store.lock();
             store.revision = store.revision.max(newest.unwrap_or(0));
         }
         self.send(WatchResponse {
@@ -345,149 +310,56 @@ fn put(key: &'static str, revision: i64) -> Event {
     }
 }
 
-async fn connection(
-    socket: TcpStream,
-    store: Arc<Mutex<Store>>,
-    opened: UnboundedSender<Stream>,
-    disconnect: UnboundedSender<()>,
-    mut disconnected: UnboundedReceiver<()>,
-) {
-    let Ok(mut connection) = h2::server::handshake(socket).await else {
-        return;
-    };
-    let mut calls = JoinSet::new();
-    loop {
-        let call = tokio::select! {
-            call = connection.accept() => call,
-            _ = disconnected.recv() => return,
-        };
-        let Some(Ok((request, respond))) = call else {
-            return;
-        };
-        let (store, opened, disconnect) = (store.clone(), opened.clone(), disconnect.clone());
-        calls.spawn(async move {
-            match request.uri().path() {
-                "/etcdserverpb.Watch/Watch" => {
-                    watch(request, respond, store, opened, disconnect).await
-                }
-                "/etcdserverpb.KV/Range" => range(request, respond, store).await,
-                "/etcdserverpb.Maintenance/Status" if !version(&store).is_empty() => {
-                    let status = StatusResponse {
-                        version: version(&store).to_owned(),
-                        ..Default::default()
-                    };
-                    answer(respond, &status);
-                }
-                _ => refuse(respond, 12, "unknown method"),
-            }
-        });
-    }
-}
-
-async fn watch(
-    request: Request<RecvStream>,
-    mut respond: SendResponse<Bytes>,
-    store: Arc<Mutex<Store>>,
-    opened: UnboundedSender<Stream>,
-    disconnect: UnboundedSender<()>,
-) {
-    let (received, requests) = unbounded_channel();
-    let (output, mut outputs) = unbounded_channel();
-    let Ok(mut send) = respond.send_response(Response::new(()), false) else {
-        return;
-    };
-    let stream = Stream {
-        store,
-        requests,
-        output,
-        disconnect,
-    };
-    let _ = opened.send(stream);
-    let receive = async {
-        let mut body = request.into_body();
-        let mut held = BytesMut::new();
-        while let Some(message) = message::<WatchRequest>(&mut body, &mut held).await {
-            let _ = received.send(message.request_union.expect("a request asks for something"));
-        }
-    };
-    let transmit = async {
-        while let Some(what) = outputs.recv().await {
-            match what {
-                Output::Message(message) => drop(send.send_data(message, false)),
-                Output::End(code, text) => drop(send.send_trailers(status(code, text))),
-                Output::Reset => send.send_reset(Reason::INTERNAL_ERROR),
-            }
-        }
-        // The test has dropped the stream and sends nothing more.
-        std::future::pending::<()>().await;
-    };
+async fn connection(socket: TcpStream, store: Arc<Mutex<Store>>, opened: UnboundedSender<Stream>) {
+    let (disconnect, mut disconnected) = unbounded_channel();
     tokio::select! {
-        () = receive => {}
-        () = transmit => {}
+        _ = serve(socket, u32::MAX, |rpc| call(rpc, &store, &opened, &disconnect)) => {}
+        _ = disconnected.recv() => {}
     }
 }
 
-async fn range(
-    request: Request<RecvStream>,
-    respond: SendResponse<Bytes>,
-    store: Arc<Mutex<Store>>,
-) {
-    let mut body = request.into_body();
-    let Some(request) = message::<RangeRequest>(&mut body, &mut BytesMut::new()).await else {
-        return;
-    };
-    let (read, slow) = {
-        let mut store = store
-            .lock()
-            .expect("no thread panicked while it held the lock");
-        (store.range(&request), store.delay)
-    };
-    sleep(slow).await;
-    match read {
-        Err((code, text)) => refuse(respond, code, text),
-        Ok(read) => answer(respond, &read),
-    }
-}
-
-fn version(store: &Mutex<Store>) -> &'static str {
-    let store = store.lock();
-    store
-        .expect("no thread panicked while it held the lock")
-        .version
-}
-
-fn answer(mut respond: SendResponse<Bytes>, message: &impl Message) {
-    if let Ok(mut send) = respond.send_response(Response::new(()), false) {
-        let _ = send.send_data(framed(message), false);
-        let _ = send.send_trailers(status(0, ""));
-    }
-}
-
-fn refuse(mut respond: SendResponse<Bytes>, code: i32, text: &'static str) {
-    let mut response = Response::new(());
-    *response.headers_mut() = status(code, text);
-    let _ = respond.send_response(response, true);
-}
-
-fn status(code: i32, text: &'static str) -> HeaderMap {
-    let mut headers = HeaderMap::new();
-    headers.insert("grpc-status", code.into());
-    headers.insert("grpc-message", http::HeaderValue::from_static(text));
-    headers
-}
-
-/// The next message of a call; `None` after the last one. `held` buffers the data that follows it.
-async fn message<M: Message + Default>(body: &mut RecvStream, held: &mut BytesMut) -> Option<M> {
-    loop {
-        if held.len() >= 5 {
-            let length = u32::from_be_bytes(held[1..5].try_into().expect("four bytes")) as usize;
-            if held.len() >= 5 + length {
-                held.advance(5);
-                return Some(M::decode(held.split_to(length)).expect("the client sends messages"));
+async fn call(
+    mut rpc: Rpc,
+    store: &Arc<Mutex<Store>>,
+    opened: &UnboundedSender<Stream>,
+    disconnect: &UnboundedSender<()>,
+) -> Option<()> {
+    let version = store.lock().version.to_owned();
+    match rpc.method.as_str() {
+        "Watch" => {
+            let (received, requests) = unbounded_channel();
+            let (output, mut outputs) = unbounded_channel();
+            let _ = opened.send(Stream {
+                store: store.clone(),
+                requests,
+                output,
+                disconnect: disconnect.clone(),
+            });
+            loop {
+                tokio::select! {
+                    request = rpc.next() => received.send(decode::<WatchRequest>(request?).request_union?).ok(),
+                    Some(output) = outputs.recv() => match output {
+                        Output::Message(message) => rpc.send(message),
+                        Output::End(code, text) => rpc.end((code, text)),
+                        Output::Reset => rpc.reset(),
+                    },
+                };
             }
         }
-        let chunk = body.data().await?.ok()?;
-        let _ = body.flow_control().release_capacity(chunk.len());
-        held.extend_from_slice(&chunk);
+        "Range" => {
+            let request = decode(rpc.next().await?);
+            let read = store.lock().range(&request);
+            let delay = store.lock().delay;
+            sleep(delay).await;
+            match read {
+                Ok(read) => rpc.finish(framed(&read)),
+                Err(refusal) => rpc.end(refusal),
+            }
+        }
+        "Status" if !version.is_empty() => rpc.finish(framed(&StatusResponse {
+            version,
+            ..Default::default()
+        })),
+        _ => rpc.end((12, "unknown method")),
     }
 }

@@ -4,14 +4,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use bytes::Bytes;
-use futures::StreamExt as _;
-use futures::stream::FuturesUnordered;
-use h2::RecvStream;
-use h2::server::SendResponse;
-use http::{Request, Response};
 use keystead_proto::etcdserverpb::AuthenticateResponse;
-use prost::Message as _;
 use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
 };
@@ -22,7 +15,8 @@ use tonic::Code;
 use super::deployment::{Deployment, Health, Login, Proxy, SITE_SIZE, State, Topology};
 use crate::channel::in_memory;
 use crate::simulation::cluster::{Cluster, Faults};
-use crate::simulation::server::{self, Stream};
+use crate::simulation::grpc::{self, Rpc, framed};
+use crate::simulation::server;
 use crate::simulation::store::Refusal;
 
 const PIPE_BYTES: usize = 1 << 16;
@@ -102,67 +96,42 @@ impl Deployment {
     async fn serve(&self, member: Option<usize>, socket: DuplexStream) -> Option<()> {
         let handshakes = if self.login == Login::None { 1 } else { 2 };
         sleep(self.round_trip * handshakes + self.round_trip / 2).await;
-        let mut builder = h2::server::Builder::new();
-        builder.max_concurrent_streams(self.state.borrow().max_streams);
-        let mut connection = builder.handshake(socket).await.ok()?;
-        let mut calls = FuturesUnordered::new();
-        loop {
-            tokio::select! {
-                accepted = connection.accept() => {
-                    let (request, respond) = accepted?.ok()?;
-                    calls.push(self.route(member, request, respond));
-                }
-                Some(_) = calls.next() => {}
-            }
-        }
+        let max_streams = self.state.borrow().max_streams;
+        grpc::serve(socket, max_streams, |rpc| self.route(member, rpc)).await
     }
 
-    async fn route(
-        &self,
-        member: Option<usize>,
-        request: Request<RecvStream>,
-        mut respond: SendResponse<Bytes>,
-    ) -> Option<()> {
+    async fn route(&self, member: Option<usize>, mut rpc: Rpc) -> Option<()> {
         if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
-            let response = Response::builder().status(404).body(()).ok()?;
-            return respond.send_response(response, true).ok().map(drop);
+            return rpc.http_error(404);
         }
         let member = member.or_else(|| fastrand::choice(&self.state.borrow().listed).copied())?;
-        let method = request.uri().path().rsplit('/').next()?.to_owned();
-        let requires_leader = request.headers().contains_key("hasleader");
+        let method = rpc.method.clone();
+        let requires_leader = rpc.headers.contains_key("hasleader");
         let refusal = |state: &State| state.refusal(member, &method, requires_leader);
         if let Some(refusal) = refusal(&self.state.borrow()) {
-            return Stream::accept(&self.shared, request, respond)?.end(refusal);
+            return rpc.end(refusal);
         }
         tokio::select! {
-            ended = self.run_on(Some(member), self.call(member, &method, request, respond)) => ended,
+            ended = self.run_on(Some(member), self.call(member, rpc)) => ended,
             () = self.until(|state| refusal(state).is_some()) => None,
         }
     }
 
-    async fn call(
-        &self,
-        member: usize,
-        method: &str,
-        request: Request<RecvStream>,
-        respond: SendResponse<Bytes>,
-    ) -> Option<()> {
+    async fn call(&self, member: usize, mut rpc: Rpc) -> Option<()> {
         const STALE_TOKEN: Refusal = (Code::Unauthenticated, "etcdserver: invalid auth token");
-        if method == "Authenticate" {
-            return self
-                .log_in(member, Stream::accept(&self.shared, request, respond)?)
-                .await;
+        if rpc.method == "Authenticate" {
+            return self.log_in(member, rpc).await;
         }
-        if let Some(token) = request.headers().get("token") {
+        if let Some(token) = rpc.headers.get("token") {
             let token: usize = token.to_str().ok()?.parse().ok()?;
             if !self.state.borrow().tokens[token].contains(&member) {
-                return Stream::accept(&self.shared, request, respond)?.end(STALE_TOKEN);
+                return rpc.end(STALE_TOKEN);
             }
         }
-        server::call(&self.shared, &self.shared.hosts[0], request, respond).await
+        server::call(&self.shared, &self.shared.hosts[0], rpc).await
     }
 
-    async fn log_in(&self, member: usize, mut stream: Stream) -> Option<()> {
+    async fn log_in(&self, member: usize, mut rpc: Rpc) -> Option<()> {
         if self.state.borrow().lost_logins > 0 {
             self.change(|state| state.lost_logins -= 1);
             return std::future::pending().await;
@@ -171,14 +140,10 @@ impl Deployment {
         let token = self.state.borrow().tokens.len().to_string();
         let first = member - member % SITE_SIZE;
         self.change(|state| state.tokens.push(Vec::from_iter(first..first + SITE_SIZE)));
-        stream.send(
-            &AuthenticateResponse {
-                header: None,
-                token,
-            }
-            .encode_to_vec(),
-        )?;
-        stream.end((Code::Ok, ""))
+        rpc.finish(framed(&AuthenticateResponse {
+            header: None,
+            token,
+        }))
     }
 }
 
