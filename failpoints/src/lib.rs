@@ -12,9 +12,20 @@ macro_rules! failpoint {
     };
 }
 
-/// A bug that etcd or another store once shipped.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Failpoint {
+macro_rules! declare {
+    ($($(#[$description:meta])+ $bug:ident,)+) => {
+        /// A bug that etcd or another store once shipped. `KEYSTEAD_FAILPOINT` takes its name in snake case.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+        pub enum Failpoint {
+            $($(#[$description])+ $bug,)+
+        }
+
+        #[cfg(debug_assertions)]
+        const ALL: &[(&str, Failpoint)] = &[$((stringify!($bug), Failpoint::$bug),)+];
+    };
+}
+
+declare! {
     /// The log acknowledges a batch that is written but not synced.
     SkipFsync,
     /// The log uses a new segment before its directory entry is synced.
@@ -203,204 +214,6 @@ pub enum Failpoint {
     ServeBeforeAuth,
 }
 
-impl Failpoint {
-    /// Every failpoint.
-    pub const ALL: &[Failpoint] = &[
-        Failpoint::SkipFsync,
-        Failpoint::SkipDirSync,
-        Failpoint::ForgetVote,
-        Failpoint::TakeTornTail,
-        Failpoint::AnswerEarly,
-        Failpoint::SeparateAppliedId,
-        Failpoint::PurgeTooFar,
-        Failpoint::SkipRowChecksum,
-        Failpoint::RemoveNamedCopy,
-        Failpoint::KeepStalledRead,
-        Failpoint::LoseHandoverEvent,
-        Failpoint::ProgressTooEarly,
-        Failpoint::KeepStalledClient,
-        Failpoint::DropCompactionTombstone,
-        Failpoint::HashRemovedRows,
-        Failpoint::RevokeAsFollower,
-        Failpoint::KeepOldDeadlines,
-        Failpoint::LeaveCheckpoint,
-        Failpoint::SkipVoteSync,
-        Failpoint::FlushUnsynced,
-        Failpoint::TakeAnySnapshot,
-        Failpoint::RevokeInAnyTerm,
-        Failpoint::IgnorePrevKvRight,
-        Failpoint::MissReplacedUser,
-        Failpoint::RemoveInOwnOrder,
-        Failpoint::RepeatOnResume,
-        Failpoint::AcknowledgeSent,
-        Failpoint::RetainLogForFollower,
-        Failpoint::ReuseReadIndex,
-        Failpoint::ConfirmAnyLeader,
-        Failpoint::ForwardLost,
-        Failpoint::LeadWithStalledDisk,
-        Failpoint::HandOverToSlowDisk,
-        Failpoint::CampaignAlone,
-        Failpoint::CampaignTogether,
-        Failpoint::SkipLeaseGrace,
-        Failpoint::RestartEveryLease,
-        Failpoint::AcceptOlderCopy,
-        Failpoint::AcceptOtherHistory,
-        Failpoint::ForceAgain,
-        Failpoint::ObeyAnyRemoval,
-        Failpoint::AcceptLoneRestore,
-        Failpoint::BootstrapWithoutPeers,
-        Failpoint::CountFrozenTime,
-        Failpoint::ResumeFromCreated,
-        Failpoint::SplitRevision,
-        Failpoint::DeadlineFromReceipt,
-        Failpoint::MergeOwnerCompare,
-        Failpoint::UnlockByKeyAlone,
-        Failpoint::SkipOwnKeyAfterWait,
-        Failpoint::IgnoreRelease,
-        Failpoint::KeepAbandonedKey,
-        Failpoint::OutageAsBusy,
-        Failpoint::LoseCancelledItem,
-        Failpoint::RaceForItems,
-        Failpoint::SortBacklog,
-        Failpoint::WaitForStalledConsumer,
-        Failpoint::ForgetDeliveries,
-        Failpoint::RetryAtOnce,
-        Failpoint::DropDeadLetter,
-        Failpoint::ForgetLostRemoval,
-        Failpoint::OutageAsEmpty,
-        Failpoint::TakeForeignKey,
-        Failpoint::MissBarrierRelease,
-        Failpoint::IgnoreSmallerLimit,
-        Failpoint::ReadBesideWriter,
-        Failpoint::KeepDeadConnection,
-        Failpoint::WaitForSlowDial,
-        Failpoint::FailCutOffWaiter,
-        Failpoint::KeepLostKey,
-        Failpoint::FailStmOnCompaction,
-        Failpoint::EndCacheOnRefusal,
-        Failpoint::RetryUnknown,
-        Failpoint::SlotInOneBranch,
-        Failpoint::RetryInNewSlot,
-        Failpoint::ReadBehindStore,
-        Failpoint::ReuseOlderRevision,
-        Failpoint::IgnoreMaintenance,
-        Failpoint::RunTickTwice,
-        Failpoint::HideSkippedTick,
-        Failpoint::DropRunInOutage,
-        Failpoint::OverlapJobRuns,
-        Failpoint::JumpJobQueue,
-        Failpoint::ShareJobRecord,
-        Failpoint::IgnoreDaylightSaving,
-        Failpoint::DropInChild,
-        Failpoint::RenderUnread,
-        Failpoint::HandOverTwice,
-        Failpoint::ForgetLostSource,
-        Failpoint::DropSourceAuthor,
-        Failpoint::PromoteHalfLoaded,
-        Failpoint::TrustVanishedBackup,
-        Failpoint::ServeBeforeAuth,
-    ];
-
-    /// The value of the environment variable that enables it.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Failpoint::SkipFsync => "skip_fsync",
-            Failpoint::SkipDirSync => "skip_dir_sync",
-            Failpoint::ForgetVote => "forget_vote",
-            Failpoint::TakeTornTail => "take_torn_tail",
-            Failpoint::AnswerEarly => "answer_early",
-            Failpoint::SeparateAppliedId => "separate_applied_id",
-            Failpoint::PurgeTooFar => "purge_too_far",
-            Failpoint::SkipRowChecksum => "skip_row_checksum",
-            Failpoint::RemoveNamedCopy => "remove_named_copy",
-            Failpoint::KeepStalledRead => "keep_stalled_read",
-            Failpoint::LoseHandoverEvent => "lose_handover_event",
-            Failpoint::ProgressTooEarly => "progress_too_early",
-            Failpoint::KeepStalledClient => "keep_stalled_client",
-            Failpoint::DropCompactionTombstone => "drop_compaction_tombstone",
-            Failpoint::HashRemovedRows => "hash_removed_rows",
-            Failpoint::RevokeAsFollower => "revoke_as_follower",
-            Failpoint::KeepOldDeadlines => "keep_old_deadlines",
-            Failpoint::LeaveCheckpoint => "leave_checkpoint",
-            Failpoint::SkipVoteSync => "skip_vote_sync",
-            Failpoint::FlushUnsynced => "flush_unsynced",
-            Failpoint::TakeAnySnapshot => "take_any_snapshot",
-            Failpoint::RevokeInAnyTerm => "revoke_in_any_term",
-            Failpoint::IgnorePrevKvRight => "ignore_prev_kv_right",
-            Failpoint::MissReplacedUser => "miss_replaced_user",
-            Failpoint::RemoveInOwnOrder => "remove_in_own_order",
-            Failpoint::RepeatOnResume => "repeat_on_resume",
-            Failpoint::AcknowledgeSent => "acknowledge_sent",
-            Failpoint::RetainLogForFollower => "retain_log_for_follower",
-            Failpoint::ReuseReadIndex => "reuse_read_index",
-            Failpoint::ConfirmAnyLeader => "confirm_any_leader",
-            Failpoint::ForwardLost => "forward_lost",
-            Failpoint::LeadWithStalledDisk => "lead_with_stalled_disk",
-            Failpoint::HandOverToSlowDisk => "hand_over_to_slow_disk",
-            Failpoint::CampaignAlone => "campaign_alone",
-            Failpoint::CampaignTogether => "campaign_together",
-            Failpoint::SkipLeaseGrace => "skip_lease_grace",
-            Failpoint::RestartEveryLease => "restart_every_lease",
-            Failpoint::AcceptOlderCopy => "accept_older_copy",
-            Failpoint::AcceptOtherHistory => "accept_other_history",
-            Failpoint::ForceAgain => "force_again",
-            Failpoint::ObeyAnyRemoval => "obey_any_removal",
-            Failpoint::AcceptLoneRestore => "accept_lone_restore",
-            Failpoint::BootstrapWithoutPeers => "bootstrap_without_peers",
-            Failpoint::CountFrozenTime => "count_frozen_time",
-            Failpoint::ResumeFromCreated => "resume_from_created",
-            Failpoint::SplitRevision => "split_revision",
-            Failpoint::DeadlineFromReceipt => "deadline_from_receipt",
-            Failpoint::MergeOwnerCompare => "merge_owner_compare",
-            Failpoint::UnlockByKeyAlone => "unlock_by_key_alone",
-            Failpoint::SkipOwnKeyAfterWait => "skip_own_key_after_wait",
-            Failpoint::IgnoreRelease => "ignore_release",
-            Failpoint::KeepAbandonedKey => "keep_abandoned_key",
-            Failpoint::OutageAsBusy => "outage_as_busy",
-            Failpoint::LoseCancelledItem => "lose_cancelled_item",
-            Failpoint::RaceForItems => "race_for_items",
-            Failpoint::SortBacklog => "sort_backlog",
-            Failpoint::WaitForStalledConsumer => "wait_for_stalled_consumer",
-            Failpoint::ForgetDeliveries => "forget_deliveries",
-            Failpoint::RetryAtOnce => "retry_at_once",
-            Failpoint::DropDeadLetter => "drop_dead_letter",
-            Failpoint::ForgetLostRemoval => "forget_lost_removal",
-            Failpoint::OutageAsEmpty => "outage_as_empty",
-            Failpoint::TakeForeignKey => "take_foreign_key",
-            Failpoint::MissBarrierRelease => "miss_barrier_release",
-            Failpoint::IgnoreSmallerLimit => "ignore_smaller_limit",
-            Failpoint::ReadBesideWriter => "read_beside_writer",
-            Failpoint::KeepDeadConnection => "keep_dead_connection",
-            Failpoint::WaitForSlowDial => "wait_for_slow_dial",
-            Failpoint::FailCutOffWaiter => "fail_cut_off_waiter",
-            Failpoint::KeepLostKey => "keep_lost_key",
-            Failpoint::FailStmOnCompaction => "fail_stm_on_compaction",
-            Failpoint::EndCacheOnRefusal => "end_cache_on_refusal",
-            Failpoint::RetryUnknown => "retry_unknown",
-            Failpoint::SlotInOneBranch => "slot_in_one_branch",
-            Failpoint::RetryInNewSlot => "retry_in_new_slot",
-            Failpoint::ReadBehindStore => "read_behind_store",
-            Failpoint::ReuseOlderRevision => "reuse_older_revision",
-            Failpoint::IgnoreMaintenance => "ignore_maintenance",
-            Failpoint::RunTickTwice => "run_tick_twice",
-            Failpoint::HideSkippedTick => "hide_skipped_tick",
-            Failpoint::DropRunInOutage => "drop_run_in_outage",
-            Failpoint::OverlapJobRuns => "overlap_job_runs",
-            Failpoint::JumpJobQueue => "jump_job_queue",
-            Failpoint::ShareJobRecord => "share_job_record",
-            Failpoint::IgnoreDaylightSaving => "ignore_daylight_saving",
-            Failpoint::DropInChild => "drop_in_child",
-            Failpoint::RenderUnread => "render_unread",
-            Failpoint::HandOverTwice => "hand_over_twice",
-            Failpoint::ForgetLostSource => "forget_lost_source",
-            Failpoint::DropSourceAuthor => "drop_source_author",
-            Failpoint::PromoteHalfLoaded => "promote_half_loaded",
-            Failpoint::TrustVanishedBackup => "trust_vanished_backup",
-            Failpoint::ServeBeforeAuth => "serve_before_auth",
-        }
-    }
-}
-
 #[cfg(not(debug_assertions))]
 mod switch {
     use super::Failpoint;
@@ -419,34 +232,36 @@ mod switch {
     use std::process;
     use std::sync::{LazyLock, Once};
 
-    use super::Failpoint;
+    use super::{ALL, Failpoint};
 
     /// Contains the name of the failpoint to enable.
     const VARIABLE: &str = "KEYSTEAD_FAILPOINT";
 
-    static CHOSEN: LazyLock<Option<Failpoint>> = LazyLock::new(|| {
-        let name = env::var_os(VARIABLE)?;
-        let failpoint = Failpoint::ALL.iter().copied().find(|it| name == it.name());
-        Some(failpoint.unwrap_or_else(|| {
-            eprintln!("{VARIABLE}={}: there is no such failpoint", name.display());
+    static CHOSEN: LazyLock<Option<(String, Failpoint)>> = LazyLock::new(|| {
+        let name = env::var_os(VARIABLE)?.to_string_lossy().into_owned();
+        let letters = name.replace('_', "");
+        let Some((_, failpoint)) = ALL.iter().find(|(it, _)| it.eq_ignore_ascii_case(&letters))
+        else {
+            eprintln!("{VARIABLE}={name}: there is no such failpoint");
             process::exit(2)
-        }))
+        };
+        Some((name, *failpoint))
     });
 
     /// Whether `failpoint` is enabled in this process. The first hit prints a line. `tests/failpoints/run` requires this line, to be sure
     /// that the test reached the bug.
     pub fn enabled(failpoint: Failpoint) -> bool {
         static REPORTED: Once = Once::new();
-        let enabled = *CHOSEN == Some(failpoint);
-        if enabled {
+        let hit = CHOSEN.as_ref().filter(|(_, it)| *it == failpoint);
+        if let Some((name, _)) = hit {
             REPORTED.call_once(|| {
                 // Written with one call, because several processes may share stderr.
-                let line = format!("failpoint hit: {}\n", failpoint.name());
+                let line = format!("failpoint hit: {name}\n");
                 // stderr may be closed; then the line is not needed.
                 io::stderr().write_all(line.as_bytes()).ok();
             });
         }
-        enabled
+        hit.is_some()
     }
 }
 
