@@ -15,11 +15,11 @@ pub use keystead_bootstrap::{
 use keystead_raft::{self as raft, Identity};
 use keystead_state::{Limits, quota};
 use keystead_tls as tls;
-pub use keystead_traces::Config as Traces;
 
 use crate::auth::{DEFAULT_BCRYPT_COST, TokenKind};
 use crate::budget;
 use crate::replicator::Replicator;
+pub use crate::traces::Config as Traces;
 
 /// The etcd release that this member behaves like and reports by default.
 pub const REPORTED_VERSION: &str = "3.6.16";

@@ -42,6 +42,7 @@ pub mod standby;
 mod testing;
 mod threads;
 mod top;
+mod traces;
 pub mod watch;
 
 pub use cluster::leader_request::answer_about_leases;

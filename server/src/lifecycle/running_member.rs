@@ -18,7 +18,6 @@ use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
 use keystead_storage::data_dir::{DataDirError, has_set_aside};
 use keystead_tls::{Acceptor, Handshakes, Revocations};
-use keystead_traces::Export;
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
@@ -53,6 +52,7 @@ use crate::standby::Standby;
 use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
+use crate::traces::Export;
 use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{auto_disarm, compactor, corruption, history_warning};
 

@@ -14,7 +14,6 @@ use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, RangeAnswer, Reader, Refusal, range};
 use keystead_tls::Revocations;
-use keystead_traces::Traces;
 use prost::Message;
 use tokio::sync::watch;
 
@@ -28,6 +27,7 @@ use crate::net::grpc::Metadata;
 use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
+use crate::traces::Traces;
 use crate::watch::SharedEvents;
 
 /// The bytes that etcd adds around a request in its log. etcd's size limit includes them, so this

@@ -9,7 +9,6 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue};
-use keystead_traces::{CallSpan, Traces};
 
 use super::calls::ShardCalls;
 use super::refused_call::RefusedCall;
@@ -19,6 +18,7 @@ use crate::config::WarnAfter;
 use crate::error::{Code, GrpcStatus};
 use crate::rpc::{KvOperation, PREFIX_BYTES, Streaming};
 use crate::top::{ConnectionLoad, RequestKey, ShardLoad};
+use crate::traces::{CallSpan, Traces};
 
 /// Counts the calls of one client connection.
 pub struct ClientMeter {

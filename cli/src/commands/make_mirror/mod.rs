@@ -1,5 +1,7 @@
 //! `make-mirror`: copies keys to another cluster, and then every change.
 
+mod mirror;
+
 use std::ffi::OsString;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,13 +10,13 @@ use std::time::Duration;
 use clap::Args;
 use keystead_client::bytes::Bytes;
 use keystead_client::{Client, ConnectOptions};
-use keystead_mirror::{Error, Mirror};
 use tokio::time::sleep;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{self, Context, bytes};
 use crate::output::Printer;
 use crate::revision_or_time::RevisionOrTime;
+use mirror::{Error, Mirror};
 
 /// How often to print the number of copied changes.
 const REPORT: Duration = Duration::from_secs(30);

@@ -1,17 +1,19 @@
 //! `check perf`: writes at a fixed rate for a while and reports whether the cluster keeps up.
 
+mod load;
+
 use std::pin::pin;
 use std::time::Duration;
 
 use clap::Subcommand;
 use indicatif::{ProgressBar, ProgressStyle};
-use keystead_check::{Load, Report};
 use keystead_client::{Compact, Delete, KeyRange, Range};
 use keystead_supervisor::StopSignals;
 use tokio::time::{Instant, interval};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use load::{Load, Report};
 
 /// The time limit for compaction and defragmentation after the test. They may take longer than a
 /// normal command.
@@ -108,7 +110,7 @@ async fn write(
     // Each client has its own connection. The endpoints are used round-robin.
     let endpoints = context.endpoints.iter().cycle().take(load.clients);
     let clients: Result<Vec<_>> = endpoints.map(|endpoint| context.at(endpoint)).collect();
-    let writing = keystead_check::write(clients?, load, prefix, duration, signals.next());
+    let writing = load::write(clients?, load, prefix, duration, signals.next());
     let mut writing = pin!(writing);
     let bar = ProgressBar::new(duration.as_secs()).with_style(style());
     let (start, mut seconds) = (Instant::now(), interval(Duration::from_secs(1)));
