@@ -77,6 +77,20 @@ pub async fn post(server: SocketAddr, path: &str, body: &str) -> HttpAnswer {
     http(server, Request::post(path), body).await
 }
 
+/// The value of a series of `/metrics`, such as `name{label="value"}`.
+///
+/// # Panics
+/// If there is no such series.
+pub async fn metric(server: SocketAddr, series: &str) -> f64 {
+    let text = http(server, Request::get("/metrics"), "")
+        .await
+        .text()
+        .await;
+    let value = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
+    let found = text.lines().find_map(value);
+    found.unwrap_or_else(|| panic!("{series} is missing from {text}"))
+}
+
 impl HttpAnswer {
     /// The status and the compared headers.
     pub fn head(&self) -> String {

@@ -1,9 +1,13 @@
-//! What the tests of all crates share: seeds, skips and the programs of the oracle.
+//! What the tests of all crates share: seeds, skips, waits, small disks and the programs of the oracle.
 
 mod oracle;
 mod search;
 mod skip;
+mod small_disk;
+mod waiting;
 
 pub use oracle::{build_oracle, oracle};
 pub use search::{is_long, seed, times};
 pub use skip::{skip, skip_unless_long};
+pub use small_disk::SmallDisk;
+pub use waiting::eventually;

@@ -15,7 +15,7 @@ use futures::StreamExt;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{CompactionRequest, WatchRequest};
-use keystead_tests::{Kind, Server, Session, Unary, http, skip_unless_long};
+use keystead_tests::{Kind, Server, Session, Unary, skip_unless_long};
 use prost::Message;
 
 use crate::conformance::requests::{put, watch};
@@ -39,11 +39,7 @@ fn anonymous_bytes(pid: u32) -> u64 {
 
 /// The value of a series of `/metrics`.
 async fn metric(server: &Server, series: &str) -> u64 {
-    let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
-    let metrics = metrics.text().await;
-    let value = metrics.lines().find_map(|it| it.strip_prefix(series));
-    let value = value.expect("the series exists").trim().parse::<f64>();
-    value.expect("a number") as u64
+    keystead_tests::metric(server.address(), series).await as u64
 }
 
 fn key(number: usize) -> String {

@@ -3,14 +3,12 @@
 
 use std::fs;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Identity, Kind, Outcome, Tls};
-use keystead_tests::{Kind as Program, Server, eventually};
-use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair};
+use keystead_tests::{Authority, Kind as Program, Server, eventually};
 use tempfile::TempDir;
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
@@ -18,74 +16,43 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::rustls::crypto::aws_lc_rs;
-use tokio_rustls::rustls::pki_types::PrivateKeyDer;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::server::WebPkiClientVerifier;
 use tokio_rustls::rustls::{RootCertStore, ServerConfig};
 
-/// A certificate authority.
-struct Authority {
-    issuer: Issuer<'static, KeyPair>,
-    pem: String,
-    der: Vec<u8>,
+/// CAs with these names, and the directory of their files.
+fn authorities<const N: usize>(names: [&str; N]) -> (TempDir, [Authority; N]) {
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let authorities = names.map(|name| Authority::new(directory.path(), name));
+    (directory, authorities)
 }
 
-impl Authority {
-    fn new(name: &str) -> Authority {
-        let mut params = CertificateParams::default();
-        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        params.distinguished_name.push(DnType::CommonName, name);
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.self_signed(&key).expect("a certificate");
-        Authority {
-            pem: certificate.pem(),
-            der: certificate.der().to_vec(),
-            issuer: Issuer::new(params, key),
-        }
+fn issue(authority: &Authority, name: &str) -> Identity {
+    let issued = authority.issue(name);
+    Identity {
+        certificate: issued.certificate.into(),
+        key: issued.key.into(),
     }
+}
 
-    /// Issues a certificate for 127.0.0.1.
-    fn issue(&self) -> (rcgen::Certificate, KeyPair) {
-        let params = CertificateParams::new(vec!["127.0.0.1".to_owned()]).expect("a name");
-        let key = KeyPair::generate().expect("a key");
-        let certificate = params.signed_by(&key, &self.issuer).expect("a certificate");
-        (certificate, key)
-    }
-
-    /// Issues a certificate for 127.0.0.1 and writes it and its key to files.
-    fn write(&self, directory: &Path, name: &str) -> Identity {
-        let (certificate, key) = self.issue();
-        let file = |ending: &str, text: String| {
-            let path = directory.join(format!("{name}.{ending}"));
-            fs::write(&path, text).expect("it can be written");
-            path
-        };
-        Identity {
-            certificate: file("crt", certificate.pem()),
-            key: file("key", key.serialize_pem()),
-        }
-    }
-
-    /// The TLS settings of a server with a certificate of this authority. It requires one of the same authority from
-    /// clients.
-    fn acceptor(&self) -> TlsAcceptor {
-        let (certificate, key) = self.issue();
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(self.der.clone().into())
-            .expect("it is a certificate");
-        let provider = Arc::new(aws_lc_rs::default_provider());
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
-        let key = PrivateKeyDer::try_from(key.serialize_der()).expect("a key");
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("the provider supports the default versions")
-            .with_client_cert_verifier(verifier.build().expect("there is a root certificate"))
-            .with_single_cert(vec![certificate.der().clone()], key)
-            .expect("the key belongs to the certificate");
-        config.alpn_protocols = vec![b"h2".to_vec()];
-        TlsAcceptor::from(Arc::new(config))
-    }
+/// The TLS settings of a server with a certificate of this CA. It requires one of the same CA from clients.
+fn acceptor(authority: &Authority) -> TlsAcceptor {
+    let issued = authority.issue("proxy");
+    let read = |path| CertificateDer::from_pem_file(path).expect("a certificate");
+    let mut roots = RootCertStore::empty();
+    roots.add(read(&authority.ca)).expect("it is a CA");
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
+    let key = PrivateKeyDer::from_pem_file(&issued.key).expect("a key");
+    let mut config = ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the provider supports the default versions")
+        .with_client_cert_verifier(verifier.build().expect("there is a root certificate"))
+        .with_single_cert(vec![read(&issued.certificate)], key)
+        .expect("the key belongs to the certificate");
+    config.alpn_protocols = vec![b"h2".to_vec()];
+    TlsAcceptor::from(Arc::new(config))
 }
 
 /// A proxy that terminates TLS in front of a member.
@@ -137,23 +104,16 @@ impl Drop for TlsProxy {
     }
 }
 
-fn client(address: SocketAddr, ca: &Path, identity: Option<&Identity>) -> Client {
+fn client(address: SocketAddr, ca: &str, identity: Option<&Identity>) -> Client {
     Client::lazy(ConnectOptions {
         tls: Tls {
-            ca: Some(ca.to_owned()),
+            ca: Some(ca.into()),
             identity: identity.cloned(),
             ..Tls::default()
         },
         ..ConnectOptions::new([format!("https://{address}")])
     })
     .expect("an address is an endpoint")
-}
-
-fn directory(authority: &Authority) -> (TempDir, PathBuf) {
-    let directory = tempfile::tempdir().expect("a temporary directory");
-    let ca = directory.path().join("ca.crt");
-    fs::write(&ca, &authority.pem).expect("it can be written");
-    (directory, ca)
 }
 
 /// Checks that a put is refused with an error that contains `reason`. Its deadline is short, because the client keeps
@@ -171,8 +131,8 @@ async fn refused(client: &Client, reason: &str) {
 
 /// Checks that `address` serves a client only if both sides have and trust certificates of `authority`.
 async fn assert_requires_trusted_certificates(address: SocketAddr, authority: &Authority) {
-    let (directory, ca) = directory(authority);
-    let identity = authority.write(directory.path(), "client");
+    let ca = authority.ca.clone();
+    let identity = issue(authority, "client");
     let trusted = client(address, &ca, Some(&identity));
     let first_call = trusted.with_deadline(Duration::from_secs(60));
     first_call
@@ -180,14 +140,16 @@ async fn assert_requires_trusted_certificates(address: SocketAddr, authority: &A
         .await
         .expect("both sides trust each other");
     refused(&client(address, &ca, None), "requires a certificate").await;
-    let other_authority = Authority::new("other");
-    let untrusted = other_authority.write(directory.path(), "untrusted");
+    let (_directory, [other_authority]) = authorities(["other"]);
+    let untrusted = issue(&other_authority, "untrusted");
     refused(&client(address, &ca, Some(&untrusted)), "does not trust").await;
-    let other = directory.path().join("other.crt");
-    fs::write(&other, &other_authority.pem).expect("it can be written");
-    refused(&client(address, &other, Some(&identity)), "UnknownIssuer").await;
+    refused(
+        &client(address, &other_authority.ca, Some(&identity)),
+        "UnknownIssuer",
+    )
+    .await;
     let missing = "/nowhere/ca.crt";
-    refused(&client(address, Path::new(missing), None), missing).await;
+    refused(&client(address, missing, None), missing).await;
     let now = trusted
         .get("k")
         .await
@@ -199,23 +161,25 @@ async fn assert_requires_trusted_certificates(address: SocketAddr, authority: &A
 #[tokio::test]
 async fn a_tls_proxy_accepts_only_clients_with_a_trusted_certificate() {
     let server = Server::keystead().await;
-    let authority = Authority::new("authority");
-    let proxy = TlsProxy::before(server.address(), authority.acceptor()).await;
+    let (_directory, [authority]) = authorities(["authority"]);
+    let proxy = TlsProxy::before(server.address(), acceptor(&authority)).await;
     assert_requires_trusted_certificates(proxy.address, &authority).await;
 }
 
 #[tokio::test]
 async fn certificates_may_come_from_memory() {
     let server = Server::keystead().await;
-    let ca = Authority::new("authority");
-    let proxy = TlsProxy::before(server.address(), ca.acceptor()).await;
-    let (endpoint, (certificate, key)) = (format!("https://{}", proxy.address), ca.issue());
-    let builder = |ca: &str, key: &KeyPair| {
+    let (_directory, [ours, other]) = authorities(["authority", "other"]);
+    let proxy = TlsProxy::before(server.address(), acceptor(&ours)).await;
+    let (endpoint, issued) = (format!("https://{}", proxy.address), ours.issue("client"));
+    let read = |path: &str| fs::read_to_string(path).expect("it exists");
+    let (ca, key) = (read(&ours.ca), read(&issued.key));
+    let builder = |ca: &str, key: &str| {
         Client::builder(ConnectOptions::new([&endpoint]))
             .ca_pem(ca)
-            .identity_pem(certificate.pem(), key.serialize_pem())
+            .identity_pem(read(&issued.certificate), key)
     };
-    let client = builder(&ca.pem, &key).lazy().expect("they are valid");
+    let client = builder(&ca, &key).lazy().expect("they are valid");
     let derived = client
         .at(&endpoint)
         .expect("it is valid")
@@ -224,9 +188,10 @@ async fn certificates_may_come_from_memory() {
         .put("k", "v")
         .await
         .expect("both sides trust each other");
-    let distrusting = builder(&Authority::new("other").pem, &key).lazy();
+    let distrusting = builder(&read(&other.ca), &key).lazy();
     refused(&distrusting.expect("they are valid"), "UnknownIssuer").await;
-    for invalid in [builder("text", &key), builder(&ca.pem, &ca.issue().1)] {
+    let wrong_key = read(&ours.issue("another").key);
+    for invalid in [builder("text", &key), builder(&ca, &wrong_key)] {
         let error = invalid.lazy().expect_err("it is refused at once");
         assert_eq!(error.kind, Kind::InvalidArgument);
         assert!(error.message.contains("in memory"), "{error}");
@@ -236,10 +201,9 @@ async fn certificates_may_come_from_memory() {
 #[tokio::test]
 async fn an_untrusted_server_is_accepted_only_with_dangerously_skip_verify() {
     let server = Server::keystead().await;
-    let other_authority = Authority::new("other");
-    let (directory, _) = directory(&Authority::new("authority"));
-    let identity = other_authority.write(directory.path(), "client");
-    let proxy = TlsProxy::before(server.address(), other_authority.acceptor()).await;
+    let (_directory, [other_authority]) = authorities(["other"]);
+    let identity = issue(&other_authority, "client");
+    let proxy = TlsProxy::before(server.address(), acceptor(&other_authority)).await;
     let with = |dangerously_skip_verify| {
         Client::lazy(ConnectOptions {
             tls: Tls {
@@ -261,20 +225,18 @@ async fn an_untrusted_server_is_accepted_only_with_dangerously_skip_verify() {
 
 #[tokio::test]
 async fn etcd_accepts_only_clients_with_a_trusted_certificate() {
-    let authority = Authority::new("authority");
-    let (directory, ca) = directory(&authority);
-    let identity = authority.write(directory.path(), "server");
-    let path = |path: &Path| path.display().to_string();
+    let (_directory, [authority]) = authorities(["authority"]);
+    let issued = authority.issue("server");
     let Some(mut server) = Server::prepare(
         Program::Etcd,
         &[
             "--client-cert-auth",
             "--trusted-ca-file",
-            &path(&ca),
+            &authority.ca,
             "--cert-file",
-            &path(&identity.certificate),
+            &issued.certificate,
             "--key-file",
-            &path(&identity.key),
+            &issued.key,
         ],
         &[],
     ) else {
@@ -288,23 +250,23 @@ async fn etcd_accepts_only_clients_with_a_trusted_certificate() {
 #[tokio::test]
 async fn the_client_reads_replaced_certificates_while_it_runs() {
     let server = Server::keystead().await;
-    let (first, second) = (Authority::new("first"), Authority::new("second"));
-    let proxy = TlsProxy::before(server.address(), first.acceptor()).await;
-    let (directory, ca) = directory(&first);
-    let identity = first.write(directory.path(), "client");
+    let (_directory, [first, second]) = authorities(["first", "second"]);
+    let proxy = TlsProxy::before(server.address(), acceptor(&first)).await;
+    let ca = first.ca.clone();
+    let identity = issue(&first, "client");
     let client = client(proxy.address, &ca, Some(&identity));
     let client = client.with_deadline(Duration::from_secs(60));
     client
         .put("k", "1")
         .await
         .expect("both sides trust each other");
-    proxy.acceptor.send_replace(second.acceptor());
+    proxy.acceptor.send_replace(acceptor(&second));
     // Wait until the proxy has closed the old connection.
     let short = client.with_deadline(Duration::from_millis(1500));
     while short.get("k").await.is_ok() {}
     refused(&client, "UnknownIssuer").await;
-    fs::write(&ca, &second.pem).expect("it can be written");
-    second.write(directory.path(), "client");
+    fs::copy(&second.ca, &ca).expect("it can be written");
+    issue(&second, "client");
     client
         .put("k", "2")
         .await
@@ -312,7 +274,7 @@ async fn the_client_reads_replaced_certificates_while_it_runs() {
     // If a file is incomplete because it is being replaced, the client uses the last valid one.
     fs::write(&ca, "-----BEGIN CERT").expect("it can be written");
     let before = proxy.accepted.load(Relaxed);
-    proxy.acceptor.send_replace(second.acceptor());
+    proxy.acceptor.send_replace(acceptor(&second));
     while proxy.accepted.load(Relaxed) == before {
         client
             .get("k")

@@ -9,7 +9,7 @@ use keystead_proto::etcdserverpb::{
     MemberAddRequest, MemberPromoteRequest, MemberRemoveRequest, RangeRequest, StatusRequest,
     WatchRequest,
 };
-use keystead_tests::{Cluster, Kind, Link, Unary, eventually, http, kinds, oracle};
+use keystead_tests::{Cluster, Kind, Link, Unary, eventually, kinds, metric, oracle};
 use tokio::process::Command;
 use tokio::time::sleep;
 use tonic::{Request, Status};
@@ -44,9 +44,7 @@ async fn renew_with_go_client(cluster: &Cluster, voter: usize) {
         go.args(["-renew", "-workers", "8", "-endpoint", &endpoints]);
         let go = go.output().await.expect("Go's client starts");
         assert!(go.status.success(), "{go:?}");
-        let metrics = http(learner, http::Request::get("/metrics"), "").await;
-        let none = "\nkeystead_keepalives_refused_total 0\n";
-        (!metrics.text().await.contains(none)).then_some(())
+        (metric(learner, "keystead_keepalives_refused_total").await > 0.0).then_some(())
     })
     .await;
     let log = cluster.members()[NEW].log();

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, MoveLeaderRequest};
-use keystead_tests::{Cluster, Kind, Server, Unary, http, keep_alive, skip_unless_long};
+use keystead_tests::{Cluster, Kind, Server, Unary, keep_alive, metric, skip_unless_long};
 use tokio::time::sleep;
 
 use super::leader::{TTL_SECS, grant, time_to_live};
@@ -77,11 +77,7 @@ async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_l
         let lost = Instant::now();
         eventually("the leader to step down", async || {
             let address = cluster.members()[leader].address();
-            let metrics = http(address, http::Request::get("/metrics"), "").await;
-            let metrics = metrics.text().await;
-            metrics
-                .contains("\netcd_server_is_leader 0\n")
-                .then_some(())
+            (metric(address, "etcd_server_is_leader").await == 0.0).then_some(())
         })
         .await;
         sleep(Duration::from_secs(TTL_SECS as u64 + 1).saturating_sub(lost.elapsed())).await;

@@ -4,9 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use http::Request;
 use keystead_proto::etcdserverpb::MemberAddRequest;
-use keystead_tests::{Cluster, Kind, Link, Server, Unary, eventually, http};
+use keystead_tests::{Cluster, Kind, Link, Server, Unary, eventually, metric};
 use tokio::time::sleep;
 
 use super::{TIMING, get, logs, on_each, within};
@@ -74,11 +73,8 @@ async fn a_clean_stop_under_load_logs_no_error() {
 }
 
 async fn late_heartbeats(server: &Server) -> u64 {
-    let answer = http(server.address(), Request::get("/metrics"), "").await;
-    let metrics = answer.text().await;
-    let name = "etcd_server_heartbeat_send_failures_total ";
-    let value = metrics.lines().find_map(|line| line.strip_prefix(name));
-    value.expect("the metric").parse().expect("a number")
+    let series = "etcd_server_heartbeat_send_failures_total";
+    metric(server.address(), series).await as u64
 }
 
 fn count(server: &Server, text: &str) -> usize {

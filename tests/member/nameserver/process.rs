@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use http::Request;
-use keystead_tests::{Process, Server, eventually, free_address, http, keystead};
+use keystead_tests::{Process, Server, eventually, free_address, http, keystead, metric};
 use serde_json::Value;
 
 /// A running `keystead dns`.
@@ -61,12 +61,7 @@ impl Nameserver {
 
     /// The value of a series, which is named without the common prefix.
     pub async fn metric(&self, series: &str) -> f64 {
-        let (_, text) = get(self.http, "/metrics").await;
-        let start = format!("keystead_dns_{series} ");
-        let value = text
-            .lines()
-            .find_map(|it| it.strip_prefix(&start)?.parse().ok());
-        value.unwrap_or_else(|| panic!("{series} is missing from {text}"))
+        metric(self.http, &format!("keystead_dns_{series}")).await
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use keystead_lossyfs::HeldReads;
 use keystead_proto::etcdserverpb::{DefragmentRequest, HashRequest, StatusRequest};
-use keystead_tests::{Random, Server, Unary, eventually, http};
+use keystead_tests::{Random, Server, Unary, eventually, metric};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::{LIMITS, SmallDisk, alarms, retry_while_busy};
@@ -39,7 +39,7 @@ async fn an_idle_member_gives_back_the_space_of_deleted_keys() {
 
 #[tokio::test]
 async fn a_member_without_room_for_the_copy_waits_for_room_and_raises_no_alarm() {
-    let Some(disk) = SmallDisk::mount(&["-t", "tmpfs", "-o", "size=64m", "tmpfs"]) else {
+    let Some(disk) = SmallDisk::tmpfs(64) else {
         return;
     };
     let server = start(&disk.path().join("data")).await;
@@ -157,11 +157,8 @@ async fn wait_for_one_environment(data: &Path) {
 
 /// How many automatic defragmentations have had `result`.
 async fn count(server: &Server, result: &str) -> u64 {
-    let answer = http(server.address(), ::http::Request::get("/metrics"), "").await;
-    let series = format!("keystead_auto_defrag_total{{result=\"{result}\"}} ");
-    let text = answer.text().await;
-    let count = text.lines().find_map(|line| line.strip_prefix(&series));
-    count.expect("the series").parse().expect("a number")
+    let series = format!("keystead_auto_defrag_total{{result=\"{result}\"}}");
+    metric(server.address(), &series).await as u64
 }
 
 async fn wait_for(server: &Server, result: &str) {

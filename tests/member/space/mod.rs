@@ -6,7 +6,6 @@ mod auto_disarm;
 mod readers;
 
 use std::fs::File;
-use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
@@ -14,9 +13,8 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, DefragmentRequest, RangeResponse,
 };
-use keystead_tests::{Server, Unary, is_long, oracle};
+use keystead_tests::{Server, SmallDisk, Unary, is_long, oracle};
 use rustix::fs::{IFlags, ioctl_getflags};
-use tempfile::TempDir;
 use tonic::Code;
 
 use crate::conformance::requests::{compact, delete_range, put, range};
@@ -37,59 +35,9 @@ const LIMITS: [&str; 8] = [
 const TIMEOUT: Duration = Duration::from_secs(60);
 const KEYS: usize = 32;
 
-/// A small file system. It is unmounted when this is dropped.
-struct SmallDisk(TempDir);
-
-impl SmallDisk {
-    fn tmpfs() -> Option<SmallDisk> {
-        SmallDisk::mount(&["-t", "tmpfs", "-o", "size=40m", "tmpfs"])
-    }
-
-    /// A copy-on-write file system, of about the smallest size that btrfs allows.
-    fn btrfs() -> Option<SmallDisk> {
-        let image = tempfile::NamedTempFile::new().expect("a temporary file");
-        let sized = image.as_file().set_len(120 << 20);
-        sized.expect("a sparse file needs no space");
-        let image = image.path().to_str().expect("a path in UTF-8");
-        if !succeeds(Command::new("mkfs.btrfs").args(["-q", image])) {
-            return skipped("mkfs.btrfs is missing");
-        }
-        // The mount keeps the image open after its name is removed.
-        SmallDisk::mount(&["-o", "loop", image])
-    }
-
-    fn mount(what: &[&str]) -> Option<SmallDisk> {
-        let at = tempfile::tempdir().expect("a temporary directory");
-        if succeeds(Command::new("mount").args(what).arg(at.path())) {
-            return Some(SmallDisk(at));
-        }
-        skipped("no permission to mount a file system")
-    }
-
-    fn path(&self) -> &Path {
-        self.0.path()
-    }
-}
-
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        let mut umount = Command::new("umount");
-        umount.arg("-l").arg(self.path()).status().ok();
-    }
-}
-
-fn succeeds(command: &mut Command) -> bool {
-    command.output().is_ok_and(|output| output.status.success())
-}
-
-fn skipped(why: &str) -> Option<SmallDisk> {
-    keystead_tests::skip(why);
-    None
-}
-
 #[tokio::test]
 async fn a_member_on_a_full_disk_keeps_its_data_and_accepts_writes_after_space_was_freed() {
-    if let Some(disk) = SmallDisk::tmpfs() {
+    if let Some(disk) = SmallDisk::tmpfs(40) {
         fill_and_recover(&disk).await;
     }
 }

@@ -22,7 +22,7 @@ const SNAPSHOT_TURNS: usize = 16;
 
 #[tokio::test]
 async fn stalled_snapshots_take_no_room_and_are_ended_before_the_disk_is_full() {
-    let Some(disk) = SmallDisk::tmpfs() else {
+    let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
     let mut server = Server::keystead_at(&disk.path().join("data"), &LIMITS);

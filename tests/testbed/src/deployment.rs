@@ -8,13 +8,13 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use keystead_client::{Client, ConnectOptions};
+use keystead_harness::eventually;
 use tempfile::TempDir;
 
 use crate::ports::free_ports;
 use crate::process::{Process, read_log};
 use crate::program::output_of;
 use crate::server::keystead;
-use crate::waiting::eventually;
 
 /// How many members a test can add later.
 const SPARE_HOSTS: usize = 3;

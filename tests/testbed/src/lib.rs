@@ -11,11 +11,11 @@ mod process;
 mod program;
 mod relay;
 mod server;
-mod waiting;
 
 pub use cgroup::MemoryCgroup;
 pub use cluster::Cluster;
 pub use deployment::Deployment;
+pub use keystead_harness::eventually;
 pub use network::Network;
 pub use ports::{MAX_CONSECUTIVE_PORTS, free_address, free_addresses, free_ports};
 pub use process::Process;
@@ -23,4 +23,3 @@ pub use program::output_of;
 pub use relay::Relay;
 pub use relay::route::{Link, Trap};
 pub use server::{Kind, Server, keystead, resolving_by};
-pub use waiting::eventually;

@@ -9,12 +9,11 @@ use std::sync::{LazyLock, mpsc};
 use std::time::{Duration, Instant};
 use std::{env, io, thread};
 
+use keystead_harness::eventually;
 use rustix::io::retry_on_intr;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::{NamedTempFile, TempPath};
 use tokio::net::TcpStream;
-
-use crate::waiting::eventually;
 
 /// How long a process may take to exit after a signal.
 const EXIT_LIMIT: Duration = Duration::from_secs(60);

@@ -1,10 +1,10 @@
 //! A full disk or a full store: what is refused, what continues, and how the member recovers.
 
 use std::path::Path;
-use std::process::Command;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_harness::SmallDisk;
 use keystead_mvcc::OpenError;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType, DeleteRangeRequest};
@@ -24,64 +24,32 @@ const NO_SPACE: AlarmMember = AlarmMember {
     alarm: AlarmType::Nospace as i32,
 };
 
-/// A small tmpfs. `None` if this process may not mount one.
-struct SmallDisk(tempfile::TempDir);
-
-impl SmallDisk {
-    fn mount(mib: u64) -> Option<Self> {
-        let dir = tempfile::tempdir().unwrap();
-        let mounted = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
-            .arg(dir.path())
-            .status();
-        if !mounted.is_ok_and(|status| status.success()) {
-            keystead_harness::skip("no right to mount a tmpfs");
-            return None;
-        }
-        Some(Self(dir))
-    }
-
-    fn path(&self) -> &Path {
-        self.0.path()
-    }
-
-    /// Waits until the log has its next segment, then fills the disk except for a few pages.
-    fn fill(&self, segment_bytes: u64) {
-        let segment = self.path().join("data/member/wal/0000000000000002.wal");
-        eventually("the log has its next segment", || {
-            std::fs::metadata(&segment).is_ok_and(|file| file.len() == segment_bytes)
-        });
-        self.fill_all();
-    }
-
-    /// Fills the disk at once, including the space that the ballast reserved.
-    fn fill_all(&self) {
-        self.take_room("filler");
-        std::fs::remove_file(self.path().join("data/member/BALLAST")).unwrap();
-        self.take_room("more");
-    }
-
-    fn take_room(&self, name: &str) {
-        let room = rustix::fs::statvfs(self.path()).unwrap();
-        let bytes = (room.f_bavail * room.f_frsize).saturating_sub(64 << 10);
-        let file = std::fs::File::create(self.path().join(name)).unwrap();
-        rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes).unwrap();
-    }
-
-    fn free(&self) {
-        for name in ["filler", "more"] {
-            std::fs::remove_file(self.path().join(name)).unwrap();
-        }
-    }
+/// Waits until the log has its next segment, then fills the disk except for a few pages.
+fn fill(disk: &SmallDisk, segment_bytes: u64) {
+    let segment = disk.path().join("data/member/wal/0000000000000002.wal");
+    eventually("the log has its next segment", || {
+        std::fs::metadata(&segment).is_ok_and(|file| file.len() == segment_bytes)
+    });
+    fill_all(disk);
 }
 
-impl Drop for SmallDisk {
-    fn drop(&mut self) {
-        Command::new("umount")
-            .arg("-l")
-            .arg(self.path())
-            .status()
-            .ok();
+/// Fills the disk at once, including the space that the ballast reserved.
+fn fill_all(disk: &SmallDisk) {
+    take_room(disk, "filler");
+    std::fs::remove_file(disk.path().join("data/member/BALLAST")).unwrap();
+    take_room(disk, "more");
+}
+
+fn take_room(disk: &SmallDisk, name: &str) {
+    let room = rustix::fs::statvfs(disk.path()).unwrap();
+    let bytes = (room.f_bavail * room.f_frsize).saturating_sub(64 << 10);
+    let file = std::fs::File::create(disk.path().join(name)).unwrap();
+    rustix::fs::fallocate(&file, rustix::fs::FallocateFlags::empty(), 0, bytes).unwrap();
+}
+
+fn free(disk: &SmallDisk) {
+    for name in ["filler", "more"] {
+        std::fs::remove_file(disk.path().join(name)).unwrap();
     }
 }
 
@@ -197,7 +165,7 @@ fn a_full_store_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
 fn a_full_disk_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
     // The log's segments, and the ballast with them, have their full size at once or grow to it.
     for wal_first_segment_bytes in [MIB, MIB / 64] {
-        let Some(disk) = SmallDisk::mount(40) else {
+        let Some(disk) = SmallDisk::tmpfs(40) else {
             return;
         };
         let ballast = disk.path().join("data/member/BALLAST");
@@ -215,7 +183,7 @@ fn a_full_disk_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
 
 #[test]
 fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
-    let Some(disk) = SmallDisk::mount(40) else {
+    let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
     let config = Config {
@@ -226,7 +194,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     };
     let (consensus, reader) = start(config.clone());
     one(&consensus, put("before", "v")).unwrap();
-    disk.fill(4 * MIB);
+    fill(&disk, 4 * MIB);
     let value = "v".repeat(64 << 10);
     let refused = (0..200).find_map(|n| one(&consensus, put(&format!("k{n}"), &value)).err());
     assert!(
@@ -242,7 +210,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     let (consensus, reader) = start(config);
     assert_eq!(dump(&reader), (revision, values));
     assert_eq!(reader.alarms(), [NO_SPACE]);
-    disk.free();
+    free(&disk);
     eventually("what waited is flushed", || {
         reader.store().sizes().unflushed_bytes == 0
     });
@@ -253,7 +221,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
 
 #[test]
 fn a_start_without_space_for_the_log_is_refused_and_succeeds_once_there_is_space() {
-    let Some(disk) = SmallDisk::mount(40) else {
+    let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
     let (consensus, _) = start(Config {
@@ -265,10 +233,10 @@ fn a_start_without_space_for_the_log_is_refused_and_succeeds_once_there_is_space
     let wal = disk.path().join("data/member/wal");
     std::fs::remove_dir_all(&wal).unwrap();
     std::fs::create_dir(&wal).unwrap();
-    disk.fill_all();
+    fill_all(&disk);
     let refused = try_start(small(disk.path())).err();
     assert!(matches!(refused, Some(StartError::NoSpace)), "{refused:?}");
-    disk.free();
+    free(&disk);
     let (consensus, _) = start(small(disk.path()));
     one(&consensus, put("k", "v")).unwrap();
     stop(consensus);
@@ -303,12 +271,12 @@ fn a_start_in_a_running_members_directory_leaves_its_ballast() {
 
 #[test]
 fn a_log_without_space_for_its_next_segment_waits_for_it() {
-    let Some(disk) = SmallDisk::mount(40) else {
+    let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
     let (consensus, reader) = start(small(disk.path()));
     one(&consensus, put("before", "v")).unwrap();
-    disk.fill(MIB);
+    fill(&disk, MIB);
     let writer = consensus.clone();
     let value = "v".repeat(256 << 10);
     let writing = std::thread::spawn(move || {
@@ -321,7 +289,7 @@ fn a_log_without_space_for_its_next_segment_waits_for_it() {
         reader.alarms() == [NO_SPACE] || consensus.0.wal.lacks_space()
     });
     assert_eq!(consensus.try_read_barrier(), Some(Ok(())), "reads go on");
-    disk.free();
+    free(&disk);
     assert!(writing.join().unwrap() >= 1);
     eventually("the log has its segment", || !consensus.0.wal.lacks_space());
     stop(consensus);

@@ -23,14 +23,13 @@ use std::process::{Command, Output};
 use std::{fs, slice};
 
 use keystead_tests::{
-    Kind, Process, Server, Session, Unary, eventually, free_address, keystead, output_of,
+    Kind, Process, Server, Session, Unary, eventually, free_address, keystead, metric, output_of,
 };
 use rustix::process::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::conformance::requests::{everything, put};
-use crate::nameserver::process::get;
 
 /// The place of a backup, and the only variables that its commands get.
 struct Place {
@@ -182,12 +181,7 @@ impl Place {
 impl Recorder {
     /// The value of a series, which is named without the common prefix.
     async fn metric(&self, series: &str) -> f64 {
-        let (_, text) = get(self.http, "/metrics").await;
-        let start = format!("keystead_backup_{series} ");
-        let value = text
-            .lines()
-            .find_map(|it| it.strip_prefix(&start)?.parse().ok());
-        value.unwrap_or_else(|| panic!("{series} is missing from {text}"))
+        metric(self.http, &format!("keystead_backup_{series}")).await
     }
 
     /// Waits until a metric has a value for which `holds` is true.

@@ -5,11 +5,10 @@ use std::path::Path;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use http::Request;
 use keystead_client::Client;
 use keystead_proto::replication::replication_client::ReplicationClient;
 use keystead_proto::replication::{DemoteRequest, PromoteRequest};
-use keystead_tests::{Kind, Server, Unary, eventually, http};
+use keystead_tests::{Kind, Server, Unary, eventually};
 
 use super::compact;
 use super::consumer::{Consumer, client, write};
@@ -112,12 +111,5 @@ fn log_megabytes(server: &Server) -> u64 {
 }
 
 async fn metric(server: &Server, name: &str) -> u64 {
-    let answer = http(server.address(), Request::get("/metrics"), "").await;
-    let (text, start) = (answer.text().await, format!("keystead_changes_{name} "));
-    let mut values = text.lines().filter_map(|line| line.strip_prefix(&start));
-    values
-        .next()
-        .expect("the metric")
-        .parse()
-        .expect("a number")
+    keystead_tests::metric(server.address(), &format!("keystead_changes_{name}")).await as u64
 }

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use futures::StreamExt as _;
 use keystead_proto::etcdserverpb::PutRequest;
 use keystead_tests::{
-    Authority, Kind, MemoryCgroup, Process, Server, Unary, eventually, free_address, http, skip,
+    Authority, Kind, MemoryCgroup, Process, Server, Unary, eventually, free_address, metric, skip,
     skip_unless_long,
 };
 use serde_json::{Value, json};
@@ -133,9 +133,8 @@ async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512
     // With this version, the list comes from its cache.
     let cached = api.get("/api/v1/secrets?resourceVersion=0").await;
     assert_eq!(cached["items"].as_array().map(Vec::len), Some(SECRETS));
-    let metrics = http(server.address(), http::Request::get("/metrics"), "").await;
-    let none = "\nkeystead_memory_shortened_pages_total 0\n";
-    assert!(!metrics.text().await.contains(none), "all lists have fit");
+    let shortened = metric(server.address(), "keystead_memory_shortened_pages_total").await;
+    assert!(shortened > 0.0, "all lists have fit");
 }
 
 async fn kube_apiserver() -> Option<String> {
