@@ -32,7 +32,7 @@ def generator(targets: list["Server"], measured: list["Server"], *arguments: str
     """The command that calls `targets`, and reports what the processes of `measured` have used."""
     endpoints = ",".join(server.endpoint for server in targets)
     pids = [f"--pid={server.pid}" for server in measured]
-    return [built("keystead-bench", "KEYSTEAD_BENCH_BIN"), "--json", f"--endpoint={endpoints}", *pids, *arguments]
+    return [built("keystead-bench", "KEYSTEAD_BENCH_BIN"), f"--endpoint={endpoints}", *pids, *arguments]
 
 
 def report_of(command: list[str]) -> Report:
@@ -118,36 +118,36 @@ class Cluster:
             time.sleep(0.05)
         sys.exit(f"{self.name} has no leader")
 
-    def load(self, *arguments: str, leader_only: bool = False) -> Report:
-        """Runs a load through the leader or all members. The reported CPU is that of all members."""
-        return report_of(generator([self.leader()] if leader_only else self.members, self.members, *arguments))
-
-    def kill_leader(self) -> float:
-        """Kills the leader and restarts it. Returns the seconds until another member answered a write."""
-        leader = self.leader()
-        survivor = next(member for member in self.members if member is not leader)
-        begin = time.monotonic()
-        leader.stop(signal.SIGKILL)
-        survivor.act("writable")
-        elapsed = time.monotonic() - begin
-        leader.start()
-        return elapsed
+    def load(self, *arguments: str) -> Report:
+        """Runs a load through all members. The reported CPU is their sum."""
+        return report_of(generator(self.members, self.members, *arguments))
 
 
 @contextlib.contextmanager
 def new_cluster(
-    name: str, command: list[str], parent: str | None, size: int = 1, quota_bytes: int = QUOTA_BYTES
+    name: str, command: list[str], parent: str | None, size: int = 1, quota_bytes: int = QUOTA_BYTES, tls: bool = False
 ) -> Iterator[Cluster]:
     """A cluster that serves during the block. Its files are below `parent`, and are removed afterwards."""
     # Without this, SIGTERM would leave the members and their files behind.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="keystead-bench-", dir=parent) as scratch:
-        cluster = Cluster(name, command, Path(scratch), size, quota_bytes=quota_bytes)
+        identity = new_certificate(Path(scratch)) if tls else None
+        cluster = Cluster(name, command, Path(scratch), size, identity, quota_bytes)
         try:
             cluster.start()
             yield cluster
         finally:
             cluster.kill()
+
+
+def new_certificate(directory: Path) -> tuple[str, str]:
+    """Returns the files of a certificate and its key."""
+    certificate, key = str(directory / "server.crt"), str(directory / "server.key")
+    request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=localhost"
+    names = ["-addext", "subjectAltName=IP:127.0.0.1,DNS:localhost"]
+    command = ["openssl", *request.split(), *names, "-keyout", key, "-out", certificate]
+    subprocess.run(command, check=True, capture_output=True)
+    return certificate, key
 
 
 def without_errors(report: Report) -> Report:

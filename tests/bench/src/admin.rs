@@ -1,4 +1,4 @@
-//! Single administrative calls, which the scripts time: readiness, defragmentation, compaction, snapshot, list and status.
+//! Single administrative calls, which the scripts time: readiness, compaction, snapshot, list and status.
 
 use std::time::{Duration, Instant};
 
@@ -6,8 +6,8 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use clap::ValueEnum;
 use keystead_proto::etcdserverpb::{
-    CompactionRequest, DefragmentRequest, PutRequest, PutResponse, RangeRequest, RangeResponse,
-    SnapshotRequest, SnapshotResponse, StatusRequest, StatusResponse,
+    CompactionRequest, PutRequest, PutResponse, RangeRequest, RangeResponse, SnapshotRequest,
+    SnapshotResponse, StatusRequest, StatusResponse,
 };
 use prost::Message;
 use serde_json::{Value, json};
@@ -17,22 +17,16 @@ use crate::pages;
 use crate::report::{histogram, percentiles};
 use crate::wire::{Connection, Rpc, Server, frame};
 
-/// The time after which `ready` and `writable` give up. A start with a hundred million keys fits.
+/// The time after which `ready` gives up. A start with a hundred million keys fits.
 const READY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The time after which `ready` repeats its read.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time after which `writable` repeats its write.
-const WRITE_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The call to make.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Action {
     /// Wait until a linearizable read answers.
     Ready,
-    /// Wait until a put is answered.
-    Writable,
-    /// Defragment the store.
-    Defragment,
     /// Compact at the newest revision and wait until the data is removed.
     Compact,
     /// Receive a snapshot.
@@ -48,8 +42,6 @@ pub async fn run(server: Server, action: Action) -> Result<Value> {
     let start = Instant::now();
     let mut results = match action {
         Action::Ready => ready(server).await?,
-        Action::Writable => writable(server).await?,
-        Action::Defragment => defragment(server).await?,
         Action::Compact => compact(server).await?,
         Action::Snapshot => snapshot(server).await?,
         Action::List => list(server).await?,
@@ -65,27 +57,12 @@ async fn ready(server: Server) -> Result<Value> {
         key: key(0),
         ..Default::default()
     });
-    let answer = call_until_answered(server, &rpc, message, READ_TIMEOUT).await?;
+    let answer = call_until_answered(server, &rpc, message).await?;
     Ok(json!({ "keys_found": RangeResponse::decode(answer)?.count }))
 }
 
-async fn writable(server: Server) -> Result<Value> {
-    let rpc = Rpc::new(server, "/etcdserverpb.KV/Put")?;
-    let message = frame(&PutRequest {
-        key: Bytes::from_static(b"bench-writable"),
-        ..Default::default()
-    });
-    call_until_answered(server, &rpc, message, WRITE_TIMEOUT).await?;
-    Ok(json!({}))
-}
-
 /// Repeats a call until it is answered, each time on a new connection.
-async fn call_until_answered(
-    server: Server,
-    rpc: &Rpc,
-    message: Bytes,
-    timeout: Duration,
-) -> Result<Bytes> {
+async fn call_until_answered(server: Server, rpc: &Rpc, message: Bytes) -> Result<Bytes> {
     let start = Instant::now();
     loop {
         let answer = async {
@@ -94,22 +71,13 @@ async fn call_until_answered(
                 .call(rpc, message.clone())
                 .await
         };
-        match tokio::time::timeout(timeout, answer).await {
+        match tokio::time::timeout(READ_TIMEOUT, answer).await {
             Ok(Ok(answer)) => return Ok(answer),
             Ok(Err(error)) if start.elapsed() > READY_TIMEOUT => return Err(error),
             Err(_) if start.elapsed() > READY_TIMEOUT => bail!("the member did not answer"),
             _ => tokio::time::sleep(Duration::from_millis(1)).await,
         }
     }
-}
-
-async fn defragment(server: Server) -> Result<Value> {
-    let rpc = Rpc::new(server, "/etcdserverpb.Maintenance/Defragment")?;
-    Connection::open(server)
-        .await?
-        .call(&rpc, frame(&DefragmentRequest {}))
-        .await?;
-    Ok(json!({}))
 }
 
 async fn compact(server: Server) -> Result<Value> {

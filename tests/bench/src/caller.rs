@@ -1,13 +1,11 @@
-//! The unary workloads: builds each client's next request, and evaluates the answers where a workload needs them.
+//! The unary workloads: builds each client's next request.
 
 use anyhow::Result;
 use bytes::Bytes;
 use clap::ValueEnum;
 use keystead_proto::etcdserverpb::request_op::Request as Operation;
-use keystead_proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse};
-use prost::Message;
+use keystead_proto::etcdserverpb::{PutRequest, RangeRequest, RequestOp, TxnRequest};
 
-use crate::conditional::{if_unchanged, mod_revision};
 use crate::pages::PAGE_KEYS;
 use crate::values::Values;
 use crate::wire::{Rpc, Server, frame};
@@ -17,8 +15,6 @@ const FILL_PUTS: usize = 128;
 const FILL_BYTES: usize = 1 << 20;
 /// A prime above any number of keys, so that its multiples reach each key once.
 const SCATTER: u128 = 0x9E37_79B9_7F4A_7C55;
-/// The number of reads in ten operations of `mixed`.
-const MIXED_READS_OF_TEN: u64 = 8;
 /// The prefix of all keys, and the end of its range.
 pub const PREFIX: &[u8] = b"bench/";
 const PREFIX_END: &[u8] = b"bench0";
@@ -28,18 +24,12 @@ const PREFIX_END: &[u8] = b"bench0";
 pub enum Workload {
     /// Put a random key.
     Put,
-    /// Put every key once, in order, to fill a store.
-    Load,
-    /// The same in transactions of many puts, which is faster.
+    /// Put every key once, in transactions of many puts.
     Fill,
     /// Read a random key, linearizable.
     Range,
     /// Read a random key, serializable.
     RangeSerializable,
-    /// Put a key in a transaction if its revision is unchanged.
-    Cas,
-    /// 80 % linearizable reads, 20 % puts.
-    Mixed,
     /// Read a page of 500 keys from a random start.
     List,
     /// Read the first key of the whole range, which also returns the count.
@@ -99,11 +89,9 @@ pub struct Caller {
     workload: Workload,
     shape: Shape,
     random: u64,
-    /// For `load` and `fill`, the number of the next request. For `cas`, the client's own key.
+    /// For `fill`, the number of the next request.
     position: u64,
     stride: u64,
-    /// For `cas`, the last known mod revision of the key.
-    revision: i64,
 }
 
 impl Caller {
@@ -116,26 +104,16 @@ impl Caller {
             random: seed,
             position: index as u64,
             stride: clients as u64,
-            revision: 0,
         }
     }
 
-    /// Returns the next request. `None` means that a `load` or `fill` client has written its share of the keys.
+    /// Returns the next request. `None` means that a `fill` client has written its share of the keys.
     pub fn request<'a>(&mut self, rpcs: &'a Rpcs) -> Option<(&'a Rpc, Bytes)> {
         Some(match self.workload {
             Workload::Put => (&rpcs.put, self.put_random()),
-            Workload::Load => (&rpcs.put, frame(self.next_puts(1).first()?)),
             Workload::Fill => (&rpcs.txn, self.fill()?),
             Workload::Range => (&rpcs.range, self.read_random(false)),
             Workload::RangeSerializable => (&rpcs.range, self.read_random(true)),
-            Workload::Cas => (&rpcs.txn, self.compare_and_put()),
-            Workload::Mixed => {
-                if self.random() % 10 < MIXED_READS_OF_TEN {
-                    (&rpcs.range, self.read_random(false))
-                } else {
-                    (&rpcs.put, self.put_random())
-                }
-            }
             Workload::List => (&rpcs.range, self.page()),
             Workload::LimitOne => (
                 &rpcs.range,
@@ -152,17 +130,6 @@ impl Caller {
                 }),
             ),
         })
-    }
-
-    /// Evaluates the answer to the last request. Only `cas` needs it.
-    pub fn handle_answer(&mut self, answer: Bytes) {
-        if self.workload != Workload::Cas {
-            return;
-        }
-        if let Ok(answer) = TxnResponse::decode(answer) {
-            // The compare fails if the key exists from an earlier run. The failure branch returns its revision.
-            self.revision = mod_revision(&answer);
-        }
     }
 
     fn put_random(&mut self) -> Bytes {
@@ -220,12 +187,6 @@ impl Caller {
             limit: PAGE_KEYS,
             ..Default::default()
         })
-    }
-
-    fn compare_and_put(&mut self) -> Bytes {
-        let key = key(self.position);
-        let put = Operation::RequestPut(self.put(key.clone()));
-        frame(&if_unchanged(key, self.revision, put))
     }
 
     fn random_key(&mut self) -> Bytes {

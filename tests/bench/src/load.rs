@@ -62,8 +62,8 @@ struct Counters {
 pub fn run(plan: &Plan) -> Result<Report> {
     let signals = Arc::new(Signals::default());
     let counters: Vec<Arc<Counters>> = (0..plan.threads).map(|_| Arc::default()).collect();
-    // `load` and `fill` are measured from their first to their last call. Other workloads are measured in a window.
-    let one_pass = matches!(plan.workload, Workload::Load | Workload::Fill);
+    // `fill` is measured from its first to its last call. Other workloads are measured in a window.
+    let one_pass = plan.workload == Workload::Fill;
     signals.measuring.store(one_pass, Relaxed);
     let start = Snapshot::read(plan, &counters)?;
     let threads: Vec<_> = counters
@@ -223,12 +223,10 @@ impl Thread {
             return false;
         };
         let is_measured = self.signals.measuring.load(Relaxed);
-        match connection.call(rpc, message).await {
-            Ok(answer) => caller.handle_answer(answer),
-            Err(error) if self.counters.errors.fetch_add(1, Relaxed) == 0 => {
-                eprintln!("first failed call: {error:#}")
-            }
-            Err(_) => {}
+        if let Err(error) = connection.call(rpc, message).await
+            && self.counters.errors.fetch_add(1, Relaxed) == 0
+        {
+            eprintln!("first failed call: {error:#}");
         }
         self.counters.calls.fetch_add(1, Relaxed);
         if is_measured {

@@ -1,15 +1,13 @@
 //! `keystead-bench`: a load generator for servers with etcd's v3 API. It uses little CPU itself. A run measures one workload and prints
-//! a line, or JSON with `--json`. The scripts beside this crate run it against etcd and Keystead in turn.
+//! JSON. The scripts beside this crate run it against etcd and Keystead in turn.
 
 mod admin;
 mod caller;
-mod conditional;
 mod kubernetes;
 mod load;
 mod pages;
 mod report;
 mod schedule;
-mod streams;
 mod usage;
 mod values;
 mod wire;
@@ -23,7 +21,6 @@ use tokio::runtime::{Builder, LocalOptions};
 
 use crate::admin::Action;
 use crate::caller::{Shape, Workload};
-use crate::report::Report;
 use crate::values::{Content, Values};
 use crate::wire::Server;
 
@@ -43,9 +40,6 @@ struct Options {
     /// The members' process ids, separated by commas. Their CPU time and disk writes are reported per operation.
     #[arg(long, global = true, value_delimiter = ',')]
     pid: Vec<u32>,
-    /// Print a JSON object instead of a line.
-    #[arg(long, global = true)]
-    json: bool,
     #[command(subcommand)]
     command: Command,
 }
@@ -54,13 +48,9 @@ struct Options {
 enum Command {
     /// Make unary calls, one after another per client or at a fixed rate.
     Run(Run),
-    /// Deliver events of one key to many watchers.
-    Watch(Watch),
-    /// Renew leases on long streams.
-    Keepalive(Keepalive),
-    /// Make the calls of a Kubernetes cluster. Always prints JSON.
+    /// Make the calls of a Kubernetes cluster.
     Kubernetes(kubernetes::Plan),
-    /// Make and time one administrative call. Always prints JSON.
+    /// Make and time one administrative call.
     Do { action: Action },
 }
 
@@ -85,10 +75,10 @@ struct Run {
     /// The number of different keys.
     #[arg(long, default_value_t = 100_000)]
     keys: u64,
-    /// The number of keys that `load` and `fill` skip.
+    /// The number of keys that `fill` skips.
     #[arg(long, default_value_t = 0)]
     first_key: u64,
-    /// Let `load` and `fill` write the keys in a random order.
+    /// Let `fill` write the keys in a random order.
     #[arg(long)]
     scattered: bool,
     #[arg(long, default_value_t = 256)]
@@ -97,52 +87,16 @@ struct Run {
     content: Content,
 }
 
-#[derive(Args)]
-struct Watch {
-    #[arg(long, default_value_t = 1000)]
-    watchers: usize,
-    #[arg(long, default_value_t = 10)]
-    streams: usize,
-    #[arg(long, default_value_t = 10)]
-    connections: usize,
-    #[arg(long, default_value_t = 300)]
-    puts: u64,
-    #[arg(long, default_value_t = 256)]
-    value_bytes: usize,
-}
-
-#[derive(Args)]
-struct Keepalive {
-    #[arg(long, default_value_t = 100)]
-    streams: usize,
-    #[arg(long, default_value_t = 10)]
-    connections: usize,
-    #[arg(long, default_value_t = 5.0)]
-    seconds: f64,
-}
-
 fn main() -> Result<()> {
     let options = Options::parse();
     let report = match &options.command {
-        Command::Run(run) => load::run(&plan(&options, run)?)?,
-        Command::Watch(watch) => on_one_thread(streams::watch(&watch_plan(&options, watch)?))?,
-        Command::Keepalive(keepalive) => {
-            on_one_thread(streams::keepalive(&keepalive_plan(&options, keepalive)))?
-        }
+        Command::Run(run) => load::run(&plan(&options, run)?)?.json(),
         Command::Kubernetes(plan) => {
-            let run = kubernetes::run(plan, &options.endpoint, &options.pid);
-            println!("{}", on_one_thread(run)?);
-            return Ok(());
+            on_one_thread(kubernetes::run(plan, &options.endpoint, &options.pid))?
         }
-        Command::Do { action } => {
-            println!(
-                "{}",
-                on_one_thread(admin::run(options.endpoint[0], *action))?
-            );
-            return Ok(());
-        }
+        Command::Do { action } => on_one_thread(admin::run(options.endpoint[0], *action))?,
     };
-    print(&report, options.json);
+    println!("{report}");
     Ok(())
 }
 
@@ -170,43 +124,9 @@ fn plan(options: &Options, run: &Run) -> Result<load::Plan> {
     })
 }
 
-fn watch_plan(options: &Options, watch: &Watch) -> Result<streams::WatchPlan> {
-    ensure!(
-        watch.watchers >= watch.streams && watch.streams > 0,
-        "each stream needs a watcher"
-    );
-    Ok(streams::WatchPlan {
-        server: options.endpoint[0],
-        watchers: watch.watchers,
-        streams: watch.streams,
-        connections: watch.connections.max(1),
-        puts: watch.puts,
-        value_bytes: watch.value_bytes,
-        server_pids: options.pid.clone(),
-    })
-}
-
-fn keepalive_plan(options: &Options, keepalive: &Keepalive) -> streams::KeepAlivePlan {
-    streams::KeepAlivePlan {
-        server: options.endpoint[0],
-        streams: keepalive.streams,
-        connections: keepalive.connections.max(1),
-        duration: Duration::from_secs_f64(keepalive.seconds),
-        server_pids: options.pid.clone(),
-    }
-}
-
 fn on_one_thread<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime = Builder::new_current_thread()
         .enable_all()
         .build_local(LocalOptions::default())?;
     runtime.block_on(work)
-}
-
-fn print(report: &Report, json: bool) {
-    if json {
-        println!("{}", report.json());
-    } else {
-        println!("{}", report.line());
-    }
 }

@@ -1,4 +1,4 @@
-//! The result of a run, printed as a line for people or as JSON for `compare`.
+//! The result of a run, as JSON for the scripts.
 
 use std::time::Duration;
 
@@ -30,7 +30,7 @@ fn milliseconds(latency: &Histogram<u64>, quantile: f64) -> f64 {
     latency.value_at_quantile(quantile) as f64 / 1e3
 }
 
-/// One workload's result. An operation is one call, or one delivered event for `watch`.
+/// One workload's result. An operation is one call.
 pub struct Report {
     pub workload: String,
     pub clients: usize,
@@ -64,29 +64,6 @@ impl Report {
         milliseconds(&self.latency, quantile)
     }
 
-    /// One line, units after each number.
-    pub fn line(&self) -> String {
-        let server = self.server.as_ref().map_or(String::new(), |usage| {
-            format!(
-                "  server {:.1} us/op {:.0} B written/op",
-                self.cpu_us(usage),
-                self.per_operation(usage.written_bytes as f64)
-            )
-        });
-        format!(
-            "{:<14} clients {:<5} {:>9.0}/s  p50 {:.3} ms  p99 {:.3} ms  max {:.3} ms  own {:.1} us/op{server}  errors {}",
-            self.workload,
-            self.clients,
-            self.rate(),
-            self.milliseconds(0.5),
-            self.milliseconds(0.99),
-            self.milliseconds(1.0),
-            self.cpu_us(&self.own),
-            self.errors,
-        )
-    }
-
-    /// The same as JSON.
     pub fn json(&self) -> Value {
         json!({
             "workload": self.workload,

@@ -13,10 +13,10 @@ use keystead_proto::etcdserverpb::{
 };
 use prost::Message;
 
+use super::conditional::{if_unchanged, mod_revision};
 use super::measured::Call;
 use super::objects::{Kind, Objects};
 use super::watch;
-use crate::conditional::{if_unchanged, mod_revision};
 use crate::pages;
 use crate::wire::{Connection, Rpc, Server, frame};
 

@@ -5,6 +5,7 @@
 //! each other on one store.
 
 mod api_server;
+mod conditional;
 mod measured;
 mod objects;
 mod watch;
