@@ -55,7 +55,7 @@ pub async fn checkpoint(lessor: Arc<Lessor>, log: impl Checkpoint) {
 /// Runs one scan. If a proposal fails, the lease's next checkpoint replaces it.
 async fn propose_due(lessor: &Lessor, log: &impl Checkpoint) {
     for _ in 0..BATCHES_PER_SCAN {
-        let (term, due) = lessor.take_due(BATCH_LEASES);
+        let (term, due) = lessor.take_due_checkpoints(BATCH_LEASES);
         if due.is_empty() {
             break;
         }
@@ -328,11 +328,11 @@ mod tests {
     #[test]
     fn a_leader_with_checkpoints_off_clears_those_of_an_earlier_leader() {
         let member = Fixture::new(None);
-        let facts = LeaseInfo {
+        let info = LeaseInfo {
             ttl_secs: 1000,
             remaining_secs: Some(10),
         };
-        member.lessor.adopt(|| vec![(1, facts)]);
+        member.lessor.adopt(|| vec![(1, info)]);
         member.reelect();
         assert_eq!(member.left_secs(1), 11);
         assert!(now(member.lessor.renew(1)).is_none());
@@ -391,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_does_not_shorten_the_time_that_covers_the_previous_leader() {
+    fn a_renewal_does_not_shorten_the_grace_period_after_an_election() {
         let member = Fixture::new(None);
         member.grant(1, 10);
         member.reelect();

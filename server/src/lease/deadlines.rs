@@ -21,7 +21,7 @@ use super::leader_time::LeaderTime;
 ///
 /// Invariants: `queue` has exactly one entry with the number of each lease that is not being
 /// revoked, at or before its deadline. Entries with other numbers belong to leases that no longer
-/// exist. `due` contains each existing lease at most once, at the time of its field `due`.
+/// exist. `checkpoint_schedule` contains each existing lease at most once, at the time of its field `next_checkpoint_at`.
 /// `to_clear` contains only existing leases.
 pub(super) struct Deadlines {
     leases: HashMap<i64, Lease>,
@@ -34,7 +34,7 @@ pub(super) struct Deadlines {
     /// When this member was last elected.
     elected: Duration,
     /// When each lease needs its next checkpoint.
-    due: BTreeSet<(Duration, i64)>,
+    checkpoint_schedule: BTreeSet<(Duration, i64)>,
     /// Leases whose checkpoint must be cleared because a renewal waits for that.
     to_clear: BTreeSet<i64>,
 }
@@ -53,7 +53,7 @@ const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Copy)]
 struct Checkpoint {
     /// The remaining time that it has stored.
-    left: Duration,
+    remaining: Duration,
     /// The [`LeaderTime`] at which the lease expires.
     expiry: Duration,
 }
@@ -64,14 +64,14 @@ struct Lease {
     ttl: Duration,
     deadline: Duration,
     /// The reaper has taken this lease to revoke it, and the outcome is not known yet.
-    ending: bool,
+    is_revoking: bool,
     checkpoint: Option<Checkpoint>,
     /// The lease may be abandoned: an election has extended it before, and this leader has seen no renewal.
-    is_suspect: bool,
+    may_be_abandoned: bool,
     /// A checkpoint was proposed and its outcome is not known.
-    checkpoint_under_way: bool,
-    /// The lease's time in [`Deadlines::due`].
-    due: Option<Duration>,
+    is_checkpoint_pending: bool,
+    /// The lease's time in [`Deadlines::checkpoint_schedule`].
+    next_checkpoint_at: Option<Duration>,
     /// Renewals that wait for the end of the lease or for its checkpoint to be cleared.
     waiting: Vec<oneshot::Sender<()>>,
 }
@@ -102,7 +102,7 @@ impl Deadlines {
             checkpoint_interval,
             leader_time: LeaderTime::default(),
             elected: Duration::ZERO,
-            due: BTreeSet::new(),
+            checkpoint_schedule: BTreeSet::new(),
             to_clear: BTreeSet::new(),
         }
     }
@@ -121,24 +121,24 @@ impl Deadlines {
     }
 
     /// Adds a lease that was granted at `now` or earlier. Its whole TTL counts from `now`.
-    pub(super) fn insert(&mut self, id: i64, facts: LeaseInfo, now: Duration) {
+    pub(super) fn insert(&mut self, id: i64, info: LeaseInfo, now: Duration) {
         self.remove(id);
         self.last_number += 1;
         let number = self.last_number;
-        let ttl = length(facts.ttl_secs);
+        let ttl = duration(info.ttl_secs);
         let deadline = now.saturating_add(ttl);
-        let checkpoint = facts.remaining_secs.map(|it| self.checkpoint_of(it, now));
+        let checkpoint = info.remaining_secs.map(|it| self.checkpoint_of(it, now));
         self.leases.insert(
             id,
             Lease {
                 number,
                 ttl,
                 deadline,
-                ending: false,
+                is_revoking: false,
                 checkpoint,
-                is_suspect: false,
-                checkpoint_under_way: false,
-                due: None,
+                may_be_abandoned: false,
+                is_checkpoint_pending: false,
+                next_checkpoint_at: None,
                 waiting: Vec::new(),
             },
         );
@@ -160,16 +160,16 @@ impl Deadlines {
     pub(super) fn remove(&mut self, id: i64) {
         if let Some(mut lease) = self.leases.remove(&id) {
             lease.notify_waiting();
-            if let Some(at) = lease.due {
-                self.due.remove(&(at, id));
+            if let Some(at) = lease.next_checkpoint_at {
+                self.checkpoint_schedule.remove(&(at, id));
             }
             self.to_clear.remove(&id);
         }
     }
 
     /// Removes a lease that the reaper has taken. A newer lease with the same id stays.
-    pub(super) fn remove_ending(&mut self, id: i64) {
-        if self.leases.get(&id).is_some_and(|lease| lease.ending) {
+    pub(super) fn remove_revoked(&mut self, id: i64) {
+        if self.leases.get(&id).is_some_and(|lease| lease.is_revoking) {
             self.remove(id);
         }
     }
@@ -179,7 +179,7 @@ impl Deadlines {
         let Some(lease) = self.leases.get_mut(&id) else {
             return Renewed::Unknown;
         };
-        if lease.ending || lease.deadline <= now {
+        if lease.is_revoking || lease.deadline <= now {
             let (gone, wait) = oneshot::channel();
             lease.waiting.push(gone);
             return Renewed::Expired(wait);
@@ -187,16 +187,16 @@ impl Deadlines {
         // The deadline may be later already, to cover renewals that the previous leader can still acknowledge.
         lease.deadline = lease.deadline.max(now.saturating_add(lease.ttl));
         let (ttl, mut renewed) = (lease.ttl, Renewed::Alive(lease.ttl));
-        let has_checkpoint = lease.checkpoint.is_some() || lease.checkpoint_under_way;
+        let has_checkpoint = lease.checkpoint.is_some() || lease.is_checkpoint_pending;
         if has_checkpoint && !failpoint!(LeaveCheckpoint) {
-            let (taken_back, wait) = oneshot::channel();
-            lease.waiting.push(taken_back);
+            let (cleared, wait) = oneshot::channel();
+            lease.waiting.push(cleared);
             self.to_clear.insert(id);
             renewed = Renewed::Checkpointed(wait);
         }
-        if std::mem::take(&mut lease.is_suspect) {
-            if let Some(at) = lease.due.take() {
-                self.due.remove(&(at, id));
+        if std::mem::take(&mut lease.may_be_abandoned) {
+            if let Some(at) = lease.next_checkpoint_at.take() {
+                self.checkpoint_schedule.remove(&(at, id));
             }
             self.schedule(id, ttl, now);
         }
@@ -205,31 +205,35 @@ impl Deadlines {
 
     /// Takes up to `limit` checkpoints that are due. Each delays renewals of its lease until its
     /// outcome is known.
-    pub(super) fn take_due(&mut self, now: Duration, limit: usize) -> Vec<LeaseCheckpoint> {
+    pub(super) fn take_due_checkpoints(
+        &mut self,
+        now: Duration,
+        limit: usize,
+    ) -> Vec<LeaseCheckpoint> {
         let mut checkpoints = Vec::new();
         while checkpoints.len() < limit
-            && let Some(&(at, id)) = self.due.first()
+            && let Some(&(at, id)) = self.checkpoint_schedule.first()
             && at <= now
         {
-            self.due.pop_first();
+            self.checkpoint_schedule.pop_first();
             let Some(lease) = self.leases.get_mut(&id) else {
                 continue;
             };
-            lease.due = None;
-            let left = lease.deadline.saturating_sub(now);
-            if left.is_zero() {
+            lease.next_checkpoint_at = None;
+            let remaining = lease.deadline.saturating_sub(now);
+            if remaining.is_zero() {
                 continue;
             }
-            let remaining_ttl = secs_rounded_up(left);
+            let remaining_ttl = secs_rounded_up(remaining);
             let is_useful = match lease.checkpoint {
-                Some(stored) => length(remaining_ttl) < stored.left,
-                None => lease.is_suspect || length(remaining_ttl) < lease.ttl,
+                Some(stored) => duration(remaining_ttl) < stored.remaining,
+                None => lease.may_be_abandoned || duration(remaining_ttl) < lease.ttl,
             };
             if is_useful {
-                lease.checkpoint_under_way = true;
+                lease.is_checkpoint_pending = true;
                 checkpoints.push(LeaseCheckpoint { id, remaining_ttl });
             }
-            self.schedule(id, left, now);
+            self.schedule(id, remaining, now);
         }
         checkpoints
     }
@@ -257,7 +261,7 @@ impl Deadlines {
             new.expiry = new.expiry.min(old.expiry);
         }
         lease.checkpoint = checkpoint;
-        lease.checkpoint_under_way = false;
+        lease.is_checkpoint_pending = false;
         if checkpoint.is_none() {
             let ttl = lease.ttl;
             lease.notify_waiting();
@@ -278,26 +282,30 @@ impl Deadlines {
     }
 
     fn checkpoint_of(&self, remaining_secs: i64, now: Duration) -> Checkpoint {
-        let left = length(remaining_secs);
-        let expiry = self.leader_time.at(now).saturating_add(left);
-        Checkpoint { left, expiry }
+        let remaining = duration(remaining_secs);
+        let expiry = self.leader_time.at(now).saturating_add(remaining);
+        Checkpoint { remaining, expiry }
     }
 
-    /// Schedules the next checkpoint of a lease that has `left` to live, unless one is scheduled
+    /// Schedules the next checkpoint of a lease that has `remaining` to live, unless one is scheduled
     /// already or the lease ends before it.
-    fn schedule(&mut self, id: i64, left: Duration, now: Duration) {
-        let Some(lease) = self.leases.get_mut(&id).filter(|it| it.due.is_none()) else {
+    fn schedule(&mut self, id: i64, remaining: Duration, now: Duration) {
+        let Some(lease) = self
+            .leases
+            .get_mut(&id)
+            .filter(|it| it.next_checkpoint_at.is_none())
+        else {
             return;
         };
         // A restarted member knows only the stored time. With doubling intervals, that lacks at most half of the term.
         let doubling = now.saturating_sub(self.elected).max(SHORTEST_INTERVAL);
-        let intervals = lease.is_suspect.then_some(doubling).into_iter();
+        let intervals = lease.may_be_abandoned.then_some(doubling).into_iter();
         if let Some(interval) = intervals.chain(self.checkpoint_interval).min()
-            && left > interval
+            && remaining > interval
         {
             let at = now.saturating_add(interval);
-            lease.due = Some(at);
-            self.due.insert((at, id));
+            lease.next_checkpoint_at = Some(at);
+            self.checkpoint_schedule.insert((at, id));
         }
     }
 
@@ -323,7 +331,7 @@ impl Deadlines {
                 continue;
             };
             if lease.deadline <= now {
-                lease.ending = true;
+                lease.is_revoking = true;
                 expired.push(id);
             } else {
                 self.queue.push(Reverse((lease.deadline, number, id)));
@@ -334,11 +342,11 @@ impl Deadlines {
 
     /// Returns a lease that could not be revoked. It expires again at `retry`. Renewals that wait
     /// for its end keep waiting and cannot save it.
-    pub(super) fn put_back(&mut self, id: i64, retry: Duration) {
+    pub(super) fn retry_revocation(&mut self, id: i64, retry: Duration) {
         if let Some(lease) = self.leases.get_mut(&id)
-            && lease.ending
+            && lease.is_revoking
         {
-            lease.ending = false;
+            lease.is_revoking = false;
             self.queue.push(Reverse((retry, lease.number, id)));
         }
     }
@@ -347,34 +355,36 @@ impl Deadlines {
     /// covers all acknowledged renewals. Any other gets its whole TTL plus `grace`.
     pub(super) fn restart(&mut self, term: u64, now: Duration, grace: Duration) {
         self.queue.clear();
-        self.due.clear();
+        self.checkpoint_schedule.clear();
         self.to_clear.clear();
         self.elected = now;
         let previous_term = self.leader_time.elected(term, now);
         let leader_time = self.leader_time.at(now);
-        let mut lives = Vec::with_capacity(self.leases.len());
+        let mut remaining_by_lease = Vec::with_capacity(self.leases.len());
         for (id, lease) in &mut self.leases {
-            let whole = lease.ttl.saturating_add(grace);
+            let ttl_with_grace = lease.ttl.saturating_add(grace);
             let counted_down = lease
                 .checkpoint
                 .map(|it| it.expiry.saturating_sub(leader_time));
-            let left = counted_down.unwrap_or(whole);
-            lease.deadline = now.saturating_add(left);
+            let remaining = counted_down.unwrap_or(ttl_with_grace);
+            lease.deadline = now.saturating_add(remaining);
             // A lease that was abandoned before a long term has expired in it. So a rare election costs no checkpoint.
             // The factor allows for the time in which members have not yet noticed a leader's failure.
-            lease.is_suspect = (counted_down.is_some() || previous_term < whole.saturating_mul(2))
+            lease.may_be_abandoned = (counted_down.is_some()
+                || previous_term < ttl_with_grace.saturating_mul(2))
                 && !failpoint!(RestartEveryLease);
-            lease.ending = false;
-            lease.checkpoint_under_way = false;
-            lease.due = lease.is_suspect.then_some(now);
-            self.due.extend(lease.due.map(|at| (at, *id)));
+            lease.is_revoking = false;
+            lease.is_checkpoint_pending = false;
+            lease.next_checkpoint_at = lease.may_be_abandoned.then_some(now);
+            self.checkpoint_schedule
+                .extend(lease.next_checkpoint_at.map(|at| (at, *id)));
             lease.notify_waiting();
             self.queue
                 .push(Reverse((lease.deadline, lease.number, *id)));
-            lives.push((*id, left));
+            remaining_by_lease.push((*id, remaining));
         }
-        for (id, left) in lives {
-            self.schedule(id, left, now);
+        for (id, remaining) in remaining_by_lease {
+            self.schedule(id, remaining, now);
         }
     }
 
@@ -408,11 +418,11 @@ impl Lease {
     }
 }
 
-fn length(secs: i64) -> Duration {
+fn duration(secs: i64) -> Duration {
     Duration::from_secs(secs.max(0).unsigned_abs())
 }
 
-fn secs_rounded_up(length: Duration) -> i64 {
-    let secs = length.as_secs() + u64::from(length.subsec_nanos() > 0);
+fn secs_rounded_up(duration: Duration) -> i64 {
+    let secs = duration.as_secs() + u64::from(duration.subsec_nanos() > 0);
     i64::try_from(secs).unwrap_or(i64::MAX)
 }

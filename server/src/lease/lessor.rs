@@ -25,9 +25,9 @@ pub struct Lessor {
     /// was no leader, and because the old leader may answer renewals for that long after the election.
     grace: Duration,
     /// The term in which this member leads; 0 while it does not, or while the lessor is paused.
-    leading: AtomicU64,
+    active_term: AtomicU64,
     /// The term in which this member leads, also during a pause. Both change under the lock of `deadlines`.
-    elected: AtomicU64,
+    elected_term: AtomicU64,
     paused: AtomicBool,
     deadlines: Mutex<Deadlines>,
     /// Wakes the checkpointer when a renewal waits for a checkpoint to be cleared.
@@ -72,8 +72,8 @@ impl Lessor {
                 true => Duration::ZERO,
                 false => grace,
             },
-            leading: AtomicU64::new(0),
-            elected: AtomicU64::new(0),
+            active_term: AtomicU64::new(0),
+            elected_term: AtomicU64::new(0),
             paused: AtomicBool::new(false),
             deadlines: Mutex::new(Deadlines::new(checkpoint_interval)),
             clear_requests: Notify::new(),
@@ -86,9 +86,9 @@ impl Lessor {
     pub fn adopt(&self, read: impl FnOnce() -> Vec<(i64, LeaseInfo)>) {
         let now = self.clock.now().saturating_add(self.grace);
         let mut deadlines = self.deadlines.lock();
-        for (id, facts) in read() {
+        for (id, info) in read() {
             if !deadlines.contains(id) {
-                deadlines.insert(id, facts, now);
+                deadlines.insert(id, info, now);
             }
         }
     }
@@ -98,8 +98,8 @@ impl Lessor {
         let now = self.clock.now().saturating_add(self.grace);
         let mut deadlines = self.deadlines.lock();
         deadlines.clear();
-        for (id, facts) in leases {
-            deadlines.insert(id, facts, now);
+        for (id, info) in leases {
+            deadlines.insert(id, info, now);
         }
     }
 
@@ -134,7 +134,8 @@ impl Lessor {
     /// checkpoint.
     pub fn leader_changed(&self, term: Option<u64>) {
         let mut deadlines = self.deadlines.lock();
-        self.elected.store(term.unwrap_or(0), Ordering::Relaxed);
+        self.elected_term
+            .store(term.unwrap_or(0), Ordering::Relaxed);
         self.update_leading(&mut deadlines);
     }
 
@@ -156,9 +157,9 @@ impl Lessor {
     fn update_leading(&self, deadlines: &mut Deadlines) {
         let term = match self.paused.load(Ordering::Relaxed) {
             true => 0,
-            false => self.elected.load(Ordering::Relaxed),
+            false => self.elected_term.load(Ordering::Relaxed),
         };
-        self.leading.store(term, Ordering::Release);
+        self.active_term.store(term, Ordering::Release);
         if term != 0 && !failpoint!(KeepOldDeadlines) {
             deadlines.restart(term, self.clock.now(), self.grace);
         } else {
@@ -173,7 +174,7 @@ impl Lessor {
 
     /// Whether this member leads, and so renews and revokes leases.
     pub fn is_leading(&self) -> bool {
-        self.leading.load(Ordering::Acquire) != 0
+        self.active_term.load(Ordering::Acquire) != 0
     }
 
     /// Renews a lease for its whole TTL. If the deadline has passed, this waits for the revocation
@@ -234,7 +235,7 @@ impl Lessor {
     /// they may be revoked only in that term. Returns no leases while this member does not lead.
     pub(super) fn take_expired(&self, limit: usize) -> (u64, Vec<i64>) {
         let mut deadlines = self.deadlines.lock();
-        let term = self.leading.load(Ordering::Acquire);
+        let term = self.active_term.load(Ordering::Acquire);
         if term == 0 && !failpoint!(RevokeAsFollower) {
             return (term, Vec::new());
         }
@@ -250,7 +251,7 @@ impl Lessor {
     /// this member does not lead.
     pub(super) fn to_clear(&self) -> (u64, Vec<LeaseCheckpoint>) {
         let deadlines = self.deadlines.lock();
-        match self.leading.load(Ordering::Acquire) {
+        match self.active_term.load(Ordering::Acquire) {
             0 => (0, Vec::new()),
             term => (term, deadlines.to_clear()),
         }
@@ -258,11 +259,14 @@ impl Lessor {
 
     /// Takes up to `limit` checkpoints that are due, and returns the term in which they are valid.
     /// Returns none while this member does not lead.
-    pub(super) fn take_due(&self, limit: usize) -> (u64, Vec<LeaseCheckpoint>) {
+    pub(super) fn take_due_checkpoints(&self, limit: usize) -> (u64, Vec<LeaseCheckpoint>) {
         let mut deadlines = self.deadlines.lock();
-        match self.leading.load(Ordering::Acquire) {
+        match self.active_term.load(Ordering::Acquire) {
             0 => (0, Vec::new()),
-            term => (term, deadlines.take_due(self.clock.now(), limit)),
+            term => (
+                term,
+                deadlines.take_due_checkpoints(self.clock.now(), limit),
+            ),
         }
     }
 
@@ -277,12 +281,12 @@ impl Lessor {
 
     /// Removes an expired lease after its revocation.
     pub(super) fn forget(&self, id: i64) {
-        self.deadlines.lock().remove_ending(id);
+        self.deadlines.lock().remove_revoked(id);
     }
 
     /// Returns a lease whose revocation failed, so that the next scan revokes it.
-    pub(super) fn put_back(&self, id: i64) {
-        self.deadlines.lock().put_back(id, self.clock.now());
+    pub(super) fn retry_revocation(&self, id: i64) {
+        self.deadlines.lock().retry_revocation(id, self.clock.now());
     }
 }
 

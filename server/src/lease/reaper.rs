@@ -35,7 +35,7 @@ pub async fn reap(lessor: Arc<Lessor>, revoke: impl Revoke) {
 
 /// Runs one scan. Leases that could not be revoked wait for the next one.
 async fn reap_expired(lessor: &Lessor, revoke: &impl Revoke) {
-    let mut left = Vec::new();
+    let mut unrevoked = Vec::new();
     loop {
         let (term, expired) = lessor.take_expired(BATCH_LEASES);
         if expired.is_empty() {
@@ -48,9 +48,11 @@ async fn reap_expired(lessor: &Lessor, revoke: &impl Revoke) {
             .into_iter()
             .filter(|id| !remaining.contains(id))
             .for_each(|id| lessor.forget(id));
-        left.extend(remaining);
+        unrevoked.extend(remaining);
     }
-    left.into_iter().for_each(|id| lessor.put_back(id));
+    unrevoked
+        .into_iter()
+        .for_each(|id| lessor.retry_revocation(id));
 }
 
 #[cfg(test)]
@@ -134,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_after_its_ttl_and_not_before() {
+    fn a_lease_expires_after_its_ttl_and_not_before() {
         let leader = Leader::new();
         leader.grant(7, 2);
         leader.sleep(1999);
@@ -262,7 +264,7 @@ mod tests {
     }
 
     #[test]
-    fn ten_thousand_leases_end_in_a_few_proposals() {
+    fn ten_thousand_leases_are_revoked_in_a_few_proposals() {
         let leader = Leader::new();
         (0..10_000).for_each(|id| leader.grant(id, 2));
         leader.sleep(2000);
@@ -293,8 +295,8 @@ mod tests {
     fn leases_stored_before_a_restart_get_their_whole_ttl_again() {
         let leader = Leader::new();
         leader.grant(7, 2);
-        let facts = LeaseInfo::granted(2);
-        leader.lessor.adopt(|| vec![(7, facts), (8, facts)]);
+        let info = LeaseInfo::granted(2);
+        leader.lessor.adopt(|| vec![(7, info), (8, info)]);
         leader.sleep(2000);
         assert_eq!(leader.scan(), [7]);
         leader.sleep(1000);

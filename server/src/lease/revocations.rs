@@ -27,7 +27,7 @@ impl Revoke for Revocations {
         let (done, outcomes) = oneshot::channel();
         let batch = Batch {
             unanswered: ids.len(),
-            left: Vec::new(),
+            unrevoked: Vec::new(),
             done: Some(done),
         };
         let sink: Arc<dyn ReplySink> = Arc::new(Answers(Mutex::new(batch)));
@@ -57,7 +57,7 @@ struct Answers(Mutex<Batch>);
 
 struct Batch {
     unanswered: usize,
-    left: Vec<i64>,
+    unrevoked: Vec<i64>,
     done: Option<oneshot::Sender<Vec<i64>>>,
 }
 
@@ -70,14 +70,14 @@ impl ReplySink for Answers {
                 && refusal != Refusal::LeaseNotFound
             {
                 tracing::warn!(lease = token as i64, %refusal, "could not revoke an expired lease");
-                batch.left.push(token as i64);
+                batch.unrevoked.push(token as i64);
             }
         }
         if batch.unanswered == 0
             && let Some(done) = batch.done.take()
         {
             // The reaper may have stopped with the member.
-            done.send(std::mem::take(&mut batch.left)).ok();
+            done.send(std::mem::take(&mut batch.unrevoked)).ok();
         }
     }
 }

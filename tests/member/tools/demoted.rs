@@ -90,7 +90,7 @@ async fn after_a_demotion_no_member_serves_clients_not_even_a_leader_that_missed
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_demoted_member_names_its_role_and_its_clients_go_on_after_a_promotion() {
+async fn a_demoted_member_reports_its_role_and_its_clients_resume_after_a_promotion() {
     let server = Server::keystead().await;
     let endpoint = server.address().to_string();
     let client = Client::lazy(ConnectOptions::new([&endpoint])).expect("a valid endpoint");

@@ -82,7 +82,7 @@ impl From<Error> for FeedError {
 
 /// How often an attempt is repeated with a new token before the error is returned. Every change of users or roles may
 /// invalidate the token again.
-pub(crate) const RENEWALS: u32 = 4;
+pub(crate) const MAX_TOKEN_RENEWALS: u32 = 4;
 
 /// Whether the source rejects the client's credentials, so that a retry cannot succeed.
 pub(crate) fn is_refusal(error: &Error) -> bool {

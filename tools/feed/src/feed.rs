@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::cursor::end;
-use crate::error::{FeedError, RENEWALS};
+use crate::error::{FeedError, MAX_TOKEN_RENEWALS};
 use crate::history::History;
 use crate::log::Log;
 use crate::task::Task;
@@ -97,7 +97,9 @@ impl Reader {
                 Self::History(history, refresh) => history.next(refresh).await,
             };
             match read {
-                Err(error) if error.is_stale_token() && renewals < RENEWALS => renewals += 1,
+                Err(error) if error.is_stale_token() && renewals < MAX_TOKEN_RENEWALS => {
+                    renewals += 1
+                }
                 read => return (self, read),
             }
         }

@@ -7,7 +7,7 @@ use keystead_proto::replication::{Batch, ChangesRequest};
 use tokio::time::timeout;
 
 use crate::cursor::end;
-use crate::error::{FeedError, GapReason, RENEWALS};
+use crate::error::{FeedError, GapReason, MAX_TOKEN_RENEWALS};
 use crate::idle_timeout::IdleTimeout;
 
 /// Reads the log after a cursor.
@@ -45,7 +45,9 @@ impl Log {
             match log.receive(None).await.map_err(FeedError::from) {
                 Ok(first) => break first,
                 Err(FeedError::Unsupported(_)) => return Ok(None),
-                Err(error) if error.is_stale_token() && renewals < RENEWALS => renewals += 1,
+                Err(error) if error.is_stale_token() && renewals < MAX_TOKEN_RENEWALS => {
+                    renewals += 1
+                }
                 // A standby among the endpoints refuses the call, and the client then moves to the next one.
                 Err(FeedError::Unreachable(error))
                     if asked < endpoints && !error.endpoint.is_empty() =>

@@ -92,7 +92,7 @@ impl RolePoller {
         let usable = responses.0.iter().filter(|(_, it)| !is_refused(it));
         let mut endpoints = Vec::from_iter(usable.map(|(endpoint, _)| endpoint.clone()));
         for (endpoint, other, outdated) in responses.assessed(known) {
-            if outdated.is_some() || !other.is_like(&status) {
+            if outdated.is_some() || !other.is_same_cluster(&status) {
                 endpoints.retain(|it| it != endpoint);
             }
         }
@@ -104,7 +104,7 @@ impl RolePoller {
     /// to its successor. `timeline` is that of its feed.
     pub async fn moved(&self, primary: &Primary, timeline: Option<&Timeline>) {
         let is_wrong = |(endpoint, status, outdated): (&String, &RoleStatus, Option<Outdated>)| {
-            let is_related = status.is_like(&primary.status) || status.continues(timeline);
+            let is_related = status.is_same_cluster(&primary.status) || status.continues(timeline);
             match primary.source.client().endpoints().contains(endpoint) {
                 true => outdated.is_some(),
                 false => outdated.is_none() && is_related,
@@ -120,7 +120,8 @@ impl RolePoller {
         let responses = self.responses.borrow();
         let chosen = responses.choose(known)?;
         let assessed = responses.assessed(known).into_iter();
-        let own = assessed.filter(|(_, it, outdated)| outdated.is_none() && it.is_like(chosen));
+        let own =
+            assessed.filter(|(_, it, outdated)| outdated.is_none() && it.is_same_cluster(chosen));
         Some(own.map(|(endpoint, ..)| endpoint.clone()).collect())
     }
 

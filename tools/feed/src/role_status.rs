@@ -120,7 +120,7 @@ impl RoleStatus {
     }
 
     /// Whether nothing tells the clusters of two members apart.
-    pub(crate) fn is_like(&self, other: &RoleStatus) -> bool {
+    pub(crate) fn is_same_cluster(&self, other: &RoleStatus) -> bool {
         let key = |it: &RoleStatus| {
             let timeline = it.timeline.as_ref().map(|it| (it.history, it.id));
             (it.cluster_id, it.is_etcd, timeline)

@@ -18,10 +18,10 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(600);
 /// How often it begins again because a compaction has passed its revision.
 const ATTEMPTS: usize = 3;
 
-/// Fails if the data differ. Returns a warning if they could not be compared. A demoted Keystead `serves_keys` no more.
-pub(crate) async fn run(member: &Member, serves_keys: bool) -> Result<Option<String>, Problem> {
+/// Fails if the data differ. Returns a warning if they could not be compared. A demoted Keystead `can_read_keys` no more.
+pub(crate) async fn run(member: &Member, can_read_keys: bool) -> Result<Option<String>, Problem> {
     for _ in 0..ATTEMPTS {
-        match attempt(member, serves_keys).await {
+        match attempt(member, can_read_keys).await {
             Err(Problem::Unreachable(error)) if error.kind == Kind::Compacted => {}
             Err(Problem::Standby(StandbyError::Refused(Refusal::Compacted))) => {}
             compared => return compared.map(|()| None),
@@ -31,20 +31,20 @@ pub(crate) async fn run(member: &Member, serves_keys: bool) -> Result<Option<Str
     Ok(Some(warning.to_owned()))
 }
 
-async fn attempt(member: &Member, serves_keys: bool) -> Result<(), Problem> {
+async fn attempt(member: &Member, can_read_keys: bool) -> Result<(), Problem> {
     let (standby, client) = (&member.standby, member.source.client());
-    let there = client.with_deadline(LIMIT).hash(0).await?;
+    let remote = client.with_deadline(LIMIT).hash(0).await?;
     // etcd 3.5 has the hashed revision only in the header.
-    let revision = if there.revision > 0 {
-        there.revision
+    let revision = if remote.revision > 0 {
+        remote.revision
     } else {
-        there.header.revision
+        remote.header.revision
     };
     // A compaction at revision 1 removes nothing, and a feed does not see it.
-    let compacted = there.compact_revision.max(1);
+    let compacted = remote.compact_revision.max(1);
     until(|| standby.place().revision >= revision && standby.compacted().max(1) >= compacted).await;
-    let here = standby.hash(revision).await?;
-    if here.hash == there.hash || (serves_keys && has_same_keys(member, revision).await?) {
+    let local = standby.hash(revision).await?;
+    if local.hash == remote.hash || (can_read_keys && has_same_keys(member, revision).await?) {
         return Ok(());
     }
     Err(Problem::DataDiffer(revision))
@@ -53,12 +53,12 @@ async fn attempt(member: &Member, serves_keys: bool) -> Result<(), Problem> {
 async fn has_same_keys(member: &Member, revision: i64) -> Result<bool, Problem> {
     let mut first = None;
     loop {
-        let here = member.standby.page(revision, first).await?;
+        let local = member.standby.page(revision, first).await?;
         let path = "/etcdserverpb.KV/Range";
-        let there: RangeResponse = member.source.call(path, here.request).await?;
-        if there.kvs != here.kvs || here.next.is_none() {
-            return Ok(there.kvs == here.kvs);
+        let remote: RangeResponse = member.source.call(path, local.request).await?;
+        if remote.kvs != local.kvs || local.next.is_none() {
+            return Ok(remote.kvs == local.kvs);
         }
-        first = here.next;
+        first = local.next;
     }
 }

@@ -57,7 +57,7 @@ async fn activate(member: &Member, promotion: u64, id: u64) -> Result<(), Proble
 }
 
 /// Whether etcd is still stopped for this promotion.
-pub(crate) async fn stands(source: &Source, promotion: u64) -> Result<bool, Problem> {
+pub(crate) async fn is_raised(source: &Source, promotion: u64) -> Result<bool, Problem> {
     Ok(raised(source).await?.contains(&claim(promotion)))
 }
 

@@ -25,14 +25,14 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 /// Follows the source whenever the member leads a cluster that does so. `bulk` has all configured endpoints. Runs until
 /// the future is dropped.
 pub(crate) async fn run(member: &Member, bulk: &Client) {
-    let is_due = || member.standby.leads() && member.follows() && !member.is_held();
+    let should_run = || member.standby.leads() && member.follows() && !member.is_held();
     let mut selected = member.source.selected.subscribe();
     loop {
         let endpoints = selected.borrow_and_update().endpoints().to_vec();
         let client = client_among(bulk, endpoints).unwrap_or_else(|_| bulk.clone());
         let source = feed::Source::new(client);
         tokio::select! {
-            () = whenever(is_due, || Leader::new(member, &source).run()) => {}
+            () = whenever(should_run, || Leader::new(member, &source).run()) => {}
             _ = selected.changed() => {}
         }
     }

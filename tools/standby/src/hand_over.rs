@@ -20,7 +20,7 @@ use crate::problem::Problem;
 use crate::{compare, fence};
 
 /// The standby is close if it needs at most this long to reach what the source had.
-const CLOSE: Duration = Duration::from_secs(1);
+const MAX_LAG: Duration = Duration::from_secs(1);
 /// How long each wait for the standby may take.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// How often to look at the state of a stopped etcd.
@@ -52,7 +52,7 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
         let compared = compare::run(member, is_etcd || status.role == Role::Primary);
         warning = within(compare::LIMIT, member, &promotion, compared).await?;
     }
-    within(STEP_LIMIT, member, &promotion, come_close(member, is_etcd)).await?;
+    within(STEP_LIMIT, member, &promotion, reduce_lag(member, is_etcd)).await?;
     Ok(Vec::from_iter(warning))
 }
 
@@ -93,7 +93,7 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
 /// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
     unless_promoted(member, async {
-        let (status, told) = loop {
+        let (status, response) = loop {
             // A wrong cluster would accept the abort too, and the standby would forget that its source is still stopped.
             let status = member.check_source().await?;
             // This passes through the log. So the ticket is older than the start of any forced promotion.
@@ -109,15 +109,15 @@ pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec
                 fence::lower(member, promotion.id).await?;
                 return Ok(Vec::new());
             }
-            let told = member
+            let response = member
                 .source
-                .tell(&promotion, Stage::Aborted, status.ticket);
-            match told.await? {
-                Some(told) if told.expired => sleep(RETRY_PAUSE).await,
-                told => break (status, told),
+                .send_stage(&promotion, Stage::Aborted, status.ticket);
+            match response.await? {
+                Some(response) if response.expired => sleep(RETRY_PAUSE).await,
+                response => break (status, response),
             }
         };
-        let stays_demoted = told.is_none() && status.role == Role::Demoted;
+        let stays_demoted = response.is_none() && status.role == Role::Demoted;
         Ok(Vec::from_iter(
             stays_demoted.then(|| NOT_RELEASED.to_owned()),
         ))
@@ -177,11 +177,11 @@ async fn within<T>(
     })?
 }
 
-async fn come_close(member: &Member, is_etcd: bool) -> Result<(), Problem> {
+async fn reduce_lag(member: &Member, is_etcd: bool) -> Result<(), Problem> {
     loop {
         let begin = Instant::now();
         catch_up(member, is_etcd).await?;
-        if begin.elapsed() <= CLOSE {
+        if begin.elapsed() <= MAX_LAG {
             return Ok(());
         }
     }
@@ -204,7 +204,7 @@ async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
     }
     // Changed users need a snapshot, which takes too long for a stopped source.
     while !has_users_of_etcd(member).await? {
-        sleep(CLOSE).await;
+        sleep(MAX_LAG).await;
     }
     let revision = member.source.read(0).await?.header.revision;
     until(|| {
@@ -221,8 +221,8 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
     let begun = loop {
         member.check_history(false).await?;
         let ticket = source.status().await?.ticket;
-        match source.tell(promotion, Stage::Begun, ticket).await {
-            Ok(Some(told)) if told.expired => sleep(RETRY_PAUSE).await,
+        match source.send_stage(promotion, Stage::Begun, ticket).await {
+            Ok(Some(response)) if response.expired => sleep(RETRY_PAUSE).await,
             Err(Problem::Unreachable(error)) if error.outcome == Outcome::Unknown => {
                 sleep(RETRY_PAUSE).await
             }
@@ -245,7 +245,7 @@ async fn drain_keystead(member: &Member, promotion: &Promotion) -> Result<Option
     if begun.is_some() {
         // The position means nothing in the log of another history.
         member.check_history(false).await?;
-        let committed = source.tell(promotion, Stage::Committed, None).await?;
+        let committed = source.send_stage(promotion, Stage::Committed, None).await?;
         return committed.map(|_| None).ok_or(Conflict::Ended.into());
     }
     let is_unchanged = source.end_of_log().await?.source_revision == revision;
@@ -262,7 +262,7 @@ async fn drain_etcd(member: &Member, promotion: u64) -> Result<(), Problem> {
     until(|| !*member.wants_refresh.borrow() || !member.standby.leads()).await;
     loop {
         let has_all = has_all_of_etcd(member).await?;
-        if !fence::stands(&member.source, promotion).await? {
+        if !fence::is_raised(&member.source, promotion).await? {
             return Err(Problem::EtcdDisarmed);
         }
         if has_all {
@@ -293,8 +293,8 @@ async fn has_all_of_etcd(member: &Member) -> Result<bool, Problem> {
 }
 
 async fn has_users_of_etcd(member: &Member) -> Result<bool, Problem> {
-    let there = member.source.client().auth_status().await?;
+    let remote = member.source.client().auth_status().await?;
     let (revision, enabled) = member.standby.auth_status();
     // The revision counts from 1, but is not stored before the first change.
-    Ok(there.enabled == enabled && there.auth_revision.max(1) == revision.max(1))
+    Ok(remote.enabled == enabled && remote.auth_revision.max(1) == revision.max(1))
 }

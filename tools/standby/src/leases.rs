@@ -16,23 +16,23 @@ use crate::member::{Member, whenever};
 /// The pause between two rounds. The shortest TTL is two seconds.
 const PAUSE: Duration = Duration::from_millis(250);
 /// The additional pause while etcd does not answer, which usually lasts for ever.
-const ABSENT_PAUSE: Duration = Duration::from_millis(750);
+const UNREACHABLE_PAUSE: Duration = Duration::from_millis(750);
 /// How many leases are read and renewed at the same time.
 const CONCURRENT_RENEWALS: usize = 64;
 
 /// Renews leases whenever the member leads a cluster that took over from etcd. Runs until the future is dropped.
 pub(crate) async fn run(member: &Member) {
-    let is_due = || {
+    let should_run = || {
         let place = member.standby.place();
         let was_etcd = place.cursor.is_some_and(|cursor| cursor.by_revision);
         place.promoted && was_etcd && member.standby.leads()
     };
-    whenever(is_due, || renew_all(member)).await;
+    whenever(should_run, || renew_all(member)).await;
 }
 
 async fn renew_all(member: &Member) {
     // When to ask etcd for each lease again. Under its alarm, it grants and revokes none.
-    let mut due: Option<HashMap<i64, Instant>> = None;
+    let mut next_checks: Option<HashMap<i64, Instant>> = None;
     loop {
         // Without the alarm, the source's endpoints may lead to this cluster, whose leases would then never end.
         let has_alarm = member.source.status().await.is_ok_and(|status| {
@@ -41,36 +41,41 @@ async fn renew_all(member: &Member) {
                 && member.check_cluster(status.cluster_id).is_ok()
         });
         let now = Instant::now();
-        match &mut due {
-            _ if !has_alarm => sleep(ABSENT_PAUSE).await,
-            Some(due) => renew_due(member, due, now).await,
+        match &mut next_checks {
+            _ if !has_alarm => sleep(UNREACHABLE_PAUSE).await,
+            Some(next_checks) => renew_due(member, next_checks, now).await,
             None => {
                 let listed = member.source.client().leases().await.ok();
-                due = listed.map(|ids| ids.into_iter().map(|id| (id, now)).collect());
+                next_checks = listed.map(|ids| ids.into_iter().map(|id| (id, now)).collect());
             }
         }
         sleep(PAUSE).await;
     }
 }
 
-async fn renew_due(member: &Member, due: &mut HashMap<i64, Instant>, now: Instant) {
-    let ids = Vec::from_iter(due.iter().filter(|(_, at)| **at <= now).map(|(id, _)| *id));
+async fn renew_due(member: &Member, next_checks: &mut HashMap<i64, Instant>, now: Instant) {
+    let ids = Vec::from_iter(
+        next_checks
+            .iter()
+            .filter(|(_, at)| **at <= now)
+            .map(|(id, _)| *id),
+    );
     let renewals = stream::iter(ids).map(|id| renew(member, id));
     let mut renewals = renewals.buffer_unordered(CONCURRENT_RENEWALS);
     // After a failure, the next round first checks whether etcd still runs.
     while let Some(Some((id, pause))) = renewals.next().await {
-        due.insert(id, now + pause);
+        next_checks.insert(id, now + pause);
     }
 }
 
 /// Returns the lease and the time until it is due again, or `None` if etcd did not answer.
 async fn renew(member: &Member, id: i64) -> Option<(i64, Duration)> {
-    let there = member.source.client().time_to_live(id).await.ok()?;
-    if there
+    let remote = member.source.client().time_to_live(id).await.ok()?;
+    if remote
         .remaining
         .is_some_and(|remaining| !remaining.is_zero())
     {
         member.standby.renew(id).await;
     }
-    Some((id, there.granted / 4))
+    Some((id, remote.granted / 4))
 }

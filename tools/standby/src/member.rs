@@ -100,13 +100,13 @@ pub(crate) async fn until(condition: impl Fn() -> bool) {
     }
 }
 
-/// Runs `work` whenever `is_due` holds, and drops it when that ends.
+/// Runs `work` whenever `should_run` holds, and drops it when that ends.
 pub(crate) async fn whenever<F: Future<Output = ()>>(
-    is_due: impl Fn() -> bool,
+    should_run: impl Fn() -> bool,
     work: impl Fn() -> F,
 ) {
     let wait = async |wanted: bool| {
-        while is_due() != wanted {
+        while should_run() != wanted {
             sleep(TICK).await;
         }
     };

@@ -19,16 +19,19 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// Runs until the future is dropped.
 pub(crate) async fn run(member: &Member) {
     tokio::join!(
-        whenever(|| member.follows(), || keep_asking(member, ask_source)),
-        whenever(|| !member.follows(), || keep_asking(member, ask_old_source)),
+        whenever(|| member.follows(), || keep_polling(member, poll_source)),
+        whenever(
+            || !member.follows(),
+            || keep_polling(member, poll_old_source)
+        ),
     );
 }
 
-async fn keep_asking(member: &Member, ask: impl AsyncFn(&Member) -> Option<Problem>) {
+async fn keep_polling(member: &Member, poll: impl AsyncFn(&Member) -> Option<Problem>) {
     // What was found in the previous role does not apply.
     note(member, None);
     loop {
-        note(member, ask(member).await.as_ref());
+        note(member, poll(member).await.as_ref());
         sleep(INTERVAL).await;
     }
 }
@@ -47,7 +50,7 @@ fn note(member: &Member, problem: Option<&Problem>) {
     };
 }
 
-async fn ask_source(member: &Member) -> Option<Problem> {
+async fn poll_source(member: &Member) -> Option<Problem> {
     let (asked, revision) = (Instant::now(), member.standby.place().revision);
     let checked = member.check_source().await;
     member.progress.lock().source_is_primary =
@@ -88,7 +91,7 @@ async fn ask_source(member: &Member) -> Option<Problem> {
 }
 
 /// The old source of a primary must not serve clients. While it cannot be asked, that is not known.
-async fn ask_old_source(member: &Member) -> Option<Problem> {
+async fn poll_old_source(member: &Member) -> Option<Problem> {
     member.progress.lock().forget(Instant::now());
     member.unanswered.lock().stops.clear();
     let status = member.source.status().await;
@@ -168,8 +171,11 @@ async fn announce(member: &Member, status: &Status, own: &Timeline) {
         ..Promotion::default()
     };
     // If this fails, the next round tries again.
-    let told = member.source.tell(&promotion, Stage::Forced, None).await;
-    if matches!(told, Err(Problem::Declined(_))) && status.timeline.is_none() {
+    let response = member
+        .source
+        .send_stage(&promotion, Stage::Forced, None)
+        .await;
+    if matches!(response, Err(Problem::Declined(_))) && status.timeline.is_none() {
         // It may be restored from this cluster's backup. Its timeline shows that only after its first feed.
         member.source.end_of_log().await.ok();
     }

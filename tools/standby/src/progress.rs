@@ -28,14 +28,14 @@ pub(crate) struct Progress {
     pub(crate) other_successor: Option<String>,
     pub(crate) other_primary: Option<OtherPrimary>,
     /// What is wrong with the source.
-    pub(crate) source: Finding,
+    pub(crate) source: LoggedProblem,
     /// Why the leader does not apply the source's changes.
-    pub(crate) feed: Finding,
+    pub(crate) feed: LoggedProblem,
 }
 
 /// A problem that is logged when it begins and when it ends.
 #[derive(Default)]
-pub(crate) struct Finding(Option<String>);
+pub(crate) struct LoggedProblem(Option<String>);
 
 impl Progress {
     pub(crate) fn new(now: Instant) -> Self {
@@ -49,8 +49,8 @@ impl Progress {
             silent: None,
             other_successor: None,
             other_primary: None,
-            source: Finding::default(),
-            feed: Finding::default(),
+            source: LoggedProblem::default(),
+            feed: LoggedProblem::default(),
         }
     }
 
@@ -102,7 +102,7 @@ impl Progress {
     }
 }
 
-impl Finding {
+impl LoggedProblem {
     pub(crate) fn set(&mut self, problem: Option<&Problem>) {
         let text = problem.map(ToString::to_string);
         match (&self.0, &text) {
@@ -127,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_lag_is_the_time_since_the_source_last_had_nothing_newer() {
+    fn the_lag_is_the_time_since_the_standby_was_last_up_to_date() {
         let begin = Instant::now();
         let at = |secs| begin + Duration::from_secs(secs);
         let mut progress = Progress::new(begin);

@@ -141,7 +141,7 @@ impl Source {
     }
 
     /// Tells Keystead how far a promotion has come. `None` if it has a member that is too old for that.
-    pub(crate) async fn tell(
+    pub(crate) async fn send_stage(
         &self,
         promotion: &Promotion,
         stage: Stage,

@@ -12,10 +12,10 @@ use crate::types::type_config::{LogId, StoredMembership};
 
 /// The applied state of a store that contains the log up to `position`, in a new cluster of these members. Save it with the
 /// store. `position` must be at least 2, so that a member that starts without the restored data does not count as equal.
-pub fn first_applied_state(founders: &[Member], position: u64) -> Bytes {
-    let voters = founders.iter().map(|member| member.id);
+pub fn first_applied_state(initial_members: &[Member], position: u64) -> Bytes {
+    let voters = initial_members.iter().map(|member| member.id);
     let voters = vec![BTreeSet::from_iter(voters)];
-    let nodes = founders
+    let nodes = initial_members
         .iter()
         .map(|member| (member.id, MemberInfo::of(member)));
     let membership = Membership::new(voters, BTreeMap::from_iter(nodes));

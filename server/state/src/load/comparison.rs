@@ -42,7 +42,7 @@ pub struct Comparison {
     unread: VecDeque<Row>,
     next: i64,
     /// The store's keys that the snapshot does not have. `None` until all rows up to the store's revision were seen.
-    gone: Option<BTreeSet<Vec<u8>>>,
+    deleted_keys: Option<BTreeSet<Vec<u8>>>,
     /// Whether a restore has bumped the source's revision beyond the store's. Its row is empty.
     is_restored: bool,
 }
@@ -62,7 +62,7 @@ impl Comparison {
             differing: BTreeMap::new(),
             unread: VecDeque::new(),
             next: horizon + 1,
-            gone: None,
+            deleted_keys: None,
             is_restored: false,
         }
     }
@@ -84,7 +84,7 @@ impl Comparison {
             (true, true) => self.compare_version(row, kv.key)?,
             (true, false) => {
                 self.differing.remove(kv.key);
-                self.gone()?.remove(kv.key);
+                self.deleted_keys()?.remove(kv.key);
             }
             (false, true) if self.next_row()?.is_some_and(|own| is_same(&own, row)) => {}
             (false, true) => return Err(LoadError::Contradicts(main)),
@@ -109,18 +109,23 @@ impl Comparison {
         if let Some(own) = self.next_row()? {
             return Err(LoadError::Contradicts(own.revision.main));
         }
-        let gone = if self.horizon > self.revision {
-            std::mem::take(self.gone()?)
+        let deleted_keys = if self.horizon > self.revision {
+            std::mem::take(self.deleted_keys()?)
         } else if self.keys_at_horizon()? == self.shared.len() as u64 {
             BTreeSet::new()
         } else {
             return Err(LoadError::Contradicts(self.horizon));
         };
         // The store may have the only copy of these keys. An interrupted first load ends before any earlier restore.
-        if self.is_restored && !gone.is_empty() && self.reader.role() != Role::Loading {
+        if self.is_restored && !deleted_keys.is_empty() && self.reader.role() != Role::Loading {
             return Err(LoadError::Contradicts(self.revision));
         }
-        Ok(Copies::new(&self.reader, tables, self.compacted, gone))
+        Ok(Copies::new(
+            &self.reader,
+            tables,
+            self.compacted,
+            deleted_keys,
+        ))
     }
 
     /// A forced promotion leaves the revision from which it jumped. If the store went on from there, it has writes that
@@ -176,20 +181,20 @@ impl Comparison {
         Ok(self.reader.store().read(&all)?.count)
     }
 
-    fn gone(&mut self) -> Result<&mut BTreeSet<Vec<u8>>, ReadError> {
-        if self.gone.is_none() {
-            let mut gone = BTreeSet::new();
+    fn deleted_keys(&mut self) -> Result<&mut BTreeSet<Vec<u8>>, ReadError> {
+        if self.deleted_keys.is_none() {
+            let mut deleted_keys = BTreeSet::new();
             self.reader
                 .store()
                 .metas_in(EVERY_KEY, EVERY_KEY, &mut |key, meta| {
                     if self.shared.binary_search(&meta.mod_revision).is_err() {
-                        gone.insert(key.to_vec());
+                        deleted_keys.insert(key.to_vec());
                     }
                     true
                 })?;
-            self.gone = Some(gone);
+            self.deleted_keys = Some(deleted_keys);
         }
-        Ok(self.gone.get_or_insert_default())
+        Ok(self.deleted_keys.get_or_insert_default())
     }
 }
 

@@ -29,7 +29,7 @@ pub struct Copies {
     compacted: i64,
     /// Keys whose tombstones the source has compacted away. They are deleted in the first missing revision, which the last
     /// copy compacts.
-    gone: BTreeSet<Vec<u8>>,
+    deleted_keys: BTreeSet<Vec<u8>>,
     ended_leases: Vec<i64>,
     rows: Vec<CopiedRow>,
     row_bytes: usize,
@@ -42,7 +42,7 @@ impl Copies {
         reader: &Reader,
         tables: &SnapshotTables,
         compacted: i64,
-        gone: BTreeSet<Vec<u8>>,
+        deleted_keys: BTreeSet<Vec<u8>>,
     ) -> Self {
         let mut first = vec![CopyRecord {
             tables: Some(CopiedTables {
@@ -69,15 +69,15 @@ impl Copies {
             leases: leases.to_vec(),
             ..CopyRecord::default()
         }));
-        let living: BTreeSet<_> = tables.leases.iter().map(|(id, _)| *id).collect();
+        let source_leases: BTreeSet<_> = tables.leases.iter().map(|(id, _)| *id).collect();
         let own = reader.leases().into_iter().map(|(id, _)| id);
         let revision = reader.store().current();
         Self {
             first,
             revision,
             compacted,
-            gone,
-            ended_leases: own.filter(|id| !living.contains(id)).collect(),
+            deleted_keys,
+            ended_leases: own.filter(|id| !source_leases.contains(id)).collect(),
             rows: Vec::new(),
             row_bytes: 0,
             newest: revision,
@@ -102,7 +102,7 @@ impl Copies {
             return None;
         }
         if main > self.revision + 1 {
-            self.delete_gone();
+            self.push_tombstones();
         }
         let full = (main > self.newest && self.row_bytes >= COPY_BYTES).then(|| self.take_rows());
         self.row_bytes += row.payload.len() + row.stamp.len() + ROW_OVERHEAD_BYTES;
@@ -118,7 +118,7 @@ impl Copies {
 
     /// The copy that completes the store.
     pub fn last(mut self) -> CopyRecord {
-        self.delete_gone();
+        self.push_tombstones();
         // Older releases of etcd remove a tombstone at the compacted revision, even if it is the last row.
         if self.newest < self.compacted {
             self.push(CopiedRow {
@@ -137,8 +137,8 @@ impl Copies {
 
     /// The tombstones follow the rows that the snapshot still has of that revision. They never fill a copy: a store that
     /// ended with them would seem to have writes of its own if the next row is that of a revision bump.
-    fn delete_gone(&mut self) {
-        while let Some(key) = self.gone.pop_first() {
+    fn push_tombstones(&mut self) {
+        while let Some(key) = self.deleted_keys.pop_first() {
             let tombstone = KeyValueRef {
                 key: &key,
                 ..KeyValueRef::default()

@@ -108,10 +108,10 @@ impl Copied {
             lease::remove_unused(writer, lessor, *id, changes);
         }
         if copy.no_other_leases {
-            let mut living: Vec<_> = copy.leases.iter().map(|lease| lease.id).collect();
-            living.sort_unstable();
+            let mut source_leases: Vec<_> = copy.leases.iter().map(|lease| lease.id).collect();
+            source_leases.sort_unstable();
             for (id, _) in lessor.all() {
-                if living.binary_search(&id).is_err() {
+                if source_leases.binary_search(&id).is_err() {
                     lease::remove_unused(writer, lessor, id, changes);
                 }
             }
@@ -157,20 +157,20 @@ pub(crate) fn write_row(
             ..KeyValueRef::default()
         };
     }
-    let left = writer
+    let previous_lease = writer
         .copy(revision(row), row.tombstone, &kv)
         .map_or(0, |meta| meta.lease);
-    if left == kv.lease || kv.key.is_empty() {
+    if previous_lease == kv.lease || kv.key.is_empty() {
         return;
     }
     if kv.lease != 0 && lessor.get(kv.lease).is_none() {
         lease::adopt(writer, lessor, (kv.lease, ENDED_TTL_SECS), changes);
     }
-    lessor.move_key(kv.key, left, kv.lease);
+    lessor.move_key(kv.key, previous_lease, kv.lease);
     if lessor
-        .get(left)
+        .get(previous_lease)
         .is_some_and(|lease| lease.ttl_secs == ENDED_TTL_SECS)
     {
-        lease::remove_unused(writer, lessor, left, changes);
+        lease::remove_unused(writer, lessor, previous_lease, changes);
     }
 }

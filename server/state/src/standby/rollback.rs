@@ -18,18 +18,18 @@ use crate::lease::Lessor;
 /// Both ends of the range of all keys.
 const EVERY_KEY: &[u8] = b"\0";
 
-/// Gives every key the value, version, lease and create revision that it had at `whole`. The caller must then compact,
+/// Gives every key the value, version, lease and create revision that it had at `consistent_revision`. The caller must then compact,
 /// because the revisions in between are incomplete.
 pub(crate) fn roll_back(
     store: &Store,
     writer: &mut Writer,
     lessor: &Lessor,
-    whole: i64,
+    consistent_revision: i64,
     changes: &mut Vec<LeaseChange>,
 ) -> Result<(), ApplyError> {
     let main = writer.revision() + 1;
     let mut rows = Vec::new();
-    for (sub, (key, old)) in (0..).zip(touched_keys(store, writer, whole)?) {
+    for (sub, (key, old)) in (0..).zip(touched_keys(store, writer, consistent_revision)?) {
         let old = old
             .map(|revision| store.row(revision))
             .transpose()?
@@ -58,21 +58,21 @@ pub(crate) fn roll_back(
     Ok(())
 }
 
-/// The keys that have changed since `whole`, each with its version then. `None` if it did not exist.
+/// The keys that have changed since `consistent_revision`, each with its version then. `None` if it did not exist.
 fn touched_keys(
     store: &Store,
     writer: &mut Writer,
-    whole: i64,
+    consistent_revision: i64,
 ) -> Result<BTreeMap<Bytes, Option<Revision>>, ReadError> {
     let now = writer.begin();
     let mut touched = BTreeMap::new();
     now.metas_in(EVERY_KEY, EVERY_KEY, &mut |key, meta| {
-        if meta.mod_revision.main > whole {
+        if meta.mod_revision.main > consistent_revision {
             touched.insert(Bytes::copy_from_slice(key), None);
         }
         true
     })?;
-    let then = store.view_at(whole);
+    let then = store.view_at(consistent_revision);
     then.metas_in(EVERY_KEY, EVERY_KEY, &mut |key, meta| {
         let is_same = matches!(now.meta(key), Ok(Some(it)) if it.mod_revision == meta.mod_revision);
         if !is_same {

@@ -15,7 +15,7 @@ const RULES: &str = concat!(
 );
 
 #[tokio::test]
-async fn a_recorder_that_has_stored_nothing_raises_one_alert() {
+async fn an_agent_that_has_stored_nothing_raises_one_alert() {
     let place = Place::new();
     let recorder = place.record_at(&free_address().to_string(), &[]).await;
     let (_, metrics) = get(recorder.http, "/metrics").await;

@@ -8,7 +8,7 @@ use super::bucket::Bucket;
 use super::{assert_says, errors};
 
 #[tokio::test]
-async fn a_recorder_follows_a_rotated_credential_file() {
+async fn an_agent_follows_a_rotated_credential_file() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
     let mut place = bucket.place();
     let file = place.dir.path().join("key");

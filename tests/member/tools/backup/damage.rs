@@ -27,7 +27,7 @@ const NEWER: Harm = |place, file| {
 };
 
 #[tokio::test]
-async fn a_missing_or_damaged_object_is_named() {
+async fn a_missing_or_damaged_object_is_reported() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     for key in ["a", "b", "c"] {
@@ -83,7 +83,7 @@ async fn a_missing_or_damaged_object_is_named() {
 }
 
 #[tokio::test]
-async fn a_recorder_adds_a_snapshot_after_a_lost_piece() {
+async fn an_agent_adds_a_snapshot_after_a_lost_piece() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     for key in ["a", "b", "c"] {

@@ -28,7 +28,7 @@ fn key(place: &Place, name: &str, is_post_quantum: bool) -> (String, String) {
 }
 
 #[tokio::test]
-async fn a_recorder_needs_no_private_key_and_a_restore_needs_any_one() {
+async fn an_agent_needs_no_private_key_and_a_restore_needs_any_one() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let [ann, bob] = ["ann", "bob"].map(|name| key(&place, name, false));
     let next = key(&place, "next", true);

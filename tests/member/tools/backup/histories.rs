@@ -36,7 +36,7 @@ fn both(one: &Server, other: &Server) -> String {
 }
 
 #[tokio::test]
-async fn a_recorder_follows_a_planned_promotion_or_says_that_it_cannot() {
+async fn an_agent_follows_a_planned_promotion_or_says_that_it_cannot() {
     for kind in KINDS {
         let Some(source) = Server::start(kind, &[], &[]).await else {
             continue;
@@ -65,7 +65,7 @@ async fn a_recorder_follows_a_planned_promotion_or_says_that_it_cannot() {
 }
 
 #[tokio::test]
-async fn a_recorder_follows_a_forced_promotion_and_does_not_go_back() {
+async fn an_agent_follows_a_forced_promotion_and_does_not_go_back() {
     let mut source = Server::keystead().await;
     let mut standby = standby_of(&source).await;
     let (place, endpoints) = (Place::new(), both(&source, &standby));
@@ -137,7 +137,7 @@ async fn restore_twice(kind: Kind) {
 }
 
 #[tokio::test]
-async fn two_clusters_with_one_id_do_not_share_a_place() {
+async fn two_clusters_with_one_id_cannot_share_a_backup_location() {
     tokio::join!(keep_apart(Kind::Keystead), keep_apart(Kind::Etcd));
 }
 

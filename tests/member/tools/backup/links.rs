@@ -15,7 +15,7 @@ use crate::conformance::requests::put;
 const SILENCE: &str = "AWS_TIMEOUT=3s";
 
 #[tokio::test]
-async fn a_transfer_may_last_longer_than_the_limit_of_silence() {
+async fn a_transfer_may_outlast_the_idle_timeout() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
     // Random bytes stay as large when they are compressed. The link needs 5 s for them.
     let mut random = Random::new(1);
@@ -93,7 +93,7 @@ async fn the_retention_frees_a_full_storage() {
 }
 
 #[test]
-fn an_error_names_its_cause_and_only_tls_needs_authorities() {
+fn an_error_reports_its_cause_and_only_tls_needs_ca_certificates() {
     let dir = tempfile::tempdir().expect("a directory");
     let (authority, other) = (
         Authority::new(dir.path(), "ca"),

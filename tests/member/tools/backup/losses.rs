@@ -11,7 +11,7 @@ use crate::nameserver::process::get;
 const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
 
 #[tokio::test]
-async fn a_recorder_reports_and_replaces_what_vanishes() {
+async fn an_agent_reports_and_replaces_what_vanishes() {
     // The parts of the paths that vanish: one piece, the snapshots, and everything.
     for part in ["-rev2-", "/snapshots/", ""] {
         let (place, source) = (Place::new(), Server::keystead().await);
@@ -30,7 +30,7 @@ async fn a_recorder_reports_and_replaces_what_vanishes() {
 }
 
 #[tokio::test]
-async fn without_a_primary_a_loss_shows_until_the_objects_return() {
+async fn missing_objects_are_reported_even_without_a_primary() {
     let (place, mut source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     let revision = recorder.stores(&source, "a").await as f64;
@@ -51,7 +51,7 @@ async fn without_a_primary_a_loss_shows_until_the_objects_return() {
 }
 
 #[tokio::test]
-async fn a_recorder_that_starts_without_its_cluster_shows_the_lag_of_what_is_stored() {
+async fn an_agent_that_starts_without_its_cluster_shows_the_lag_of_what_is_stored() {
     let (place, mut source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     let revision = recorder.stores(&source, "a").await;

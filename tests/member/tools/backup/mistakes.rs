@@ -65,7 +65,7 @@ async fn only_root_may_record_and_refused_writes_stay_refused() {
 }
 
 #[test]
-fn a_place_without_a_backup_is_refused() {
+fn a_location_without_a_backup_is_refused() {
     let mut place = Place::new();
     // Nothing listens at these addresses, and no command may get as far as to call them.
     let nowhere = format!("http://{}", free_address());

@@ -69,7 +69,7 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
 
 /// An etcd's leases and compactions have no exact place among its revisions, so only the last state has them for certain.
 #[tokio::test]
-async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_named() {
+async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
     let Some(etcd) = Server::etcd().await else {
         return;
     };

@@ -8,7 +8,7 @@ use keystead_tests::{Cluster, Kind, Server, eventually};
 use super::{Place, assert_says, keys, write};
 
 #[tokio::test]
-async fn two_recorders_share_a_chain_and_either_may_die() {
+async fn two_agents_share_a_chain_and_either_may_die() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let first = place.recording(&source, &[]).await;
     first.stores(&source, "a").await;
@@ -50,7 +50,7 @@ async fn a_chain_continues_across_a_change_of_leader() {
 }
 
 #[tokio::test]
-async fn changes_wait_for_an_absent_storage_and_the_lag_shows_it() {
+async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     let mode = fs::metadata(&place.url)
@@ -103,7 +103,7 @@ async fn an_idle_cluster_makes_no_pieces_and_sigterm_stores_the_last_one() {
 }
 
 #[tokio::test]
-async fn the_retention_of_two_recorders_removes_only_what_is_old() {
+async fn the_retention_of_two_agents_removes_only_what_is_old() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let flags = ["--retention=1s", "--snapshot-interval=300ms"];
     let first = place.recording(&source, &flags).await;

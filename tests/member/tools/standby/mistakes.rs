@@ -76,7 +76,7 @@ async fn a_cluster_with_data_of_its_own_does_not_become_a_standby() {
 }
 
 #[tokio::test]
-async fn a_primary_may_name_its_own_standby() {
+async fn a_primary_may_list_its_own_standby() {
     let mut first = Site::keystead(1).await;
     let revision = put(&first.client(), "k", "v").await;
     let mut second = first.standby(1).await;
@@ -91,7 +91,7 @@ async fn a_primary_may_name_its_own_standby() {
 }
 
 #[test]
-fn wrong_flags_are_named_and_no_message_shows_the_password() {
+fn wrong_flags_are_reported_and_no_message_shows_the_password() {
     for (flags, message) in [
         (&["--standby-user=root"][..], "--standby-password"),
         (&["--standby-cert=a"], "--standby-key"),

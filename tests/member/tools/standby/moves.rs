@@ -31,19 +31,19 @@ enum Route {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_that_name_both_clusters_move_from_etcd() {
+async fn clients_that_list_both_clusters_migrate_from_etcd() {
     let members = if is_long() { 3 } else { 1 };
     move_clients(Kind::Etcd, members, Login::Certificate, Route::BothClusters).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_with_passwords_move_from_etcd_with_a_proxy() {
+async fn clients_with_passwords_migrate_from_etcd_through_a_proxy() {
     let members = if is_long() { 3 } else { 1 };
     move_clients(Kind::Etcd, members, Login::SimpleToken, Route::Proxy).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_with_signed_tokens_may_name_both_clusters() {
+async fn clients_with_signed_tokens_may_list_both_clusters() {
     if skip_unless_long() {
         return;
     }

@@ -134,7 +134,7 @@ async fn a_source_hands_over_while_a_member_is_down() {
 }
 
 #[tokio::test]
-async fn two_primaries_are_told_and_only_one_passes_the_health_check() {
+async fn both_primaries_report_split_brain_and_only_one_passes_the_health_check() {
     let old = Site::keystead(1).await;
     let new = old.standby(1).await;
     new.reached(put(&old.client(), "k", "v").await).await;
@@ -156,7 +156,7 @@ async fn two_primaries_are_told_and_only_one_passes_the_health_check() {
 }
 
 #[tokio::test]
-async fn a_second_standby_that_is_forced_is_told_of_the_first() {
+async fn a_second_force_promoted_standby_detects_the_first() {
     let source = Site::keystead(1).await;
     let revision = put(&source.client(), "k", "v").await;
     let (first, second) = (source.standby(1).await, source.standby(1).await);

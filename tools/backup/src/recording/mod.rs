@@ -44,9 +44,9 @@ const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long it reads them.
-const LAST_READ: Duration = Duration::from_secs(10);
+const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The same for a backup that goes on. A cluster that was succeeded may be gone.
-const LAST_READ_BEFORE_MOVE: Duration = Duration::from_secs(2);
+const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
 /// The times of a chain never go back. If the clock is further behind them, a new chain begins with the right ones.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 
@@ -193,14 +193,14 @@ impl Backup {
             }
         };
         tokio::select! {
-            () = self.stopped() => return LAST_READ,
+            () = self.stopped() => return FINAL_READ_TIMEOUT,
             () = queue.wait_until(is_ahead) => tracing::warn!("the system clock moved backwards, so a new chain begins"),
             () = moved => {
                 tracing::info!("the roles of the endpoints have changed");
                 queue.set_outdated();
             }
         }
-        LAST_READ_BEFORE_MOVE
+        FINAL_READ_TIMEOUT_ON_SWITCH
     }
 
     async fn stopped(&self) {

@@ -20,7 +20,7 @@ use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
 /// The generation of a chain in the first layout once it is continued. New chains have higher ones.
-const CONTINUED: u64 = 1;
+const UPGRADED_GENERATION: u64 = 1;
 /// How often the head of another recorder is read, to see whether that still runs.
 const HEAD_POLL: Duration = Duration::from_millis(500);
 
@@ -159,11 +159,11 @@ async fn follow(
     head: Option<Head>,
     is_first: bool,
 ) -> Result<Option<Place>, Error> {
-    let (dir, has_keys) = (chain.dir, has_keys(backup, chain));
+    let (dir, has_same_recipients) = (chain.dir, has_same_recipients(backup, chain));
     let gap = match resume(primary, chain, head).await {
         // A recorder that has just started first reads what it has missed, and then ends a chain that is ahead.
         Ok(place)
-            if has_keys
+            if has_same_recipients
                 && chain.has_snapshot()
                 && (is_first || !is_ahead_of_clock(&place.head)) =>
         {
@@ -187,7 +187,7 @@ async fn follow(
 }
 
 /// A chain has one set of keys, so that any one of them restores it.
-fn has_keys(backup: &Backup, chain: &Chain) -> bool {
+fn has_same_recipients(backup: &Backup, chain: &Chain) -> bool {
     chain.label.recipients == backup.options.recipients.checksum()
 }
 
@@ -209,7 +209,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
     Ok(Place {
         dir: chain.dir,
         label: Label {
-            generation: chain.label.generation.max(CONTINUED),
+            generation: chain.label.generation.max(UPGRADED_GENERATION),
             timeline: batch.timeline.clone(),
             ..chain.label
         },
@@ -234,15 +234,15 @@ async fn begin(
     }
     let history = file.snapshot.timeline.as_ref().map(|it| it.history);
     let mut label = Label {
-        generation: CONTINUED + 1,
+        generation: UPGRADED_GENERATION + 1,
         history: history.unwrap_or(0),
         timeline: file.snapshot.timeline.clone(),
         recipients: backup.options.recipients.checksum(),
     };
     if let Some((chain, earlier)) = after {
         let ancestry = Ancestry::of(&file.snapshot, &file.path(), &earlier).await?;
-        let is_sure = ancestry == Ancestry::Continues && has_keys(backup, chain);
-        if !is_sure && is_recorded(&backup.storage, chain.dir).await? {
+        let is_sure = ancestry == Ancestry::Continues && has_same_recipients(backup, chain);
+        if !is_sure && has_running_agent(&backup.storage, chain.dir).await? {
             return Err(Error::OtherRecorder(backup.storage.to_string()));
         }
         label.generation = label.generation.max(chain.label.generation + 1);
@@ -269,7 +269,7 @@ async fn begin(
 }
 
 /// Whether another recorder still works on the chain. One that is just leaving it writes one more head.
-async fn is_recorded(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
+async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
     let last_head = async || {
         let (heads, _) = layout::read_heads(storage, dir).await?;
         Ok::<_, Error>(heads.last().copied())

@@ -255,13 +255,13 @@ impl Replayer {
             let applied = self
                 .replay
                 .apply(&change.records, change.format, limit.revision);
-            let is_whole = applied.map_err(Fault::Replay)?;
+            let is_complete = applied.map_err(Fault::Replay)?;
             if self.mark.by_revision {
                 self.position = self.replay.revision().cast_unsigned();
-            } else if is_whole {
+            } else if is_complete {
                 (self.position, self.digest) = (change.position, change.digest);
             }
-            if !is_whole {
+            if !is_complete {
                 return Ok(false);
             }
         }

@@ -66,8 +66,11 @@ impl Target {
         });
         self.refuse_two_histories(&all)?;
         // A span that goes on after the revision has its last state for certain. Among equals, the last one wins.
-        let goes_on = |span: &Span| matches!(self, Target::Revision(it) if span.last.revision > it);
-        let best = all.into_iter().max_by_key(|it| goes_on(&it.span));
+        let extends_past_target =
+            |span: &Span| matches!(self, Target::Revision(it) if span.last.revision > it);
+        let best = all
+            .into_iter()
+            .max_by_key(|it| extends_past_target(&it.span));
         best.ok_or_else(|| self.unavailable(self.alternatives(chains, &spans)))
     }
 
@@ -97,7 +100,7 @@ impl Target {
         for (index, new) in choices.iter().enumerate() {
             if let Some(old) = choices[..index]
                 .iter()
-                .find(|old| self.tells_apart(old, new))
+                .find(|old| self.may_differ(old, new))
             {
                 let (old, new) = (old.span, new.span);
                 return Err(self.unavailable(format!(
@@ -111,7 +114,7 @@ impl Target {
     }
 
     /// Whether two spans that both have the target may have different states there.
-    fn tells_apart(self, old: &Choice, new: &Choice) -> bool {
+    fn may_differ(self, old: &Choice, new: &Choice) -> bool {
         let (was, is) = (&old.chain.label, &new.chain.label);
         let went_back = old.span.last.revision > new.span.first.revision;
         if was.generation == 0 {

@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lease_ends_only_by_a_listing_that_is_newer_than_its_rows() {
+    fn a_lease_is_revoked_only_by_a_listing_that_is_newer_than_its_rows() {
         let mut leases = Leases::of_snapshot(&[lease(1, 10)]);
         leases.attach(2, 8);
         assert_eq!(listed(&mut leases, 7, &[]).ended_leases, [1]);
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_listing_without_a_snapshot_names_every_lease() {
+    fn the_first_listing_without_a_snapshot_sends_every_lease() {
         let mut leases = Leases::default();
         leases.learn(&[lease(2, 20)], &mut Copy::default());
         leases.attach(2, 8);

@@ -31,7 +31,7 @@ pub(crate) use poll::cluster_id;
 use session::{Polling, Session};
 
 /// How long revisions wait for later ones, with which they share a batch.
-const GATHER: Duration = Duration::from_millis(50);
+const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The most bytes of rows in a batch. A larger revision gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
 /// Each lease adds this much to the pause between two listings, because it costs etcd a few microseconds in each one.
@@ -136,7 +136,7 @@ impl History {
                 session.start(poll);
             }
             if queued_bytes > 0 && !self.is_refreshing {
-                gathered_at.get_or_insert(now + GATHER);
+                gathered_at.get_or_insert(now + BATCH_DELAY);
             }
             let is_gathered = gathered_at.is_some_and(|at| at <= now);
             if session.has_poll() || queued_bytes >= BATCH_BYTES || is_gathered {
@@ -155,7 +155,7 @@ impl History {
                 () = until(due) => {}
                 () = until(stalled_at) => {
                     self.idle_timeout.exceeded();
-                    return Err(session.give_up("the member has stopped sending its events"));
+                    return Err(session.eject_endpoint("the member has stopped sending its events"));
                 }
             }
         }

@@ -100,7 +100,7 @@ impl Session {
     fn accept(&mut self, response: Result<Option<WatchResponse>, Error>) -> Result<(), FeedError> {
         let response = match response {
             Ok(Some(response)) => response,
-            Ok(None) => return Err(self.give_up("the member closed the watch")),
+            Ok(None) => return Err(self.eject_endpoint("the member closed the watch")),
             Err(error) if error.kind == Kind::TooLarge => return Err(GapReason::TooLarge.into()),
             Err(error) => return Err(error.into()),
         };
@@ -157,7 +157,7 @@ impl Session {
     }
 
     /// Makes the next session use another endpoint.
-    pub(super) fn give_up(&self, problem: &str) -> FeedError {
+    pub(super) fn eject_endpoint(&self, problem: &str) -> FeedError {
         self.watch.endpoint().eject();
         self.watch.endpoint().unavailable(problem).into()
     }
