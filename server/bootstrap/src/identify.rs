@@ -20,7 +20,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// runs yet, which shows at once unless an address is unreachable.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The member's means to talk with other members.
+/// The listeners and certificates for connections between members.
 #[derive(Clone, Copy)]
 pub struct PeerPorts<'a> {
     /// The ports on which it listens.

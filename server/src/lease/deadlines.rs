@@ -46,7 +46,7 @@ type Entry = (Duration, u64, i64);
 /// Otherwise a revoked lease with a TTL of years would keep its entry for years.
 const STALE_ENTRIES: usize = 1024;
 
-/// The shortest time between two checkpoints of a suspect lease. Checkpoints have whole seconds.
+/// The shortest time between two checkpoints of a lease that may be abandoned. Checkpoints have whole seconds.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A checkpoint that is in the log and has not been cleared.
@@ -115,7 +115,7 @@ impl Deadlines {
         };
     }
 
-    /// Notes the term of the leader that works at `now`, if there is one.
+    /// Notes the term of the active leader at `now`, if there is one.
     pub(super) fn observe_leader(&mut self, term: Option<u64>, now: Duration) {
         self.leader_time.observe(term, now);
     }
@@ -287,8 +287,8 @@ impl Deadlines {
         Checkpoint { remaining, expiry }
     }
 
-    /// Schedules the next checkpoint of a lease that has `remaining` to live, unless one is scheduled
-    /// already or the lease ends before it.
+    /// Schedules the next checkpoint of a lease that expires after `remaining`, unless one is scheduled already or the
+    /// lease expires before it.
     fn schedule(&mut self, id: i64, remaining: Duration, now: Duration) {
         let Some(lease) = self
             .leases
@@ -297,7 +297,7 @@ impl Deadlines {
         else {
             return;
         };
-        // A restarted member knows only the stored time. With doubling intervals, that lacks at most half of the term.
+        // A restarted member knows only the last checkpoint. Doubling the interval keeps that at most half a term old.
         let doubling = now.saturating_sub(self.elected).max(SHORTEST_INTERVAL);
         let intervals = lease.may_be_abandoned.then_some(doubling).into_iter();
         if let Some(interval) = intervals.chain(self.checkpoint_interval).min()
@@ -340,8 +340,8 @@ impl Deadlines {
         expired
     }
 
-    /// Returns a lease that could not be revoked. It expires again at `retry`. Renewals that wait
-    /// for its end keep waiting and cannot save it.
+    /// Schedules another revocation at `retry`, after one has failed. Renewals that wait for its end keep waiting and
+    /// cannot save it.
     pub(super) fn retry_revocation(&mut self, id: i64, retry: Duration) {
         if let Some(lease) = self.leases.get_mut(&id)
             && lease.is_revoking
@@ -368,8 +368,8 @@ impl Deadlines {
                 .map(|it| it.expiry.saturating_sub(leader_time));
             let remaining = counted_down.unwrap_or(ttl_with_grace);
             lease.deadline = now.saturating_add(remaining);
-            // A lease that was abandoned before a long term has expired in it. So a rare election costs no checkpoint.
-            // The factor allows for the time in which members have not yet noticed a leader's failure.
+            // After a long term, leases that were abandoned before it have expired, so no checkpoints are needed. The
+            // factor allows for the time in which members have not yet noticed a leader's failure.
             lease.may_be_abandoned = (counted_down.is_some()
                 || previous_term < ttl_with_grace.saturating_mul(2))
                 && !failpoint!(RestartEveryLease);

@@ -20,7 +20,7 @@ impl LeaderTime {
         self.total + now.saturating_sub(self.running_since.unwrap_or(now))
     }
 
-    /// Notes the term of the leader that works at `now`, if there is one.
+    /// Notes the term of the active leader at `now`, if there is one.
     pub(super) fn observe(&mut self, term: Option<u64>, now: Duration) {
         self.total = self.at(now);
         self.running_since = term.map(|_| now);

@@ -284,7 +284,7 @@ impl Lessor {
         self.deadlines.lock().remove_revoked(id);
     }
 
-    /// Returns a lease whose revocation failed, so that the next scan revokes it.
+    /// Makes the next scan revoke a lease whose revocation has failed.
     pub(super) fn retry_revocation(&self, id: i64) {
         self.deadlines.lock().retry_revocation(id, self.clock.now());
     }

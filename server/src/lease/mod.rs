@@ -1,18 +1,31 @@
-//! Leases: how long each one may still live. Which leases exist is part of the replicated state.
+//! Renews and expires leases. Which leases exist is replicated state, but their deadlines are not: the state reads no
+//! clock, and logging every renewal would cost a sync. So only the leader's deadlines count, and a new leader must assume
+//! that every lease was just renewed.
 //!
-//! ```text
-//! applier --LeaseChange--> Lessor <--renew-- LeaseKeepAlive
-//!                            |
-//!                   scan every 500 ms: expired leases --> revoke through the log --> LeaseChange
-//!                                      time left of idle ones --> checkpoint through the log --> LeaseChange
-//! ```
+//! # Terms
 //!
-//! Only the leader's deadlines count. The other members keep theirs in case they are elected.
+//! - The [`Lessor`] holds the deadlines. Followers keep theirs in case they are elected.
+//! - The *grace period* is one election timeout, which a new leader adds to each TTL. For that long after its last contact
+//!   with a quorum, the old leader may still confirm renewals.
+//! - A *checkpoint* is a log record with a lease's remaining time. It proves that the lease has not been renewed since, so
+//!   all members count it down while they have a leader (`leader_time`).
 //!
-//! Renewals are not in the log, so a new leader must assume that every lease was just renewed. To keep frequent elections
-//! from extending an abandoned lease for ever, a leader whose predecessor did not outlast a lease logs a *checkpoint* of
-//! it. No renewal is acknowledged until the checkpoint is cleared through the log. So all members know that the lease is
-//! idle and count its time down, and the next leader continues from there.
+//! # The path of a lease
+//!
+//! 1. Apply reports the grant to the lessor, which sets a deadline (`deadlines`).
+//! 2. A keepalive reaches the leader, which moves the deadline in memory.
+//! 3. Every 500 ms, `reaper` takes the expired leases, and `revocations` proposes to revoke them.
+//! 4. Apply deletes their keys on every member, and the lessor forgets them.
+//!
+//! # Invariants
+//!
+//! - A leader change never shortens a lease. A renewal is acknowledged only after `checkpointer` has cleared the lease's
+//!   checkpoint through the log.
+//! - Elections cannot extend a lease without bound. After a short term, the next leader checkpoints idle leases, and later
+//!   leaders continue from there.
+//! - Revocations and checkpoints are valid only in the term that decided them, and are never forwarded to the next leader.
+//! - Time without a quorum does not count. The leader steps down, so it can return only in a new term.
+//! - Time during which the member was frozen does not count. `clock` skips the gaps between its ticks.
 
 mod checkpointer;
 mod checkpoints;

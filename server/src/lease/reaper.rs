@@ -8,8 +8,8 @@ use tokio::time::MissedTickBehavior;
 
 use super::lessor::Lessor;
 
-/// How often to look for expired leases, as in etcd. A lease ends at most this long, plus the time
-/// of a write, after its TTL.
+/// How often to look for expired leases, as in etcd. A lease is revoked at most this long, plus the time of a write,
+/// after its TTL.
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How many revocations to propose together. They share one log entry and its sync.

@@ -14,10 +14,10 @@ pub enum StandbyError {
     /// This member does not lead, or the cluster is no longer where the changes begin.
     #[error("the standby's leader, role or replication position has changed")]
     Moved,
-    /// The standby has this alarm of its own. It can go on when the alarm is disarmed.
+    /// This alarm is raised on the standby itself. Replication resumes when the alarm is disarmed.
     #[error("the standby has the alarm {0}; replication resumes when the alarm is disarmed")]
     Alarm(&'static str),
-    /// The snapshot ends before the store does. One from another member of the source may do.
+    /// The snapshot ends before the store does. Another member of the source may have a newer one.
     #[error(
         "the source's snapshot ends at revision {snapshot}, behind this cluster's revision {store}"
     )]
@@ -40,7 +40,7 @@ pub enum StandbyError {
     Diverged {
         /// The store's revision.
         store: i64,
-        /// The source's revision at the same place.
+        /// The source's revision at the same cursor.
         expected: i64,
     },
     /// The source's records have this format, which this release does not understand.

@@ -13,7 +13,7 @@ use crate::threads::low_priority::spawn_low_priority;
 const PAGE_KEYS: usize = 1000;
 /// The most bytes of a page with several keys. Every source can answer with this much.
 const PAGE_BYTES: usize = 1 << 20;
-/// As a key, the first one. As the end of a range, none.
+/// The lowest key. As the end of a range, it means that there is no upper bound.
 const UNBOUNDED: &[u8] = b"\0";
 
 /// Consecutive keys of one revision.

@@ -1,10 +1,19 @@
-//! The member's side of a standby: it puts the changes of a source into its own log.
+//! The member's side of a standby: it puts the changes of a source into its own log. `tools/standby/src/lib.rs`
+//! introduces the subsystem.
 //!
 //! ```text
 //! source ─► Replicator ─► Standby::apply, load ─► records FOLLOW ─► the standby's log ─► every member
 //! ```
-//! A standby is an ordinary cluster. Each record names the place in the source's changes at which it begins, and the
-//! replicated state refuses it anywhere else. So no change is applied twice, whichever member leads.
+//! Each record specifies the cursor at which it begins, and is rejected at any other. The source's records see the same
+//! keys, leases and permissions as on the source, plus a copy of its alarms, so they have the same outcomes. An alarm on
+//! the standby itself pauses the proposals instead.
+//!
+//! Each row of `service/routes.rs` specifies the roles that serve it. What clients see is chosen for Go's clientv3:
+//!
+//! - A rejected call gets etcd's exact error for learners, so that even a write is retried on the next endpoint. The
+//!   trailer `keystead-role` reports the role.
+//! - Streams are closed with `UNAVAILABLE`, because clientv3 abandons its watches after any other code.
+//! - Response headers carry the source's cluster id, because clients interpret a new id as a restore.
 
 mod error;
 mod history;
@@ -187,8 +196,8 @@ impl Standby {
     /// Brings the store to the state of a snapshot file, after which the source's changes continue at `cursor`. The caller
     /// must have checked the file's digest.
     ///
-    /// Only rows above the store's revision enter the log. If the file lacks some of them, the standby serves
-    /// only its last whole revision meanwhile.
+    /// Only rows above the store's revision enter the log. If the file lacks some of them, the standby serves only its
+    /// last consistent revision meanwhile.
     ///
     /// # Errors
     /// [`StandbyError::Behind`], [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`]: nothing was changed. After
@@ -230,7 +239,7 @@ impl Standby {
         if difference.has_stamps() {
             record_authors(&member, term).await?;
         }
-        // The last whole revision is served meanwhile, so its users stay until the end.
+        // The last consistent revision is served meanwhile, so its users stay until the end.
         let keeps_users = follow.loading && self.reader.lineage().whole_revision > 0;
         let mut tables = None;
         // Each record gets a cursor that no earlier record of this cluster had.
@@ -372,7 +381,7 @@ async fn step_if_understood(member: &LocalMember, term: u64, step: Step) -> Resu
     propose_if_understood(member, term, record).await
 }
 
-/// A standby with an older member goes on following, without what the record would give it.
+/// Skips the record if a member is too old to apply it, so that replication continues during an upgrade.
 async fn propose_if_understood(
     member: &LocalMember,
     term: u64,

@@ -63,7 +63,7 @@ impl Recipients {
         self.0.is_empty()
     }
 
-    /// Tells one set of keys from another. 0 for none.
+    /// Identifies the set of keys. 0 if it is empty.
     pub(crate) fn checksum(&self) -> u32 {
         self.0.iter().fold(0, |checksum, recipient| {
             keystead_checksum::crc32c_append(checksum, recipient.text.as_bytes()).max(1)

@@ -1,14 +1,30 @@
-//! Continuous backup to a directory or a bucket, and point-in-time recovery.
+//! Continuous backup to a directory or a bucket, and point-in-time recovery. Snapshots alone lose all later writes, so the
+//! *backup agent* also stores every change. It is a client, and needs neither locks nor overwrites from the storage.
 //!
-//! ```text
-//! recording   feed ─► queue ─► a piece every second ─┐      snapshots and retention run concurrently
-//! layout      names, checksums, the catalog          ├─ Storage
-//! restoring   snapshot + pieces ─► Replay ─► file  ◄─┘      restore and verify
-//! ```
-//! A backup consists of chains. A chain is an unbroken sequence of one source's changes, with snapshots along it. Where the
-//! source cannot continue a chain, a new one begins, so the histories of a cluster and of its restored copy never mix. A
-//! counter orders the chains, not the wall clock. Two backup agents need no lock: they write overlapping pieces to the
-//! newest chain, and readers use whatever fits.
+//! # Terms
+//!
+//! - A *chain* is an unbroken sequence of one source's changes, with periodic snapshots. A backup has one or more.
+//! - A *mark* is a position in a chain, and a *chunk* is an object with the changes between two marks.
+//! - A chain's *head* records where it ends, and its *label* which history it belongs to.
+//! - A *run* is a part of a chain without missing chunks. From its first snapshot on, it is a restorable [`Span`].
+//! - *Run time* is the total time for which agents have run on a backup. It measures the age of objects.
+//!
+//! # The path of a change
+//!
+//! | module | what happens |
+//! |---|---|
+//! | `recording` | The change arrives in the primary's feed (`keystead_feed`), and waits up to a second in a bounded queue. |
+//! | `layout` | The queued changes become a chunk, which is compressed, optionally encrypted, and checksummed. |
+//! | `storage` | The chunk is stored, and later a new head. |
+//! | `restoring` | A restore loads the last snapshot before its target, replays the chunks, and writes a snapshot file. |
+//!
+//! # Invariants
+//!
+//! - Histories never mix: where the source cannot continue a chain, a new one begins.
+//! - Objects are never overwritten. Two agents write overlapping chunks to the newest chain, and a restore uses either.
+//! - A restore never skips a change. It fails if it finds no intact object with that change.
+//! - A jump of the wall clock neither reorders chains nor expires a restorable state.
+//! - The reported lag is finite only while listings show the objects that a restore needs.
 //!
 //! docs/storage-format.md describes the stored bytes.
 

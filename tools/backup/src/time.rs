@@ -50,8 +50,8 @@ impl fmt::Display for Time {
     }
 }
 
-/// For how many milliseconds recorders have run on a backup. Each continues from the highest count that is stored, so no
-/// change of a wall clock makes anything old. Objects of format 1 have the count 0.
+/// For how many milliseconds backup agents have run on a backup. Each continues from the highest count that is stored,
+/// so no change of a wall clock makes anything old. Objects of format 1 have the count 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RunTime(pub(crate) u64);
 

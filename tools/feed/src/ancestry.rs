@@ -22,7 +22,7 @@ pub enum Ancestry {
     Other,
 }
 
-/// The end of what a consumer has.
+/// The last state that a consumer has received.
 #[derive(Clone, Debug)]
 pub struct EarlierHistory {
     /// The consumer's position in the change stream.

@@ -66,7 +66,7 @@ impl Log {
         self.stream.as_ref()
     }
 
-    /// The timeline at the place that [`seek`](Self::seek) has found.
+    /// The timeline at the position that [`seek`](Self::seek) has found.
     pub(crate) fn timeline(&self) -> Option<Timeline> {
         self.unread.as_ref()?.timeline.clone()
     }

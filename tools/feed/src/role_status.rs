@@ -31,7 +31,7 @@ pub enum Outdated {
     /// A promotion has stopped its writes.
     #[error("is demoted")]
     Demoted,
-    /// It knows the client URLs of its successor.
+    /// Another cluster, with these client URLs, has taken over.
     #[error("was superseded by the cluster at {0}")]
     Superseded(String),
     /// A later timeline is known.
@@ -119,7 +119,7 @@ impl RoleStatus {
         })
     }
 
-    /// Whether nothing tells the clusters of two members apart.
+    /// Whether both members report the same cluster id, kind of server and timeline.
     pub(crate) fn is_same_cluster(&self, other: &RoleStatus) -> bool {
         let key = |it: &RoleStatus| {
             let timeline = it.timeline.as_ref().map(|it| (it.history, it.id));

@@ -114,7 +114,7 @@ impl Source {
 
     async fn snapshot_of_history(&self, file: &Path) -> Result<(Snapshot, Feed), FeedError> {
         let relay = self.relay();
-        // The stream only marks the connection.
+        // The stream carries no watch. It lets `save` detect a change of the connection.
         let stream = relay.watch().await?;
         let cluster_id = history::cluster_id(&relay).await?;
         let end_state = self.save(file, stream.endpoint()).await?;

@@ -1,7 +1,7 @@
 //! Compares a standby with its source before a promotion.
 //!
-//! Equal hashes are the quick proof. But a hash also depends on compactions, and on which rows of earlier revision bumps
-//! a store has kept. So where the hashes do not agree, the keys decide.
+//! Equal hashes prove equal data. Different ones prove nothing, because a hash also depends on compactions, and on
+//! which rows of earlier revision bumps a store has kept. In that case the keys are compared one by one.
 
 use std::time::Duration;
 
@@ -15,10 +15,11 @@ use crate::problem::Problem;
 
 /// How long a comparison may take. Both clusters read their whole history.
 pub(crate) const LIMIT: Duration = Duration::from_secs(600);
-/// How often it begins again because a compaction has passed its revision.
+/// The number of attempts. One fails if its revision is compacted meanwhile.
 const ATTEMPTS: usize = 3;
 
-/// Fails if the data differ. Returns a warning if they could not be compared. A demoted Keystead `can_read_keys` no more.
+/// Fails if the data differ. Returns a warning if they could not be compared. `can_read_keys` is false for a demoted
+/// Keystead source, which rejects reads, so only the hashes are compared.
 pub(crate) async fn run(member: &Member, can_read_keys: bool) -> Result<Option<String>, Problem> {
     for _ in 0..ATTEMPTS {
         match attempt(member, can_read_keys).await {

@@ -61,7 +61,7 @@ pub(crate) async fn is_raised(source: &Source, promotion: u64) -> Result<bool, P
     Ok(raised(source).await?.contains(&claim(promotion)))
 }
 
-/// Withdraws the claim of this promotion. That of another one keeps etcd stopped.
+/// Withdraws the claim of this promotion. etcd stays stopped if another promotion has a claim too.
 pub(crate) async fn lower(member: &Member, promotion: u64) -> Result<(), Problem> {
     let source = &member.source;
     let (own, raised) = (claim(promotion), raised(source).await?);

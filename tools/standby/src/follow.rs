@@ -17,13 +17,13 @@ use tracing::info;
 use crate::member::{Member, whenever};
 use crate::problem::Problem;
 
-/// The pause after a problem, and the least one between two snapshots.
+/// The pause after an error, and the minimum time between two snapshots.
 const PAUSE: Duration = Duration::from_secs(1);
 /// The pause between two snapshots doubles up to this while they fail, because each one burdens the source.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// Follows the source whenever the member leads a cluster that does so. `bulk` has all configured endpoints. Runs until
-/// the future is dropped.
+/// Replicates from the source whenever this member is the leader of a standby. `bulk` has all configured endpoints.
+/// Runs until the future is dropped.
 pub(crate) async fn run(member: &Member, bulk: &Client) {
     let should_run = || member.standby.leads() && member.follows() && !member.is_held();
     let mut selected = member.source.selected.subscribe();
@@ -38,7 +38,7 @@ pub(crate) async fn run(member: &Member, bulk: &Client) {
     }
 }
 
-/// Follows for as long as the member leads.
+/// The replication state during one period of leadership.
 struct Leader<'a> {
     member: &'a Member,
     source: &'a feed::Source,
@@ -70,7 +70,8 @@ impl<'a> Leader<'a> {
         }
     }
 
-    /// Stores the finding, because the source may later hide its loss by a compaction. Nothing is applied meanwhile.
+    /// Records the source's data loss in the log, because a later compaction at the source could hide it. Nothing is
+    /// applied meanwhile.
     async fn hold(&self, loss: &Problem) {
         while self.member.standby.hold(loss.to_string()).await.is_err() {
             sleep(PAUSE).await;
@@ -128,7 +129,8 @@ impl<'a> Leader<'a> {
                 Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
                 Err(error) => {
                     progress.lock().feed.set(Some(&error.into()));
-                    // The feed of an etcd would also read a Keystead that has replaced it, but a promotion needs its log.
+                    // If Keystead has replaced the etcd source, restart with a feed of its log, which a promotion
+                    // requires.
                     if is_etcd && !self.member.check_source().await?.is_etcd {
                         return Err(StandbyError::Moved.into());
                     }
@@ -148,7 +150,7 @@ impl<'a> Leader<'a> {
         }
     }
 
-    /// A successor has another log, which may look like that of a restored source.
+    /// Distinguishes a promoted successor from a restored source. The log of either fails to match the cursor.
     async fn has_later_timeline(&self, is_etcd: bool) -> bool {
         let Some(own) = self.member.standby.timeline().filter(|_| !is_etcd) else {
             return false;

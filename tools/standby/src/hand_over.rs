@@ -1,6 +1,7 @@
-//! The source's part of a promotion. It works on any member, because it only watches what the leader applies.
+//! The calls that a standby makes to its source during a switchover. Any member can make them, because it only watches
+//! what the leader applies.
 //!
-//! 1. [`prepare`] compares both clusters, and waits until the standby is close. A failure changes nothing.
+//! 1. [`prepare`] compares both clusters, and waits until the standby's lag is small. A failure changes nothing.
 //! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the source's final
 //!    confirmation.
 //! 3. After an abort, [`release`] lets the source continue.
@@ -19,7 +20,7 @@ use crate::member::{Member, until};
 use crate::problem::Problem;
 use crate::{compare, fence};
 
-/// The standby is close if it needs at most this long to reach what the source had.
+/// The source is stopped only once the standby's lag is at most this long.
 const MAX_LAG: Duration = Duration::from_secs(1);
 /// How long each wait for the standby may take.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
@@ -47,7 +48,7 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
     let mut warning = None;
     // A source that this promotion has stopped must not wait for the comparison again.
     if promotion.stage() == Stage::Checking || status.role == Role::Primary {
-        // The data of a standby that cannot follow would differ for a reason that is better told here.
+        // Catch up first, so that a replication problem is reported as such, and not as differing data.
         within(STEP_LIMIT, member, &promotion, catch_up(member, is_etcd)).await?;
         let compared = compare::run(member, is_etcd || status.role == Role::Primary);
         warning = within(compare::LIMIT, member, &promotion, compared).await?;
@@ -125,7 +126,7 @@ pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec
     .await
 }
 
-/// Ends a promotion that cannot have etcd for itself.
+/// Aborts a promotion after another standby has claimed etcd, or an operator has disarmed its alarm.
 async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> {
     let id = promotion.id;
     member.standby.abort_promotion(promotion).await?;

@@ -15,7 +15,7 @@ use crate::member::{Member, whenever};
 
 /// The pause between two rounds. The shortest TTL is two seconds.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The additional pause while etcd does not answer, which usually lasts for ever.
+/// The additional pause while etcd does not answer, as after its retirement.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(750);
 /// How many leases are read and renewed at the same time.
 const CONCURRENT_RENEWALS: usize = 64;
@@ -31,10 +31,10 @@ pub(crate) async fn run(member: &Member) {
 }
 
 async fn renew_all(member: &Member) {
-    // When to ask etcd for each lease again. Under its alarm, it grants and revokes none.
+    // When to check each lease again. One listing is enough: during its alarm, etcd grants and revokes no lease.
     let mut next_checks: Option<HashMap<i64, Instant>> = None;
     loop {
-        // Without the alarm, the source's endpoints may lead to this cluster, whose leases would then never end.
+        // Without the alarm, the source's endpoints may lead to this cluster, whose leases would then never expire.
         let has_alarm = member.source.status().await.is_ok_and(|status| {
             status.is_etcd
                 && status.role == Role::Demoted

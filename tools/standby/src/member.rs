@@ -22,7 +22,7 @@ pub(crate) struct Member {
     pub(crate) standby: Standby,
     pub(crate) source: Source,
     pub(crate) progress: Mutex<Progress>,
-    /// A promotion sets it, and the leader's feed clears it when it has asked etcd again.
+    /// Set by a promotion to request an immediate poll of etcd. The leader clears it after applying the result.
     pub(crate) wants_refresh: watch::Sender<bool>,
     pub(crate) unanswered: Mutex<Unanswered>,
 }
@@ -65,7 +65,8 @@ impl Member {
         }
     }
 
-    /// Fails if the source, as its quorum knows it, lacks revisions that this member has. Returns its timeline.
+    /// Fails if a linearizable read shows that the source lacks revisions of this member. Returns the source's
+    /// timeline.
     pub(crate) async fn check_history(&self, is_etcd: bool) -> Result<Option<Timeline>, Problem> {
         let own = self.standby.place().revision;
         let (cluster_id, revision, timeline) = if is_etcd {

@@ -13,7 +13,7 @@ use crate::member::{Member, whenever};
 use crate::problem::Problem;
 use crate::source::Status;
 
-/// The pause between two questions. The lag is known only this precisely.
+/// The polling interval, and therefore the resolution of the reported lag.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until the future is dropped.
@@ -90,7 +90,7 @@ async fn poll_source(member: &Member) -> Option<Problem> {
     (status.role == Role::Demoted).then_some(Problem::SourceStopped)
 }
 
-/// The old source of a primary must not serve clients. While it cannot be asked, that is not known.
+/// Checks a primary's former source for split brain. An unreachable source is reported as unknown, not as healthy.
 async fn poll_old_source(member: &Member) -> Option<Problem> {
     member.progress.lock().forget(Instant::now());
     member.unanswered.lock().stops.clear();
@@ -144,14 +144,14 @@ async fn compare_with_old_source(member: &Member, status: Status) -> Option<Prob
     }
 }
 
-/// Whether the old source descends from this timeline, or was told to disregard it.
+/// Whether the old source descends from this timeline, or an operator has chosen it over this cluster.
 fn is_newer(status: &Status, own: u64) -> bool {
     let other = status.timeline.as_ref();
     other.is_some_and(|it| timeline::continues(it, own))
         || status.stage_of(own) == Some(Stage::Aborted)
 }
 
-/// Two standbys know each other only through their source.
+/// Detects from the source's status that another of its standbys was promoted by force too.
 fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
     let other = status.other_successor(own.id)?;
     let is_other_primary = other.stage() == Stage::Forced && !timeline::continues(own, other.id);

@@ -83,7 +83,8 @@ impl Progress {
         }
     }
 
-    /// The report, without the endpoints. Only a standby that has loaded its snapshot `may_stall`.
+    /// The report, without the endpoints. A long lag counts as a problem only with `may_stall`, which is false while a
+    /// snapshot loads.
     pub(crate) fn report(&self, now: Instant, may_stall: bool) -> Report {
         let behind = now.duration_since(self.caught_up_at.unwrap_or(self.began));
         let is_stalled = may_stall && behind >= STALLED;

@@ -1,4 +1,4 @@
-//! The replicator as the binary and the member see it. All its work runs on one thread of its own.
+//! The replicator's public interface. All its work runs on one thread of its own.
 
 use std::io;
 use std::sync::{Arc, OnceLock};

@@ -19,7 +19,7 @@ use crate::problem::Problem;
 pub(crate) struct Source {
     /// Has all endpoints of `--standby-of`.
     pub(crate) configured: Client,
-    /// Has those of the cluster that is in use.
+    /// Has only the endpoints of the selected source cluster.
     pub(crate) selected: watch::Sender<Client>,
 }
 
@@ -33,7 +33,8 @@ pub(crate) struct Status {
     pub(crate) role: Role,
     /// Also true for a Keystead that is too old to have roles.
     pub(crate) is_etcd: bool,
-    /// Whether it has the same `--standby-of` as this member, which then names this cluster.
+    /// Whether the responding member has the same `--standby-of` as this one, so that the flag points to this very
+    /// cluster.
     pub(crate) follows_itself: bool,
     pub(crate) timeline: Option<Timeline>,
     pub(crate) successor: Option<Promotion>,
@@ -77,7 +78,7 @@ impl Source {
     }
 
     pub(crate) async fn status(&self) -> Result<Status, Problem> {
-        // Unlike `Client::status`, this leaves a member that has no leader.
+        // Unlike `Client::status`, this fails over from a member that has no leader.
         let path = "/etcdserverpb.Maintenance/Status";
         let member: etcd::StatusResponse = self.call(path, etcd::StatusRequest {}).await?;
         let header = member.header.unwrap_or_default();
@@ -164,7 +165,7 @@ impl Source {
         }
     }
 
-    /// Reads no key at `revision`, linearizably. This works under etcd's alarm.
+    /// Makes a linearizable read at `revision`, only for its header or error. This works under etcd's alarm.
     pub(crate) async fn read(&self, revision: i64) -> keystead_client::Result<RangeResult> {
         let range = Range {
             revision,

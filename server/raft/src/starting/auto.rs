@@ -21,10 +21,10 @@ use crate::serving::bootstrap_listener::{BootstrapListener, Contacts};
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
-/// The members of a cluster dial a missing member at least four times a second while they have a leader, and about once a
-/// second without one.
+/// How long to listen for an existing cluster before a bootstrap. The members of a cluster dial a missing member at
+/// least four times a second while they have a leader, and about once a second without one.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
-/// What a bootstrap in another start mode can afford to wait for a cluster that has a leader.
+/// The same for the start mode `new`. It delays the bootstrap, so it is only long enough for a cluster with a leader.
 const SHORT_QUIET_PERIOD: Duration = Duration::from_millis(600);
 
 const UNLISTED_CLUSTER: &str = "this member has belonged to a cluster that no member in --initial-cluster has. To join it, \

@@ -30,7 +30,7 @@ pub struct Comparison {
     revision: i64,
     /// The revision at which the snapshot is compacted.
     compacted: i64,
-    /// Neither history is complete up to this revision.
+    /// The later of the two compaction revisions. Only above it do both sides have every row.
     horizon: i64,
     /// The revision of the snapshot's last row so far.
     last: i64,
@@ -128,8 +128,8 @@ impl Comparison {
         ))
     }
 
-    /// A forced promotion leaves the revision from which it jumped. If the store went on from there, it has writes that
-    /// the source never had.
+    /// The row of a forced promotion records the revision before its bump. If the store has later revisions but not
+    /// that row, it has writes that the source never had.
     fn compare_bump(&self, row: SourceRow<'_>, kv: &KeyValueRef<'_>) -> Result<(), LoadError> {
         if !(1..self.revision).contains(&kv.mod_revision) {
             return Ok(());

@@ -17,7 +17,7 @@ use crate::{Reader, SnapshotTables};
 const COPY_BYTES: usize = 512 << 10;
 /// About how much a row needs in a copy beside its payload.
 const ROW_OVERHEAD_BYTES: usize = 16;
-/// The leases of one copy: about as many bytes.
+/// The maximum number of leases in one copy, which then has about `COPY_BYTES`.
 const COPY_LEASES: usize = 32 << 10;
 
 /// The second pass over a snapshot's rows. Apply [`first`](Self::first), all that [`row`](Self::row) returns, and

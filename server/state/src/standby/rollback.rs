@@ -1,7 +1,7 @@
 //! Undoes a part of a load, for a standby that is promoted by force while it catches up by a snapshot.
 //!
-//! A load compacts only in its last copy, so the store still has the keys of the last whole revision. Rows are never
-//! removed; the old versions are written again in one new revision.
+//! A load compacts only in its last copy, so the store still has the keys of the last consistent revision. Rows are
+//! never removed; the old versions are written again in one new revision.
 
 use std::collections::BTreeMap;
 

@@ -87,7 +87,7 @@ pub(crate) fn at_source(
     Ok(writes)
 }
 
-/// A demoted source may continue with its next revision only while its successor cannot have used that.
+/// Refuses to undo a demotion once the successor may have accepted writes, because revisions would be used twice.
 pub(crate) fn may_undo(lineage: &Lineage) -> Result<(), Conflict> {
     match &lineage.successor {
         Some(it) if matches!(it.stage(), Stage::Committed | Stage::Forced) => Err(handed_over(it)),
@@ -95,7 +95,7 @@ pub(crate) fn may_undo(lineage: &Lineage) -> Result<(), Conflict> {
     }
 }
 
-/// Ends the promotion of the successor, as far as this cluster is concerned.
+/// Marks the successor's promotion as aborted in this cluster's own state.
 pub(crate) fn overrule(lineage: &mut Lineage) {
     if let Some(successor) = &mut lineage.successor {
         successor.set_stage(Stage::Aborted);

@@ -10,7 +10,7 @@ use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// What the storage has of a chain.
+/// The stored objects of a chain.
 pub(crate) struct Chain {
     pub dir: ChainDir,
     /// The last one.
@@ -60,8 +60,8 @@ impl StoredSnapshot {
 }
 
 impl Chain {
-    /// Lists a chain. The head comes first and the markers of the retention last, so that a running recorder makes nothing
-    /// seem to be missing.
+    /// Lists a chain. It reads the head first and the retention markers last, so that concurrent writes and deletions
+    /// do not look like missing objects.
     ///
     /// # Errors
     /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
@@ -180,7 +180,7 @@ impl Chain {
         Ok(())
     }
 
-    /// Sorts chains in the order in which they began. Chains of the first layout have no counter, so they sort by time.
+    /// Sorts chains in the order in which they began. Chains of format 1 have no counter, so they sort by time.
     pub(crate) fn rank(&self) -> (u64, Time, ChainId) {
         match self.label.generation {
             0 => (0, self.last_time(), self.dir.chain),
@@ -188,7 +188,7 @@ impl Chain {
         }
     }
 
-    /// When a recorder last worked on the chain.
+    /// When a backup agent last worked on the chain.
     pub(crate) fn last_run_time(&self) -> RunTime {
         let snapshots = self.snapshots.iter().filter_map(StoredSnapshot::stored_at);
         let all = snapshots.chain(self.heads.last().copied());
@@ -233,7 +233,7 @@ impl Chain {
             || self.snapshots.iter().any(|it| !it.is_unfinished())
     }
 
-    /// When a recorder last added to the chain, by its wall clock.
+    /// When a backup agent last added to the chain, by its wall clock.
     pub(crate) fn last_time(&self) -> Time {
         let head = self.head.iter().map(|it| it.current);
         let pieces = self.pieces.iter().map(|it| it.end.time);

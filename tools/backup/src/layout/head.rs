@@ -9,7 +9,7 @@ use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// How often the heads are listed. A recorder removes its last head as soon as it has written the next one.
+/// How often the heads are listed. A backup agent removes its last head as soon as it has written the next one.
 const LISTINGS: usize = 3;
 
 /// The end of a chain.
@@ -29,7 +29,7 @@ impl Head {
     }
 }
 
-/// What tells a chain from the others. All is 0 in the first layout.
+/// The metadata that orders a chain and identifies its source. All fields are 0 in format 1.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Label {
     /// Higher than the generation of every chain that existed when this one began.
@@ -122,7 +122,7 @@ async fn read_head(storage: &Storage, name: &str) -> Result<(Head, Label), Error
     Ok((stored.head(name)?, stored.label.unwrap_or_default()))
 }
 
-/// Writes an object whose name says something about a snapshot.
+/// Writes a snapshot's `.stored` or `.oldest` marker.
 pub(crate) async fn write_marker(
     storage: &Storage,
     name: &str,

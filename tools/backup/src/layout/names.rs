@@ -37,7 +37,7 @@ impl ChainDir {
         format!("{self}/heads")
     }
 
-    /// The first layout has one head, which was replaced.
+    /// Format 1 has a single head, without a run time in its name.
     pub(crate) fn head(self, written: RunTime) -> String {
         match written {
             RunTime(0) => format!("{self}/head"),
@@ -74,7 +74,7 @@ impl fmt::Display for ChainDir {
     }
 }
 
-/// A place in a chain: `log00000000000000000123-rev45-20260102T030405.678Z`.
+/// A position in a chain: `log00000000000000000123-rev45-20260102T030405.678Z`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Mark {
     /// Whether the position is a revision, as for etcd, and not a log index.
@@ -156,7 +156,7 @@ pub(crate) struct Snapshot {
     pub parts: u32,
 }
 
-/// What an object is for its snapshot.
+/// The kinds of object that belong to a snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
     /// A part of the file, counted from 1.

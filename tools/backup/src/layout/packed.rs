@@ -45,7 +45,7 @@ struct Packed {
     /// The size of the content.
     #[prost(uint64, tag = "3")]
     size_bytes: u64,
-    /// The end of the chain after a piece, so that a recorder needs no key to continue there.
+    /// The end of the chain after a piece, so that a backup agent needs no key to continue there.
     #[prost(message, optional, tag = "4")]
     end: Option<StoredHead>,
 }

@@ -23,7 +23,7 @@ const PAUSE_OF_BUCKET: Duration = Duration::from_secs(10);
 const PAUSE_FACTOR: u32 = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 
-/// Returns when a restore would not use the chain, so that it must be given up.
+/// Inspects the chain periodically. Returns once a restore would no longer use it, so that the agent starts over.
 pub(super) async fn watch(backup: &Backup, queue: &Queue) {
     tokio::select! {
         () = queue.wait_until(|state| state.has_snapshot) => {}
@@ -63,7 +63,7 @@ async fn inspect_earlier(backup: &Backup) -> Result<(), Error> {
     };
     let chains = begun_chains(storage).await?;
     let newest = chains.iter().max_by_key(|it| it.rank());
-    // A restore takes the newest chain. If that is another recorder's, it may have another history.
+    // A restore takes the newest chain. If that is another backup agent's, it may have another history.
     if newest.is_some_and(|it| it.dir != dir) {
         metrics.is_withheld.set(true);
     } else if is_restorable(confirmed_coverage(storage, dir, head).await?) {
@@ -91,8 +91,8 @@ fn pause(backup: &Backup, last_inspection: Duration) -> Duration {
     (last_inspection * PAUSE_FACTOR).clamp(shortest, LONGEST_PAUSE)
 }
 
-/// `None` if the chain has no snapshot left, or if another recorder has begun a later one. `older` has the chains that are
-/// known to be earlier.
+/// `None` if the chain has no snapshot left, or if another backup agent has begun a later one. `older` has the chains
+/// that are known to be earlier.
 async fn inspect(
     backup: &Backup,
     queue: &Queue,
@@ -132,7 +132,7 @@ pub(super) fn is_restorable(coverage: Option<Coverage>) -> bool {
     coverage.is_some_and(|it| it.snapshot.is_some())
 }
 
-/// Lists again before it believes in a loss: another recorder's retention may have worked between two listings.
+/// Confirms a loss with a second listing, because another agent may have removed expired objects during the first.
 async fn confirmed_coverage(
     storage: &Storage,
     dir: ChainDir,

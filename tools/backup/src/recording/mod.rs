@@ -43,9 +43,9 @@ use start::{Origin, Start};
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30 seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
-/// How long it reads them.
+/// How long a stopping agent reads the source's last changes.
 const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same for a backup that goes on. A cluster that was succeeded may be gone.
+/// The same before the agent switches to another primary or chain. It is short, because a former primary may be down.
 const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
 /// The times of a chain never go back. If the clock is further behind them, a new chain begins with the right ones.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
@@ -178,7 +178,7 @@ impl Backup {
         }
     }
 
-    /// Waits for a reason to leave a feed that could go on, and returns how long its last changes may take.
+    /// Waits for a shutdown, a backward clock jump or a change of the primary. Returns the timeout for the final read.
     async fn interruption(
         &self,
         queue: &Queue,

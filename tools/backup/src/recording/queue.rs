@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use crate::layout::{ChainDir, Entry, Head, Label, Piece};
 use crate::time::{RunTime, Time};
 
-/// The recorder stops reading at this size, and the source's log or history must keep the rest. It bridges an absent
-/// storage for about five minutes at 1,000 small writes a second.
+/// The recorder stops reading at this size, and the source's log or history must keep the rest. It covers a storage
+/// outage of about five minutes at 1,000 small writes a second.
 const QUEUE_BYTES: usize = 64 << 20;
 /// The size at which a piece is full.
 const PIECE_BYTES: usize = 8 << 20;
@@ -107,7 +107,7 @@ impl State {
 }
 
 impl Queue {
-    /// `run_time` is the highest that is stored.
+    /// `run_time` is the highest run time in the backup.
     pub(super) fn new(dir: ChainDir, label: Label, head: Head, run_time: RunTime) -> Queue {
         let confirmed = None;
         let state = watch::Sender::new(State {

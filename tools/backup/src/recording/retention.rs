@@ -17,8 +17,9 @@ use crate::time::{RunTime, Time};
 /// The bounds of the time between two passes, which is a quarter of the retention.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
-/// Another recorder may still be uploading an unfinished snapshot that is younger than this. It has no run time yet, so
-/// this is by the wall clock. If that is wrong, the other recorder misses the parts and takes a new snapshot.
+/// Another backup agent may still be uploading an unfinished snapshot that is younger than this. It has no run time
+/// yet, so this is by the wall clock. If that is wrong, the other backup agent misses the parts and takes a new
+/// snapshot.
 const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
@@ -45,7 +46,7 @@ impl Pass<'_> {
             storage.remove_drafts(&dir.to_string()).await?;
             chains.push(Chain::list(storage, dir).await?);
         }
-        // A chain that has ended is the last known state until a later one reaches back a whole retention.
+        // Keep an ended chain until a later one covers the whole retention period.
         let covers = |chain: &&Chain| chain.kept_snapshots().iter().any(|it| self.is_base(it));
         let covered = chains.iter().filter(covers).map(Chain::rank).max();
         let mut result = Ok(());
@@ -71,7 +72,7 @@ impl Pass<'_> {
         snapshot.is_complete() && snapshot.stored_at().is_some_and(|it| self.is_expired(it))
     }
 
-    /// The last such snapshot. It is read before earlier ones are given up for it.
+    /// The newest snapshot from before the retention period. It is verified before earlier ones are deleted.
     async fn base<'a>(&self, chain: &'a Chain) -> Result<Option<&'a StoredSnapshot>, Error> {
         for (index, snapshot) in chain.kept_snapshots().iter().enumerate().rev() {
             if self.is_base(snapshot) && (index == 0 || self.is_intact(chain, snapshot).await?) {
@@ -86,7 +87,7 @@ impl Pass<'_> {
             let name = chain.dir.snapshot(&snapshot.name, Role::Part(number));
             match layout::check(&self.backup.storage, &name).await {
                 Ok(()) => {}
-                // Another recorder's retention is further.
+                // Another agent has already removed it as expired.
                 Err(Error::Problem(Problem::Missing(_))) => return Ok(false),
                 Err(error @ Error::Problem(_)) => {
                     self.backup
@@ -100,7 +101,7 @@ impl Pass<'_> {
     }
 
     async fn trim(&self, chain: &Chain) -> Result<(), Error> {
-        // An upload that a later one has overtaken is not the running recorder's.
+        // An unfinished snapshot that precedes a finished one cannot be this agent's current upload.
         let overtaken = chain
             .snapshots
             .iter()

@@ -114,7 +114,7 @@ pub(super) async fn keep(
 
 /// Waits until the last snapshot is old, or until a restore has none that leads to the newest state.
 async fn until_due(backup: &Backup, queue: &Queue) -> Coverage {
-    // Of two recorders, the later one then usually finds the other's snapshot.
+    // The jitter usually keeps two agents from both taking a snapshot.
     let interval = backup.options.snapshot_interval;
     let interval = interval.mul_f64(1.0 + fastrand::f64() / 10.0);
     loop {
@@ -127,7 +127,7 @@ async fn until_due(backup: &Backup, queue: &Queue) -> Coverage {
         let Some((received, stored_at)) = coverage.snapshot else {
             return coverage;
         };
-        // The wall clock also counts the time in which no recorder ran.
+        // The wall clock also counts the time in which no backup agent ran.
         let run = stored_at.map(|it| queue.run_time().since(it));
         let age = Time::now().since(received).max(run.unwrap_or_default());
         if timeout(interval.saturating_sub(age), changed)

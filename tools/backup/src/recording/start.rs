@@ -19,16 +19,16 @@ use crate::layout::{self, Chain, ChainDir, ChainId, Head, Label, Piece, PieceEnd
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
-/// The generation of a chain in the first layout once it is continued. New chains have higher ones.
+/// The generation of a chain in format 1 once it is continued. New chains have higher ones.
 const UPGRADED_GENERATION: u64 = 1;
-/// How often the head of another recorder is read, to see whether that still runs.
+/// How often the head of another backup agent is read, to see whether that still runs.
 const HEAD_POLL: Duration = Duration::from_millis(500);
 
 /// The primary, a chain, and the feed that continues it.
 pub(super) struct Start {
     pub poller: RolePoller,
     pub primary: Primary,
-    /// The highest that is stored.
+    /// The highest run time in the backup.
     pub run_time: RunTime,
     pub place: Place,
 }
@@ -44,13 +44,14 @@ pub(super) struct Place {
 }
 
 pub(super) enum Origin {
-    /// With the batch that has proved it, and the chain's last head.
+    /// An existing chain, with the first batch that continues it and the run time of its last head.
     Continued(Batch, Option<RunTime>),
-    /// With its first snapshot.
+    /// A new chain, with its first snapshot.
     New(SnapshotFile),
 }
 
-/// Tries until it succeeds. When the recorder has just started, a refusal is an error in its configuration and is returned.
+/// Tries until it succeeds. When the backup agent has just started, a refusal is an error in its configuration and is
+/// returned.
 pub(super) async fn find(backup: &Backup, is_first: bool) -> Result<Start, Error> {
     loop {
         let error = match try_to_find(backup, is_first).await {
@@ -161,7 +162,8 @@ async fn follow(
 ) -> Result<Option<Place>, Error> {
     let (dir, has_same_recipients) = (chain.dir, has_same_recipients(backup, chain));
     let gap = match resume(primary, chain, head).await {
-        // A recorder that has just started first reads what it has missed, and then ends a chain that is ahead.
+        // A backup agent that has just started first reads what it has missed, and then ends a chain whose times are in
+        // the future.
         Ok(place)
             if has_same_recipients
                 && chain.has_snapshot()
@@ -268,7 +270,7 @@ async fn begin(
     }))
 }
 
-/// Whether another recorder still works on the chain. One that is just leaving it writes one more head.
+/// Whether another backup agent still works on the chain. One that is just leaving it writes one more head.
 async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
     let last_head = async || {
         let (heads, _) = layout::read_heads(storage, dir).await?;
@@ -285,7 +287,7 @@ async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Err
     Ok(advances == 2)
 }
 
-/// A killed recorder has written some pieces after its last head. `None` if the chain has no intact head.
+/// A killed backup agent has written some pieces after its last head. `None` if the chain has no intact head.
 async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error> {
     let (dir, Ok(head)) = (chain.dir, chain.head.clone()) else {
         return Ok(None);

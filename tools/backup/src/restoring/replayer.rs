@@ -51,7 +51,7 @@ impl Limit {
     };
 }
 
-/// Where playing has ended.
+/// Why a replay has stopped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ended {
     AtLimit,
@@ -63,7 +63,7 @@ pub(super) struct Replayer {
     pub replay: Replay,
     /// The end of the last piece that was applied completely.
     pub mark: Mark,
-    /// The place in the source's changes. The digest is 0 if it is not known.
+    /// The position in the source's changes. The digest is 0 if it is not known.
     pub position: u64,
     digest: u64,
     /// The last time at which the source is known to have had this state.
@@ -161,8 +161,8 @@ impl<'a> Reading<'a> {
         }
     }
 
-    /// The usable pieces that continue after a mark without a hole. It stays with one recorder for as long as it can,
-    /// because a recorder reports an etcd's leases only when they differ from its own last report.
+    /// The usable pieces that continue after a mark without a hole. It stays with one backup agent for as long as it
+    /// can, because a backup agent reports an etcd's leases only when they differ from its own last report.
     fn path(&self, mut mark: Mark) -> Vec<Piece> {
         let is_usable = |piece: &&Piece| !self.unusable.contains(piece);
         let later = |mark: &Mark| self.chain.pieces_after(mark).iter().filter(is_usable);
@@ -203,7 +203,7 @@ impl Replayer {
         }
     }
 
-    /// Applies what the entry has after the replayer's place. Returns false at the limit.
+    /// Applies what the entry has after the replayer's position. Returns false at the limit.
     fn apply(&mut self, entry: &Entry, limit: Limit) -> Result<bool, Fault> {
         let (batch, received) = (&entry.batch, Time(entry.received_ms));
         let (after, end) = (batch.after.unwrap_or_default(), keystead_feed::end(batch));
@@ -228,7 +228,7 @@ impl Replayer {
             return Ok(false);
         }
         if end.position < self.position {
-            // Another recorder's piece has led further.
+            // Another backup agent's piece has led further.
             return Ok(true);
         }
         if self.mark.by_revision {
@@ -287,7 +287,7 @@ impl Replayer {
     }
 }
 
-/// Tells the backup's faults from those of this machine.
+/// Distinguishes a damaged backup from a local error, such as a full disk.
 pub(super) fn replay_error(name: String, error: ReplayError) -> Error {
     let reason = error.to_string();
     match error {

@@ -118,12 +118,12 @@ impl Target {
         let (was, is) = (&old.chain.label, &new.chain.label);
         let went_back = old.span.last.revision > new.span.first.revision;
         if was.generation == 0 {
-            // The first layout has only times to tell a restored cluster from a second recorder.
+            // Format 1 has only times to tell a restored cluster from a second backup agent.
             let is_restored = went_back && old.span.last.time <= new.span.first.time;
             let is_other = old.span.cluster_id != new.span.cluster_id;
             return old.span.chain != new.span.chain && (is_restored || is_other);
         }
-        // At a time, the later timeline was the primary.
+        // A time is never ambiguous between timelines: it refers to the later one, which was the primary.
         let has_branched =
             went_back && was.timeline != is.timeline && matches!(self, Target::Revision(_));
         was.history != is.history || has_branched

@@ -139,7 +139,7 @@ async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// A running recorder may have removed an object since it was listed. A new listing shows what is really missing.
+/// A running backup agent may have removed an object since it was listed. A new listing shows what is really missing.
 async fn forget_what_has_expired(reading: &mut Reading<'_>) -> Result<(), Error> {
     let listed = reading.problems.len();
     reading

@@ -157,7 +157,7 @@ impl Storage {
         Ok(())
     }
 
-    /// Deletes objects. Another recorder may have been faster.
+    /// Deletes objects. Another backup agent may have been faster.
     pub(crate) async fn delete(&self, names: Vec<String>) -> Result<(), Error> {
         let names = stream::iter(names).map(|name| Ok(ObjectPath::from(name)));
         let mut deleted = self.objects().delete_stream(names.boxed());

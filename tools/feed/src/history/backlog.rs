@@ -21,7 +21,7 @@ impl Default for Backlog {
 }
 
 impl Backlog {
-    /// Allows whatever was written while the snapshot was taken and loaded, because the next one would do no better.
+    /// Allows any backlog right after a snapshot, because another snapshot would leave a similar one.
     pub(super) fn after_snapshot() -> Self {
         Self { allowed: i64::MAX }
     }

@@ -175,8 +175,9 @@ impl History {
         }
     }
 
-    /// Tells why the watch does not continue the history. etcd before 3.5.16 drops the deletions at the compacted revision,
-    /// so the rows of the cursor's revision may differ or never come, although the source was not restored.
+    /// Checks whether a compaction is the real cause of a watch's error. etcd before 3.5.16 drops the deletions at the
+    /// compacted revision, so the rows of the cursor's revision may differ or never come, although the source was not
+    /// restored.
     async fn explain(&mut self, session: Session, error: FeedError) -> FeedError {
         let revision = self.cursor.position as i64;
         let is_suspect = match &error {
@@ -244,7 +245,7 @@ impl History {
     }
 }
 
-/// Whether `rows` are those of the cursor's revision. `None` if the cursor does not tell.
+/// Whether `rows` are those of the cursor's revision. `None` if the cursor has no checksum.
 pub(crate) fn has_rows(cursor: Cursor, rows: &[CopiedRow]) -> Option<bool> {
     let expected = Digest::from(cursor.digest).rows;
     (expected != 0).then(|| digest::of_rows(rows) == expected)

@@ -117,8 +117,8 @@ async fn ttl(relay: Relay, id: i64) -> Result<Option<CopiedLease>, Error> {
 
 /// The revision at which the source is compacted, if that is above `known`.
 ///
-/// Only the refusal of a watch names it. A watch that is not refused makes etcd read the whole history, so a read of one
-/// key first shows that it will be.
+/// etcd reports that revision only when it rejects a watch. An accepted watch would read the whole history, so a cheap
+/// read first checks that there was a compaction.
 pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>, Error> {
     let probe = RangeRequest {
         key: "\0".into(),
