@@ -150,7 +150,8 @@ test("a quantile counts only what was observed between two samples", () => {
 });
 
 test("sizes, durations and ids are short and exact enough", () => {
-  assert.deepEqual([0, 1023, 1536, 2 ** 31].map(size), ["0 B", "1023 B", "1.5 KiB", "2 GiB"]);
+  assert.deepEqual([0, 999, 1000, 1536, 2 ** 31].map(size), ["0 B", "999 B", "1.0 kB", "1.5 kB", "2.1 GB"]);
+  assert.deepEqual([9960, 20_480, 21_500, 999_999].map(size), ["10 kB", "20 kB", "22 kB", "1000 kB"]);
   assert.deepEqual([-1, 59, 3600, 90061].map(duration), ["0 s", "59 s", "1 h", "1 d 1 h"]);
   assert.equal(hexId(-2n), "fffffffffffffffe");
 });

@@ -2,6 +2,11 @@
 
 const grouped = new Intl.NumberFormat("en");
 const rounded = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const halfToEven = new Intl.NumberFormat("en", {
+  maximumFractionDigits: 0,
+  roundingMode: "halfEven",
+  useGrouping: false,
+});
 const conjunction = new Intl.ListFormat("en-GB");
 
 /**
@@ -26,11 +31,16 @@ export function count(amount, noun, plural = `${noun}s`) {
   return `${number(amount)} ${amount === 1 ? noun : plural}`;
 }
 
-/** @param {number} bytes */
+/**
+ * In decimal units, as `keystead status` prints it.
+ * @param {number} bytes
+ */
 export function size(bytes) {
-  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
-  const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
-  return `${power ? rounded.format(bytes / 1024 ** power) : bytes} ${units[power]}`;
+  if (bytes < 1000) return `${bytes} B`;
+  const units = ["B", "kB", "MB", "GB", "TB", "PB", "EB"];
+  const power = Math.floor(Math.log10(bytes) / 3);
+  const value = Math.round((bytes / 1000 ** power) * 10) / 10;
+  return `${value < 10 ? value.toFixed(1) : halfToEven.format(value)} ${units[power]}`;
 }
 
 /** @param {number} share From 0 to 1. */

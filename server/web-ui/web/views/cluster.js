@@ -46,7 +46,7 @@ export function clusterView({ context, readable, isLimited }) {
 function summary({ status, members, metrics }) {
   const product = metrics && (isKeystead(metrics) ? "Keystead cluster" : "etcd cluster");
   const role = status.role === "primary" ? "" : ` (${status.role})`;
-  return `${product ?? "Cluster"} ${hexId(status.cluster)}${role}, seen through ${nameOf(members, status.member)}`;
+  return `${product ?? "Cluster"} ${hexId(status.cluster)}${role}, reported by ${nameOf(members, status.member)}`;
 }
 
 /** @param {Finding[]} all */

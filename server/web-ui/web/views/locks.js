@@ -78,14 +78,14 @@ function card({ name, type, holders, waiters, obstacles }) {
     firstOf(queue, "client", (shown) =>
       table(`Queue of ${title}`, shown, ({ entry }) => entry.key, [
         {
-          title: "Place",
+          title: "Position",
           cell: ({ place, entry }) => {
             if (place) return h("span.muted", `Waiting, no. ${place}`);
             return isHandoverLease(entry.lease) ? badge("warning", "Releasing") : badge("good", holds);
           },
         },
         { title: "Client", cell: client },
-        { title: "Asked", cell: ({ process }) => relativeTime(process?.sinceSecs) },
+        { title: "Requested", cell: ({ process }) => relativeTime(process?.sinceSecs) },
         { title: "Held for", cell: (it) => (it.place ? blank() : heldFor(it, holders)) },
         { title: "Fencing token", type: "number", cell: ({ entry }) => keyLink(entry.key, `${entry.createRevision}`) },
         { title: "Lease", type: "number", cell: ({ entry }) => leaseLink(entry.lease) },
