@@ -37,7 +37,11 @@
         <groupId>org.jetbrains.kotlin</groupId>
         <artifactId>kotlin-maven-plugin</artifactId>
         <version>${kotlin.version}</version>
-        <configuration><jvmTarget>17</jvmTarget></configuration>
+        <configuration>
+          <jvmTarget>17</jvmTarget>
+          <!-- examples/run puts the manual's snippets here, which saves a second start of the compiler. -->
+          <sourceDirs><sourceDir>target/manual</sourceDir></sourceDirs>
+        </configuration>
         <executions>
           <execution>
             <id>compile</id>

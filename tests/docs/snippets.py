@@ -1,0 +1,97 @@
+"""Joins the snippets of the README and of a language's page into one program, which examples/run compiles and runs.
+
+    snippets.py source LANGUAGE    prints the program, for c, cpp, kotlin or java
+    snippets.py output LANGUAGE    prints what the snippets' `prints` comments promise
+
+A snippet is a whole program, or statements that use `client`. The right column of a "Coming from" table is one more.
+The program deletes all keys at `ETCDCTL_ENDPOINTS` before each snippet. test_language_pages.py runs Python's snippets.
+"""
+
+import re
+import sys
+import textwrap
+from pathlib import Path
+
+REPOSITORY = Path(__file__).resolve().parents[2]
+PAGES = {"python": "python", "c": "c", "cpp": "c", "kotlin": "kotlin", "java": "kotlin"}
+TABLE_LANGUAGES = ("python", "cpp", "java")
+SHOWN_ENDPOINT = '"http://127.0.0.1:2379"'
+IMPORT = re.compile(r"^(?:#include|using|import) .*\n", re.MULTILINE)
+
+
+def snippets(language: str) -> list[str]:
+    pages = (REPOSITORY / "README.md").read_text() + (REPOSITORY / f"docs/{PAGES[language]}.md").read_text()
+    found = [textwrap.dedent(code) for code in re.findall(rf"```{language}\n(.*?) *```", pages, re.DOTALL)]
+    assert found, f"the manual has no {language}"
+    if language in TABLE_LANGUAGES:
+        calls = re.findall(r"^\| `.*? \| `(.*?)`", pages.partition("\n## Coming from ")[2], re.MULTILINE)
+        assert len(calls) == 10, calls
+        found.append("".join(f"{call};\n" for call in calls))
+    return found
+
+
+def promised_output(code: str) -> str:
+    return "".join(re.findall(r"(?:#|//) prints (.*\n)", code))
+
+
+def in_c(bodies: dict[str, str]) -> str:
+    functions = [
+        code.replace("int main(", f"int {name}(")
+        if "int main(" in code
+        else f"int {name}(void) {{\n{code}return error != NULL; }}\n"
+        for name, code in bodies.items()
+    ]
+    clear = 'ks_free(ks_wait_delete(client, ks_prefix(ks_text("")), NULL, -1, &error));'
+    calls = "".join(f"{clear} failed |= {name}();\n" for name in bodies)
+    return f"""#include <stdlib.h>
+        ks_client *client;
+        ks_error *error;
+        {"".join(functions)}
+        int main(void) {{
+            int failed = 0;
+            client = ks_wait_connect({SHOWN_ENDPOINT}, NULL, -1, &error);
+            {calls}
+            if (error) fprintf(stderr, "%s\\n", error->message);
+            return failed;
+        }}"""
+
+
+def in_cpp(bodies: dict[str, str]) -> str:
+    blocks = (code.replace("int main()", "") for code in bodies.values())
+    calls = "".join(f'client.remove(keystead::prefix("")); {{\n{block}}}\n' for block in blocks)
+    return f"#include <cstdlib>\nint main() {{ const keystead::Client client({SHOWN_ENDPOINT});\n{calls}}}"
+
+
+def in_kotlin(bodies: dict[str, str]) -> str:
+    functions = [
+        code.replace("fun main()", f"fun {name}()") if "fun main()" in code else f"suspend fun {name}() {{\n{code}}}\n"
+        for name, code in bodies.items()
+    ]
+    calls = "".join(f"client.delete(Keys.all); {name}()\n" for name in bodies)
+    return f"val client = Client({SHOWN_ENDPOINT})\n{''.join(functions)}suspend fun main() {{\n{calls}client.close() }}"
+
+
+def in_java(bodies: dict[str, str]) -> str:
+    calls = "".join(f'client.delete(Keys.prefix("")); {{\n{code}}}\n' for code in bodies.values())
+    return f"""class Manual {{
+        static final Client client = new Client({SHOWN_ENDPOINT});
+        public static void main(String[] arguments) {{ {calls} client.close(); }}
+    }}"""
+
+
+def source(language: str) -> str:
+    found = snippets(language)
+    imports = "".join(dict.fromkeys(IMPORT.findall("".join(found))))
+    bodies = {f"snippet{number}": IMPORT.sub("", code) for number, code in enumerate(found)}
+    program = {"c": in_c, "cpp": in_cpp, "kotlin": in_kotlin, "java": in_java}[language](bodies)
+    # The Kotlin examples, which are compiled with it, have names such as `Lease` in the default package.
+    package = "package manual\n" if language == "kotlin" else ""
+    getenv = "System.getenv" if language in ("kotlin", "java") else "getenv"
+    return package + imports + program.replace(SHOWN_ENDPOINT, f'{getenv}("ETCDCTL_ENDPOINTS")')
+
+
+if __name__ == "__main__":
+    if len(sys.argv) != 3 or sys.argv[1] not in ("source", "output"):
+        sys.exit(__doc__)
+    action, language = sys.argv[1:]
+    sys.stdout.write(source(language) if action == "source" else promised_output("".join(snippets(language))))

@@ -1,0 +1,46 @@
+"""The language pages have one structure and stay short, and Python's snippets print what they promise."""
+
+import inspect
+import os
+import re
+from typing import Any
+
+import pytest
+from snippets import REPOSITORY, SHOWN_ENDPOINT, promised_output, snippets
+
+import keystead
+
+SECTIONS = "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Lock,Election,Discovery,Errors,Testing"
+LANGUAGES = ["python", "kotlin", "c"]
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_page_has_the_common_sections_and_each_begins_with_a_snippet(language: str) -> None:
+    _, *sections, last = (REPOSITORY / f"docs/{language}.md").read_text().split("\n## ")
+    assert [section.partition("\n\n```")[0] for section in sections] == SECTIONS.split(",")
+    assert last.startswith("Coming from ")
+
+
+@pytest.mark.parametrize("language", LANGUAGES)
+def test_a_new_developer_reads_at_most_6000_words(language: str) -> None:
+    pages = ["README.md", "docs/tutorial.md", "docs/concepts.md", f"docs/{language}.md"]
+    assert sum(len((REPOSITORY / page).read_text().split()) for page in pages) <= 6000
+
+
+@pytest.mark.parametrize("code", snippets("python"), ids=lambda code: code.partition("\n")[0])
+def test_a_python_snippet_prints_what_it_promises(
+    code: str,
+    keystead_server: keystead.Server,
+    keystead_client: keystead.Client,
+    request: pytest.FixtureRequest,
+    monkeypatch: pytest.MonkeyPatch,
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    for variable in [name for name in os.environ if name.startswith(("ETCDCTL_", "KEYSTEAD_PROFILE"))]:
+        monkeypatch.delenv(variable)
+    monkeypatch.setenv("ETCDCTL_ENDPOINTS", keystead_server.endpoint)
+    names: dict[str, Any] = {} if "import keystead" in code else {"keystead": keystead, "client": keystead_client}
+    exec(code.replace(SHOWN_ENDPOINT, repr(keystead_server.endpoint)), names)
+    for test in re.findall(r"def (test_\w+)", code):
+        names[test](*map(request.getfixturevalue, inspect.signature(names[test]).parameters))
+    assert capsys.readouterr().out == promised_output(code)
