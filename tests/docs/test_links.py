@@ -6,7 +6,8 @@ from pathlib import Path
 import pytest
 
 REPOSITORY = Path(__file__).parents[2]
-PAGES = sorted(page for pattern in ("*.md", "docs/*.md", "bindings/*/*.md") for page in REPOSITORY.glob(pattern))
+PATTERNS = ("*.md", "docs/*.md", "bindings/*/*.md", "tests/*/*.md")
+PAGES = sorted(page for pattern in PATTERNS for page in REPOSITORY.glob(pattern))
 
 
 def prose(page: Path) -> str:

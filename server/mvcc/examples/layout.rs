@@ -1,6 +1,33 @@
 //! Measures the size of the store's file and the flusher's CPU for values of one range of sizes: after a load, in a steady
 //! state under compaction, and after a defragmentation. The arguments are the least and the largest size of a value, and
 //! the MiB of all values: `cargo run --release -p keystead-mvcc --example layout -- 10000 20000 250`.
+//!
+//! # Row layout
+//!
+//! A row is one LMDB value, so from 2 KB on it occupies whole pages.
+//! The table compares layouts in a prototype on LMDB alone, with this workload. The size
+//! columns show the bytes of used pages divided by the bytes of values: first after loading, then in a steady state with
+//! compaction. CPU is per row of 10 to 20 KB, excluding syncs: first to flush and remove it, then to read it. Values are
+//! random, or text that resembles Kubernetes objects.
+//!
+//! | layout | 2.5 KB | 10 to 20 KB | CPU, µs | other costs |
+//! |---|---|---|---|---|
+//! | **one value, pages of 4 KiB** | 1.65; 1.68 | 1.14; 1.14 | 14; 2.6 | |
+//! | pages of 8 KiB | 1.10; 3.16 | 1.30; 1.30 | 13; 2.4 | |
+//! | pages of 32 KiB | 1.11; 3.30 | 1.51; 2.56 | 19; 2.9 | A flush of one row writes four to six times as much. |
+//! | whole pages, and the rest in chunks inside leaves | 1.24; 3.25 | 1.03; 1.29 | 17; 3.4 | a new format |
+//! | chunks of one page | unchanged | 1.14; 1.16 | 19; 4.4 | a new format; 2.3 times as many separate writes |
+//! | LZ4, random values | 1.65; 1.68 | 1.14; 1.14 | 17; 2.6 | a new format |
+//! | LZ4, text | 0.55; 1.60 | 0.49; 0.50 | 28; 8.3 | a new format; a snapshot can exceed the quota |
+//! | zstd at level 1, text | 0.41; 1.23 | 0.28; 0.28 | 61; 19 | the same |
+//!
+//! - **Tight packing lasts only until compaction.** LMDB merges a leaf only when it is three quarters empty, whereas whole
+//!   pages are freed immediately.
+//! - **Compression halves large text values,** but doubles the flusher's CPU and triples the CPU of a read, for every page
+//!   of a list.
+//! - **The search for free pages gets slower as the store grows.** A row above 4 KB needs consecutive pages, and LMDB scans
+//!   past every gap that is too small. Once all rows have been replaced several times, this costs the flusher about 7 µs
+//!   per row for each GB of such values, measured up to 1 GB. Defragmentation removes the gaps.
 
 use std::time::Duration;
 

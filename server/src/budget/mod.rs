@@ -5,6 +5,21 @@
 //! client that stops sending or reading loses its memory when others need it ([`Stall`]).
 //!
 //! Small messages never wait for the budget, and need no synchronization between threads.
+//!
+//! Each part of the memory budget is a pool with one wait queue (`pool.rs`). Calls
+//! that fit overtake the first one, but shrink to an eighth of the pool once only they are in its way. A
+//! reservation travels with the message's bytes, and is released when the socket has accepted the last of them.
+//!
+//! 1. A stream starts with a small flow-control window (`net/frames/stream_windows.rs`). A larger message gets the full
+//!    window only after it has reserved memory for its whole length (`net/request_budget.rs`). Every request that holds
+//!    memory can therefore complete, however the client interleaves its frames.
+//! 2. A read gets a response budget (`state/src/response_budget.rs`). If it needs more, it drops its rows, measures the
+//!    rest without loading values, waits for that much memory and runs again (`service/budgeted_read.rs`).
+//! 3. A write whose response may contain many rows first gets a dry run as a read (`state/src/costs/dry_run.rs`). Apply
+//!    has a budget too. A record that exceeds it is still applied completely, and only its response is dropped.
+//! 4. A watcher whose next revision is large waits for memory, or until another stream has encoded the same events
+//!    (`watch/catch_up.rs`).
+//! 5. Whenever the member holds memory while it waits for a client, `stall.rs` times the wait.
 
 mod pool;
 mod stall;

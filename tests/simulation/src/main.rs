@@ -9,6 +9,16 @@
 //! ```
 //!
 //! A seed determines a run completely. `cargo run -p keystead-simulation -- --seed N` repeats it, and `--verbose` logs every event.
+//!
+//! | Component | Simulation |
+//! |---|---|
+//! | Threads | Tasks; blocking loops wait through `server/storage/src/blocking.rs` |
+//! | Network | turmoil: partitions, delays, stalls, refused and broken connections, one-way loss; no duplicates, as in TCP |
+//! | Log disk | Slow syncs, errors, a full disk, and power failures that keep random unsynced sectors |
+//! | Store | Real LMDB, since it commits durably within one step; compacted and defragmented while members lag |
+//! | Randomness | The process overrides `getrandom`; a test runs one seed twice to verify determinism |
+//! | Lease clocks | Drift of up to 5 %, and forward jumps that must not count |
+//! | Members | Joins, promotions, removals, address changes, stops and crashes |
 
 mod auto_start;
 mod coverage;
