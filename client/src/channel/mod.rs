@@ -1,13 +1,34 @@
-//! Makes calls to a cluster: it chooses a connection, applies deadlines, authenticates, and decides about retries.
+//! Makes calls to a cluster whose members fail, restart and move, without ever applying a write twice. Callers specify an
+//! [`Rpc`] and pass a message; they never see a connection. Streams are opened here and stay on their connection.
 //!
-//! ```text
-//!   Client ─► Channel::call ─► Balancer::connection ─► Connection::unary ─► h2
-//!                 ▲                  connect, eject       │
-//!                 └── Classification::of(Failure) ◄───────┘  retry only if the call certainly was not applied
-//! ```
+//! # Terms
 //!
-//! Callers name an [`Rpc`] and pass a message; they never see a connection. Streams are opened here and stay on their
-//! connection.
+//! - An *endpoint* is an address from the options, DNS (`srv`) or the member list (`sync`). It may lead to several members.
+//! - A *call* has one deadline, and consists of *attempts*. Its *outcome* says whether a failed call changed data.
+//! - A *fault* is a failure that counts against the endpoint. It *ejects* the endpoint: later attempts dial again.
+//!
+//! # The path of a call
+//!
+//! 1. A method (`kv/`, `txn/`) builds etcd's message and adds the namespace. `rpc` defines which RPCs write.
+//! 2. The channel encodes the message once, and gets a connection from `balancer`. One task dials while calls wait.
+//! 3. `login` adds the token. If the server rejects it, one call renews it for all.
+//! 4. `attempts` sends the request over h2. Concurrent calls share one write (`socket`), which saves more than half of
+//!    their cost. `keepalive` drives the connection, and pings it only while it is in use and silent.
+//! 5. After a [`Failure`], `classification` determines its kind, its outcome, and whether to eject and to retry.
+//!
+//! # Reconnection
+//!
+//! | situation | rule | in `balancer/` |
+//! |---|---|---|
+//! | An endpoint fails. | Try the others in random order, known standbys last. Pause only after a full round. | `policy` |
+//! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; after 250 ms if a member was silent. | `connecting` |
+//! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
+//! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
+//!
+//! # Invariants
+//!
+//! - A call is retried only if it cannot have run, or is safe to repeat.
+//! - Only `classification` interprets a failure, and only `balancer` decides where and when to dial.
 //!
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore a boxed future, and
 //! only converting messages is generic.

@@ -1,6 +1,10 @@
-//! Jobs that run on one of many hosts: once for each scheduled time, or once in each period. `schedule` and `cron` say
-//! which tick is due, `record` is what the store holds, `protocol` claims a run, `run` is what the winner gets, and
-//! `status` lists the jobs.
+//! Runs a job on one of the many hosts that start it. A lock is not enough for that: a host that starts late would find
+//! the lock free and repeat the work. So the store also records which scheduled times have run.
+//!
+//! # Terms
+//!
+//! - A *tick* is a scheduled time. A job without ticks runs once in each *period*, which begins with a run.
+//! - A *run* is one execution. A caller *claims* it by replacing the job's *record*:
 //!
 //! ```text
 //!   __jobs/report  →  the last run: process, result, and two leases without keys
@@ -10,7 +14,19 @@
 //!                     the backlog: the ticks whose callers wait, and those that were skipped
 //! ```
 //!
-//! Everything is in one key, so one compare-and-swap decides who runs, and a job needs a permission for only that key.
+//! # The path of a run
+//!
+//! 1. `schedule` and `cron` determine the caller's tick.
+//! 2. `protocol` reads the `record` and checks its leases. If the tick has run, the caller has nothing to do. If another
+//!    tick is running, it waits in the `backlog`.
+//! 3. Otherwise it claims the run with a compare-and-swap. After a conflict it starts again at step 2.
+//! 4. `run` keeps the lease alive and stores the result, which `status` lists.
+//!
+//! # Invariants
+//!
+//! - Each tick runs once or is recorded as skipped, and runs never overlap. Everything is in one key, so one
+//!   compare-and-swap decides both, and a job needs a permission for only that key.
+//! - Waiters never change the record of an older client's run, which would end that run.
 
 mod backlog;
 #[cfg_attr(not(feature = "cron"), path = "without_cron.rs")]
