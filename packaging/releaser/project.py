@@ -31,7 +31,7 @@ def run(*command: str | Path, cwd: Path = ROOT, env: Mapping[str, str | Path] = 
 
 def require(*programs: str) -> None:
     if missing := [program for program in programs if shutil.which(program) is None]:
-        raise ReleaseError(f"install {', '.join(missing)}; docs/platforms.md lists what a release needs")
+        raise ReleaseError(f"install {', '.join(missing)}; packaging/README.md lists what a release needs")
 
 
 def licenses(triples: Iterable[str], *packages: str) -> str:

@@ -11,7 +11,7 @@ from snippets import REPOSITORY, SHOWN_ENDPOINT, promised_output, snippets
 import keystead
 
 SECTIONS = "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Lock,Election,Discovery,Errors,Testing"
-LANGUAGES = ["python", "kotlin", "c"]
+LANGUAGES = ["rust", "python", "kotlin", "c"]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)

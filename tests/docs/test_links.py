@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 REPOSITORY = Path(__file__).parents[2]
-PATTERNS = ("*.md", "docs/*.md", "bindings/*/*.md", "tests/*/*.md")
+PATTERNS = ("*.md", "docs/*.md", "bindings/*/*.md", "packaging/*.md", "tests/*/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in REPOSITORY.glob(pattern))
 
 
