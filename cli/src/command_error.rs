@@ -157,7 +157,7 @@ impl CommandError {
         }
         let advice = match kind {
             _ if tells_of_ended_certificate(&self.message) => {
-                "renew the certificate: for a cluster of `keystead init`, run `keystead cert renew FOLDER`"
+                "renew the certificate: for a cluster of `keystead init`, run `keystead cert renew DIRECTORY`"
             }
             Kind::Unavailable if self.message.contains(NOT_PRIMARY) => {
                 "`keystead standby status` shows the cluster's role and its source"

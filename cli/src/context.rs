@@ -73,8 +73,8 @@ impl Context {
             globals.password_file.as_deref(),
             "Password: ",
         )?;
-        if let Some(folder) = &globals.profile {
-            let profile = ConnectOptions::from_profile(folder)?;
+        if let Some(directory) = &globals.profile {
+            let profile = ConnectOptions::from_profile(directory)?;
             files.ca = files.ca.or(profile.tls.ca);
             files.identity = files.identity.or(profile.tls.identity);
             login = login.or(profile.credentials);

@@ -14,7 +14,7 @@ use crate::command_error::DEFAULT_ENDPOINT;
 pub struct GlobalOptions {
     /// Directory with endpoints and certificates, created by `keystead init` or `keystead cert user`. Environment
     /// variable: KEYSTEAD_PROFILE
-    #[arg(long, global = true, value_name = "FOLDER", value_hint = clap::ValueHint::DirPath)]
+    #[arg(long, global = true, value_name = "DIRECTORY", value_hint = clap::ValueHint::DirPath)]
     pub profile: Option<PathBuf>,
     /// Endpoints of the cluster, separated by commas
     #[arg(
@@ -150,8 +150,8 @@ impl GlobalOptions {
     }
 
     /// Uses this profile, as if it had been specified with `--profile`.
-    pub fn choose_profile(&mut self, folder: PathBuf) {
-        self.profile = Some(folder);
+    pub fn choose_profile(&mut self, directory: PathBuf) {
+        self.profile = Some(directory);
         self.yield_to_profile(ValueSource::CommandLine);
     }
 

@@ -1,7 +1,7 @@
 """Builds platforms into a release directory, and assembles the jar, the licences and the checksums from what is there.
 
 Without arguments it builds every platform that this machine can build, and then assembles. With platforms it only
-builds, so that several machines can fill one folder.
+builds, so that several machines can fill one directory.
 """
 
 import argparse
@@ -22,7 +22,9 @@ def main() -> None:
     parser.add_argument("--assemble", action="store_true", help="assemble, after building only the platforms named")
     parser.add_argument("--only", choices=["server", "clients"], help="build only this half of each platform")
     parser.add_argument("--profile", default="full", help="cargo's profile; full by default")
-    parser.add_argument("--out", type=Path, default=TARGET / "packages", help="the folder; target/packages by default")
+    parser.add_argument(
+        "--out", type=Path, default=TARGET / "packages", help="the directory; target/packages by default"
+    )
     options = parser.parse_args()
 
     everything = not options.platforms and not options.assemble

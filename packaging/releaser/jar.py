@@ -22,7 +22,7 @@ def part(platform: Platform, out: Path) -> Path:
 def pack_part(build: Build, out: Path) -> None:
     library = build.library("keystead_kotlin")
     with ZipFile(part(build.platform, out), "w", ZIP_DEFLATED) as archive:
-        archive.write(library, f"{build.platform.jar_folder}/{library.name}")
+        archive.write(library, f"{build.platform.jar_directory}/{library.name}")
         archive.writestr(f"META-INF/{LICENSES}", licenses([build.platform.triple], "keystead-kotlin"))
 
 

@@ -20,7 +20,7 @@ class Platform:
     system: Literal["glibc", "musl", "macos", "windows"]
     triple: str
     wheel_tag: str
-    jar_folder: str
+    jar_directory: str
     debian_architecture: str | None = None
 
     @property

@@ -37,9 +37,9 @@ fn main() -> Result<(), Box<dyn Error>> {
 }
 
 /// Returns the files that are not hidden, sorted so that builds are reproducible.
-fn files_below(folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn files_below(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut files = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(directory)? {
         let entry = entry?;
         if entry.file_name().as_encoded_bytes().starts_with(b".") {
             continue;

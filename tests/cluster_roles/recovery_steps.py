@@ -23,7 +23,7 @@ BUMP = ["--bump-revision=1000000000", "--mark-compacted"]
 DIAGNOSIS_SECS = 5
 # Each round of a repair recovers the cluster or replaces one member.
 REPAIR_ROUNDS = 12
-REPLACE = "cert member FOLDER HOST --replace NAME"
+REPLACE = "cert member DIRECTORY HOST --replace NAME"
 # A file that marks a volume whose certificates have expired, also in its copies.
 EXPIRED = "expired"
 
@@ -142,7 +142,7 @@ class RecoverySteps:
         """Puts a new member on the host, in the place of its own or the `old` one."""
         host.kill()
         directory, before = self._deployment.directory, self._deployment.members()
-        values = {"FOLDER": directory, "HOST": host.address, "NAME": old or host.member}
+        values = {"DIRECTORY": directory, "HOST": host.address, "NAME": old or host.member}
         if self._operate(self._deployment.as_admin(*(values.get(word, word) for word in command.split()))):
             (host.member,) = self._deployment.members() - before
             self.reinstall(host)

@@ -107,7 +107,7 @@ def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single
         ("cert member cluster localhost:3379 --replace m9", "there is no member m9"),
         ("cert member cluster localhost:3379 --replace m1", "not enough started members"),
         ("role get root", "Role root"),
-        # An interrupted `cert member` has added the learner, and has written no folder.
+        # An interrupted `cert member` has added the learner, and has written no directory.
         ("member add m2 --learner --peer-urls https://localhost:3380", "added as learner"),
         ("cert member cluster localhost:3379", "Added the learner m2."),
         ("cert member cluster localhost:4379", "the learner m2 is still joining"),

@@ -16,15 +16,15 @@ const LIST: &str = "{{ service('services/api') | map(attribute='address') | join
 /// A reload command that appends the file to `reloaded`, and fails while `broken` exists.
 const RELOAD: &str = r#"cd "$0" && test ! -e broken && cat file >> reloaded"#;
 
-/// A folder with the files `template` and `file`.
-struct Folder(TempDir);
+/// A directory with the files `template` and `file`.
+struct Directory(TempDir);
 
-impl Folder {
-    fn with(template: impl AsRef<[u8]>) -> Folder {
-        let folder = tempfile::Builder::new().prefix("a földer ").tempdir();
-        let folder = Folder(folder.expect("a temporary directory"));
-        folder.write("template", template);
-        folder
+impl Directory {
+    fn with(template: impl AsRef<[u8]>) -> Directory {
+        let directory = tempfile::Builder::new().prefix("a földer ").tempdir();
+        let directory = Directory(directory.expect("a temporary directory"));
+        directory.write("template", template);
+        directory
     }
 
     fn path(&self, name: &str) -> String {
@@ -66,28 +66,34 @@ async fn put(client: &Client, key: &str, value: &str) {
 async fn the_file_follows_a_service_and_stays_through_an_outage() {
     on_each(async |server| {
         add(&client(server), "api", "a:1", Value::Null).await;
-        let folder = Folder::with(LIST);
-        let mut command = folder.follow(server, &[]);
-        folder.shows("reloaded", "a:1\n").await;
+        let directory = Directory::with(LIST);
+        let mut command = directory.follow(server, &[]);
+        directory.shows("reloaded", "a:1\n").await;
         command.logs("ran the reload command").await;
 
         server.kill();
         command.logs("cannot read").await;
         command.signal(Signal::TERM);
         assert!(command.ended().await.success());
-        assert!(!folder.follow(server, &["--once"]).ended().await.success());
-        let command = folder.follow(server, &[]);
+        assert!(
+            !directory
+                .follow(server, &["--once"])
+                .ended()
+                .await
+                .success()
+        );
+        let command = directory.follow(server, &[]);
         command.logs("cannot read").await;
-        assert_eq!(folder.read("file"), "a:1\n");
+        assert_eq!(directory.read("file"), "a:1\n");
 
         server.restart().await;
         command.logs("the file is current").await;
         let client = &client(server);
         add(client, "api/nested", "c:1", Value::Null).await;
         add(client, "api", "b:1", Value::Null).await;
-        folder.shows("reloaded", "a:1\na:1 b:1\n").await;
+        directory.shows("reloaded", "a:1\na:1 b:1\n").await;
         delete(client, "api/a:1").await;
-        folder.shows("reloaded", "a:1\na:1 b:1\nb:1\n").await;
+        directory.shows("reloaded", "a:1\na:1 b:1\nb:1\n").await;
     })
     .await;
 }
@@ -96,8 +102,8 @@ async fn the_file_follows_a_service_and_stays_through_an_outage() {
 async fn keys_that_change_together_appear_together_even_if_they_never_settle() {
     on_each(async |server| {
         let client = &client(server);
-        let folder = Folder::with("{{ key('a') }} {{ key(key('pointer')) }}\n");
-        let command = folder.follow(server, &["--settle=20ms"]);
+        let directory = Directory::with("{{ key('a') }} {{ key(key('pointer')) }}\n");
+        let command = directory.follow(server, &["--settle=20ms"]);
         command.logs("does not exist").await;
         put(client, "pointer", "b").await;
         let mut number = 0;
@@ -110,12 +116,14 @@ async fn keys_that_change_together_appear_together_even_if_they_never_settle() {
                     .await
                     .expect("a write");
             }
-            (folder.read("reloaded").lines().count() >= 10).then_some(())
+            (directory.read("reloaded").lines().count() >= 10).then_some(())
         })
         .await;
-        folder.shows("file", &format!("{number} {number}\n")).await;
+        directory
+            .shows("file", &format!("{number} {number}\n"))
+            .await;
         drop(command);
-        for line in folder.read("reloaded").lines() {
+        for line in directory.read("reloaded").lines() {
             assert!(line.split_once(' ').is_some_and(|(a, b)| a == b), "{line}");
         }
     })
@@ -126,33 +134,33 @@ async fn keys_that_change_together_appear_together_even_if_they_never_settle() {
 async fn a_change_waits_for_the_time_to_settle_and_sighup_reads_the_template_again() {
     let server = &Server::keystead().await;
     let client = &client(server);
-    let folder = Folder::with("{{ key('a', default='none') }}\n");
-    let command = folder.follow(server, &["--settle=1h"]);
-    folder.shows("reloaded", "none\n").await;
+    let directory = Directory::with("{{ key('a', default='none') }}\n");
+    let command = directory.follow(server, &["--settle=1h"]);
+    directory.shows("reloaded", "none\n").await;
     put(client, "a", "1").await;
-    folder.write("template", "\n{% if %}");
+    directory.write("template", "\n{% if %}");
     command.signal(Signal::HUP);
     command.logs("template:2: syntax error").await;
     put(client, "a", "2").await;
     let utf_16 = "\u{feff}é {{ key('a') }}\r\n".encode_utf16();
-    folder.write(
+    directory.write(
         "template",
         Vec::from_iter(utf_16.flat_map(u16::to_le_bytes)),
     );
     command.signal(Signal::HUP);
-    folder.shows("reloaded", "none\né 2\n").await;
+    directory.shows("reloaded", "none\né 2\n").await;
 }
 
 #[tokio::test]
 async fn a_failed_reload_is_repeated_until_it_succeeds_even_by_the_next_process() {
     let server = &Server::keystead().await;
-    let folder = Folder::with("text\n");
-    folder.write("broken", "");
-    let mut once = folder.follow(server, &["--once"]);
+    let directory = Directory::with("text\n");
+    directory.write("broken", "");
+    let mut once = directory.follow(server, &["--once"]);
     assert_eq!(once.ended().await.code(), Some(1));
-    assert_eq!(folder.read("file"), "text\n");
+    assert_eq!(directory.read("file"), "text\n");
 
-    let file = folder.path("file");
+    let file = directory.path("file");
     let hanging = [
         &file,
         "--once",
@@ -161,50 +169,56 @@ async fn a_failed_reload_is_repeated_until_it_succeeds_even_by_the_next_process(
         "sleep",
         "600",
     ];
-    folder.run(server, &hanging).logs("was killed").await;
+    directory.run(server, &hanging).logs("was killed").await;
 
-    let command = folder.follow(server, &[]);
+    let command = directory.follow(server, &[]);
     command.logs("the reload command failed").await;
-    fs::remove_file(folder.path("broken")).expect("it exists");
+    fs::remove_file(directory.path("broken")).expect("it exists");
     command.logs("the file is current").await;
-    assert!(folder.follow(server, &["--once"]).ended().await.success());
-    assert_eq!(folder.read("reloaded"), "text\n");
+    assert!(
+        directory
+            .follow(server, &["--once"])
+            .ended()
+            .await
+            .success()
+    );
+    assert_eq!(directory.read("reloaded"), "text\n");
 }
 
 #[tokio::test]
 async fn a_text_that_the_check_refuses_never_replaces_the_file() {
     let server = &Server::keystead().await;
     let client = &client(server);
-    let folder = Folder::with("{{ key('workers') }}\n");
+    let directory = Directory::with("{{ key('workers') }}\n");
     let check = r#"--check-command=grep -qx '[0-9]*' "$1""#;
     put(client, "workers", "4").await;
-    let command = folder.follow(server, &[check]);
-    folder.shows("reloaded", "4\n").await;
+    let command = directory.follow(server, &[check]);
+    directory.shows("reloaded", "4\n").await;
     put(client, "workers", "four").await;
     command.logs("the check command failed").await;
     assert_eq!(
-        folder
+        directory
             .follow(server, &[check, "--once"])
             .ended()
             .await
             .code(),
         Some(1)
     );
-    assert_eq!(folder.read("file"), "4\n");
+    assert_eq!(directory.read("file"), "4\n");
 
     put(client, "workers", "5").await;
     command.logs("the file is current").await;
-    assert_eq!(folder.read("reloaded"), "4\n5\n");
-    assert_eq!(fs::read_dir(&folder.0).expect("it exists").count(), 3);
-    let without_file = folder.follow(server, &["--check-command=nginx -t"]);
+    assert_eq!(directory.read("reloaded"), "4\n5\n");
+    assert_eq!(fs::read_dir(&directory.0).expect("it exists").count(), 3);
+    let without_file = directory.follow(server, &["--check-command=nginx -t"]);
     without_file.logs("whose path is $1").await;
 }
 
 #[tokio::test]
 async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
     let server = &Server::keystead().await;
-    let folder = Folder::with("{{ key('secret') }}");
-    let file = folder.path("file");
+    let directory = Directory::with("{{ key('secret') }}");
+    let file = directory.path("file");
     // Version 2, then the tag, permissions and id of the owner, one more user, the group, the mask and others.
     let entries = [
         (1, 6, !0),
@@ -221,7 +235,7 @@ async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
     let acl_after_change = async |secret| {
         put(&client(server), "secret", secret).await;
         assert!(
-            folder
+            directory
                 .run(server, &[&file, "--once"])
                 .ended()
                 .await
@@ -231,12 +245,12 @@ async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
         let length = getxattr(&file, "system.posix_acl_access", &mut read).ok();
         length.map(|length| read[..length].to_vec())
     };
-    folder.write("file", "");
-    if set(&folder.path(""), "system.posix_acl_default").is_err() {
+    directory.write("file", "");
+    if set(&directory.path(""), "system.posix_acl_default").is_err() {
         return skip("the temporary directory has no POSIX ACLs");
     }
     assert_eq!(acl_after_change("one").await, None);
-    removexattr(folder.path(""), "system.posix_acl_default").expect("it was set");
+    removexattr(directory.path(""), "system.posix_acl_default").expect("it was set");
     set(&file, "system.posix_acl_access").expect("ACLs work here");
     assert_eq!(acl_after_change("two").await.as_ref(), Some(&acl));
 }
@@ -246,9 +260,9 @@ async fn a_shell_reads_a_quoted_value_back() {
     let server = &Server::keystead().await;
     let value = "it's $(echo run) `echo run` \"\\\n; é";
     put(&client(server), "value", value).await;
-    let folder = Folder::with("printf %s {{ key('value') | shell }}\n");
-    let file = folder.path("file");
-    let mut command = folder.run(server, &[&file, "--once", "--", "sh", &file]);
+    let directory = Directory::with("printf %s {{ key('value') | shell }}\n");
+    let file = directory.path("file");
+    let mut command = directory.run(server, &[&file, "--once", "--", "sh", &file]);
     assert!(command.ended().await.success());
     assert_eq!(command.log(), value);
 }
@@ -274,9 +288,9 @@ async fn what_needs_an_operator_ends_the_start_and_leaves_the_file() {
         .expect("a grant");
     client.enable_auth().await.expect("root exists");
 
-    let folder = Folder::with(LIST);
-    folder.write("file", "old");
-    let [file, template, lost] = ["file", "template", "none/file"].map(|it| folder.path(it));
+    let directory = Directory::with(LIST);
+    directory.write("file", "old");
+    let [file, template, lost] = ["file", "template", "none/file"].map(|it| directory.path(it));
     let table: [(&str, &[&str], i32, &str); 8] = [
         (LIST, &[], 0, "a:1\n"),
         (
@@ -303,11 +317,11 @@ async fn what_needs_an_operator_ends_the_start_and_leaves_the_file() {
         (LIST, &[&file, "--", "echo a b"], 127, "argument separately"),
     ];
     for (text, words, code, cause) in table {
-        folder.write("template", text);
+        directory.write("template", text);
         let options = ["--user=proxy:secret", "--command-timeout=60s"];
-        let mut command = folder.run(server, &[&options, words].concat());
+        let mut command = directory.run(server, &[&options, words].concat());
         assert_eq!(command.ended().await.code(), Some(code), "{cause}");
         assert!(command.log().contains(cause), "{cause}");
     }
-    assert_eq!(folder.read("file"), "old");
+    assert_eq!(directory.read("file"), "old");
 }

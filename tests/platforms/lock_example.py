@@ -1,6 +1,6 @@
 """The README's lock example runs from the wheel, the jar and the C archive of a release, outside the checkout.
 
-    python3 tests/platforms/lock_example.py FOLDER PLATFORM      both as for packaging/release; the platform is this machine's
+    python3 tests/platforms/lock_example.py DIRECTORY PLATFORM      both as for packaging/release; the platform is this machine's
 
 The programs are taken from the pages that show them, and the member from the server's wheel.
 """
@@ -19,13 +19,13 @@ SHOWN_ENDPOINT = "http://127.0.0.1:2379"
 TIMEOUT_SECS = 900
 
 
-def main(folder: Path, platform: str) -> None:
+def main(directory: Path, platform: str) -> None:
     for name in [
         name for name in os.environ if name.startswith(("ETCD_", "ETCDCTL_", "KEYSTEAD_PROFILE", "KEYSTEAD_BIN"))
     ]:
         del os.environ[name]
     pip = [sys.executable, "-m", "pip", "install", "-q", "--disable-pip-version-check"]
-    run(*pip, "--no-index", "--find-links", folder, "--target", "site", "keystead", "keystead-server")
+    run(*pip, "--no-index", "--find-links", directory, "--target", "site", "keystead", "keystead-server")
     os.environ["PYTHONPATH"] = str(Path("site").resolve())
     sys.path.insert(0, os.environ["PYTHONPATH"])
     import keystead
@@ -41,9 +41,9 @@ def main(folder: Path, platform: str) -> None:
 
         from_wheel(server.endpoint)
         check("the wheel")
-        from_jar(folder, server.endpoint)
+        from_jar(directory, server.endpoint)
         check("the jar")
-        from_c_archive(folder, platform, server.endpoint)
+        from_c_archive(directory, platform, server.endpoint)
         check("the C archive")
 
 
@@ -52,8 +52,8 @@ def from_wheel(endpoint: str) -> None:
     run(sys.executable, "report.py", ETCDCTL_ENDPOINTS=endpoint)
 
 
-def from_jar(folder: Path, endpoint: str) -> None:
-    [pom] = folder.glob("keystead-client-*.pom")
+def from_jar(directory: Path, endpoint: str) -> None:
+    [pom] = directory.glob("keystead-client-*.pom")
     shutil.copy(pom, "pom.xml")
     copy_dependencies = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
     run("mvn", "-q", "-B", copy_dependencies, "-DincludeScope=runtime", "-DoutputDirectory=jars")
@@ -64,8 +64,8 @@ def from_jar(folder: Path, endpoint: str) -> None:
     run("java", "-cp", "jars/*", "Report.java")
 
 
-def from_c_archive(folder: Path, platform: str, endpoint: str) -> None:
-    [archive] = folder.glob(f"libkeystead-*-{platform}.tar.gz")
+def from_c_archive(directory: Path, platform: str, endpoint: str) -> None:
+    [archive] = directory.glob(f"libkeystead-*-{platform}.tar.gz")
     run("tar", "-xzf", archive)
     libraries = Path(archive.name.removesuffix(".tar.gz"), "lib").resolve()
     code = block("docs/c.md", "c", f'ks_wait_connect("{SHOWN_ENDPOINT}"')

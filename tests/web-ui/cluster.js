@@ -16,8 +16,8 @@ import { ETCD, KEYSTEAD, Program, eventually, findProgram, skip } from "./progra
 /** @type {Kind[]} */
 export const KINDS = ["Keystead", "etcd"];
 
-const folders = mkdtempSync(join(tmpdir(), "keystead-test-"));
-process.on("exit", () => rmSync(folders, { recursive: true, force: true, maxRetries: 3 }));
+const directories = mkdtempSync(join(tmpdir(), "keystead-test-"));
+process.on("exit", () => rmSync(directories, { recursive: true, force: true, maxRetries: 3 }));
 
 export class Cluster {
   /** @type {Member[]} */
@@ -26,7 +26,7 @@ export class Cluster {
   flags = ["--bcrypt-cost=4"];
   /** The options with which the command line gets in. @type {string[]} */
   credentials = [];
-  folder = mkdtempSync(join(folders, "cluster-"));
+  directory = mkdtempSync(join(directories, "cluster-"));
 
   /** @param {TestContext} t @param {Kind} kind */
   constructor(t, kind) {
@@ -58,7 +58,7 @@ export class Cluster {
 
   /** One self-signed certificate with the name `root` serves as authority, member and client. @param {string} tls */
   async #encrypt(tls) {
-    const [certificate, key] = [join(this.folder, "root.crt"), join(this.folder, "root.key")];
+    const [certificate, key] = [join(this.directory, "root.crt"), join(this.directory, "root.key")];
     const request = "req -x509 -nodes -newkey ec -pkeyopt ec_paramgen_curve:P-256 -subj /CN=root";
     const extensions = ["-addext", "subjectAltName=IP:127.0.0.1"];
     const args = [...request.split(" "), ...extensions, "-out", certificate, "-keyout", key];
@@ -73,7 +73,7 @@ export class Cluster {
 
   /** With mutual TLS, lets later commands present the certificate of another user. @param {string} user */
   async certifyAs(user) {
-    const [root, own] = [join(this.folder, "root"), join(this.folder, user)];
+    const [root, own] = [join(this.directory, "root"), join(this.directory, user)];
     const request = `req -x509 -subj /CN=${user} -addext basicConstraints=CA:FALSE`.split(" ");
     const files = ["-key", `${root}.key`, "-CA", `${root}.crt`, "-CAkey", `${root}.key`, "-out", `${own}.crt`];
     await new Program(this.t, "openssl", [...request, ...files]).output();

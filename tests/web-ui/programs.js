@@ -78,8 +78,8 @@ export async function eventually(check) {
 
 /** Returns the path of the first of these programs in `PATH` or /usr/sbin. @param {string[]} names */
 export function findProgram(...names) {
-  const folders = [...(process.env.PATH ?? "").split(delimiter), "/usr/sbin"];
-  return names.flatMap((name) => folders.map((folder) => join(folder, name))).find(existsSync);
+  const directories = [...(process.env.PATH ?? "").split(delimiter), "/usr/sbin"];
+  return names.flatMap((name) => directories.map((directory) => join(directory, name))).find(existsSync);
 }
 
 /** Reports a test as skipped, also to tests/run. @param {TestContext} t @param {string} reason */

@@ -496,7 +496,7 @@ scenario("the page works behind the proxy that the manual shows", { ways: [MEMBE
   const manual = readFileSync(join(import.meta.dirname, "../../docs/ui.md"), "utf8");
   const [shown] = /^frontend[^`]*/m.exec(manual) ?? assert.fail("the manual has no configuration");
   const [proxy, member] = [`127.0.0.1:${await freePort()}`, new URL(cluster.members[0].url).host];
-  const file = join(cluster.folder, "haproxy.cfg");
+  const file = join(cluster.directory, "haproxy.cfg");
   writeFileSync(file, shown.replace(":8080", proxy).replace("127.0.0.1:2379", member));
   new Program(cluster.t, haproxy, ["-db", "-n", "100", "-f", file]);
   await eventually(() => send(`http://${proxy}`, "/store/health"));

@@ -112,7 +112,7 @@ fn known(
     from_env: bool,
 ) -> Result<ConnectOptions, Refused> {
     let options = match &profile {
-        Some(folder) => ConnectOptions::from_profile(folder),
+        Some(directory) => ConnectOptions::from_profile(directory),
         None if from_env => ConnectOptions::try_from_env(),
         None => Ok(ConnectOptions::default()),
     };

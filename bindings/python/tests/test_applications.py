@@ -58,10 +58,10 @@ def address():
 @contextlib.contextmanager
 def running(name, address, directory):
     """Runs a copy of an application that can deadlock, and yields a client. Checks that the application stops cleanly."""
-    folder, arguments = APPLICATIONS[name]
-    shutil.copytree(REPOSITORY / "examples" / folder, directory, dirs_exist_ok=True)
+    example, arguments = APPLICATIONS[name]
+    shutil.copytree(REPOSITORY / "examples" / example, directory, dirs_exist_ok=True)
     app, log = directory / "app.py", directory / "log"
-    route = DEADLOCK.format("async " if folder == "fastapi" else "")
+    route = DEADLOCK.format("async " if example == "fastapi" else "")
     app.write_text(app.read_text().replace("\n@app.post", f"{route}\n@app.post", 1))
     with keystead.Server() as member, member.client() as client, log.open("w") as output:
         process = subprocess.Popen(

@@ -31,13 +31,13 @@ const COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead cert user cluster worker --prefix app/")]
 pub enum Cert {
-    /// Creates a user, and writes its profile to FOLDER/NAME
+    /// Creates a user, and writes its profile to DIRECTORY/NAME
     #[command(
         after_help = "Example: keystead cert user cluster worker --prefix app/ --read-prefix config/"
     )]
     User {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// Name of the user
         name: String,
         /// Grant read and write access to the keys with this prefix. May be repeated
@@ -55,11 +55,11 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Recreates a lost admin profile in FOLDER/admin. Does not need a running member
+    /// Recreates a lost admin profile in DIRECTORY/admin. Does not need a running member
     #[command(after_help = "Example: keystead cert admin cluster")]
     Admin {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         #[command(flatten)]
         validity: ValidityOption,
     },
@@ -67,7 +67,7 @@ pub enum Cert {
     #[command(after_help = "Example: keystead cert member cluster 10.0.0.4 --replace m3")]
     Member {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// The name or address of its host, as [NAME=]HOST[:PORT]
         host: Host,
         /// First remove the member with this name or id
@@ -85,7 +85,7 @@ pub enum Cert {
     )]
     Standby {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// The name of the site and of its administrator's profile. The site of `keystead init` is admin
         site: String,
         /// The name or address of each member's host, as [NAME=]HOST[:PORT]
@@ -110,7 +110,7 @@ pub enum Cert {
     )]
     Relocate {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// Each member that moves and its new host, as NAME=HOST[:PORT]
         #[arg(value_name = "HOST", value_delimiter = ',', required = true)]
         hosts: Vec<Host>,
@@ -120,7 +120,7 @@ pub enum Cert {
     #[command(after_help = "Example: keystead cert renew cluster", aliases = ["r", "re"])]
     Renew {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// The members and profiles to renew [default: all]
         #[arg(value_name = "NAME")]
         names: Vec<String>,
@@ -135,11 +135,11 @@ pub enum Cert {
     #[command(after_help = "Example: keystead cert revoke cluster worker")]
     Revoke {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// The users and members [default: repeat all earlier revocations, as needed after a restore]
         #[arg(value_name = "NAME")]
         names: Vec<String>,
-        /// Keep the key in FOLDER/NAME valid, and revoke only the earlier ones
+        /// Keep the key in DIRECTORY/NAME valid, and revoke only the earlier ones
         #[arg(long, requires = "names")]
         superseded: bool,
         /// Revoke members even if the remaining members do not form a quorum
@@ -150,7 +150,7 @@ pub enum Cert {
     #[command(after_help = "Example: keystead cert rotate-ca cluster prepare")]
     RotateCa {
         /// The directory created by `keystead init`
-        folder: PathBuf,
+        directory: PathBuf,
         /// The step to perform
         step: Step,
     },
@@ -158,7 +158,7 @@ pub enum Cert {
     #[command(after_help = "Example: keystead cert list cluster -w table")]
     List {
         /// The directory created by `keystead init`, a member's directory or a profile
-        folder: PathBuf,
+        directory: PathBuf,
     },
 }
 
@@ -178,7 +178,7 @@ impl Cert {
         let printer = Printer::new(&globals.write_out, globals.hex)?;
         match self {
             Cert::User {
-                folder,
+                directory,
                 name,
                 prefix,
                 read_prefix,
@@ -197,26 +197,26 @@ impl Cert {
                     is_for_gateway: gateway,
                     validity: validity.or_default(),
                 };
-                add_user(&folder, user, globals, &printer).await
+                add_user(&directory, user, globals, &printer).await
             }
             Cert::Member {
-                folder,
+                directory,
                 host,
                 replace,
                 site,
                 validity,
             } => {
                 let joining = Joining {
-                    site: site_to_join(&folder, site, replace.as_deref())?,
+                    site: site_to_join(&directory, site, replace.as_deref())?,
                     host,
                     replaces: replace,
                     primary: None,
                     validity: validity.or_default(),
                 };
-                add_member(&folder, joining, globals, &printer).await
+                add_member(&directory, joining, globals, &printer).await
             }
             Cert::Standby {
-                folder,
+                directory,
                 site,
                 hosts,
                 replace,
@@ -229,22 +229,25 @@ impl Cert {
                     replaces: replace,
                     validity: validity.or_default(),
                 };
-                change_site(&folder, site, remove, globals, &printer).await
+                change_site(&directory, site, remove, globals, &printer).await
             }
-            Cert::Admin { folder, validity } => {
-                let profile = ClusterDir::open(&folder)?.reissue_admin(validity.or_default())?;
+            Cert::Admin {
+                directory,
+                validity,
+            } => {
+                let profile = ClusterDir::open(&directory)?.reissue_admin(validity.or_default())?;
                 let text = format!(
                     "Wrote {}, the profile of the user root. The lost one stays valid until you revoke it:\n  \
                      keystead cert revoke {} admin --superseded",
                     quoted(&profile),
-                    quoted(&folder),
+                    quoted(&directory),
                 );
                 let json = json!({ "profile": profile.to_string_lossy() });
                 printer.text_or_json(&text, &json)
             }
-            Cert::Relocate { folder, hosts } => relocate(&folder, &hosts, &printer),
+            Cert::Relocate { directory, hosts } => relocate(&directory, &hosts, &printer),
             Cert::Renew {
-                folder,
+                directory,
                 names,
                 validity,
                 new_keys,
@@ -254,14 +257,14 @@ impl Cert {
                     validity,
                     new_keys,
                 };
-                let renewed = ClusterDir::open(&folder)?.renew(&renewal)?;
+                let renewed = ClusterDir::open(&directory)?.renew(&renewal)?;
                 printer.line(&format!(
                     "Renewed these files. Copy them over the old ones; members and clients need no restart.{}",
                     file_list(&renewed, if new_keys { "*.{crt,key}" } else { "*.crt" })
                 ))
             }
             Cert::Revoke {
-                folder,
+                directory,
                 names,
                 superseded,
                 force,
@@ -271,11 +274,11 @@ impl Cert {
                 } else {
                     Revoked::All
                 };
-                revoke(&folder, &names, which, force, globals, &printer).await
+                revoke(&directory, &names, which, force, globals, &printer).await
             }
-            Cert::RotateCa { folder, step } => rotate(&folder, step, &printer),
-            Cert::List { folder } => {
-                printer.print(&Response::Certificates(&certificates(&folder)?))
+            Cert::RotateCa { directory, step } => rotate(&directory, step, &printer),
+            Cert::List { directory } => {
+                printer.print(&Response::Certificates(&certificates(&directory)?))
             }
         }
     }
@@ -287,16 +290,16 @@ async fn add_user(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterDir::open(path)?;
-    let client = of_all_sites(&folder, &administrator(path, globals).await?.client)?;
+    let directory = ClusterDir::open(path)?;
+    let client = of_all_sites(&directory, &administrator(path, globals).await?.client)?;
     let (name, is_for_gateway) = (user.name.clone(), user.is_for_gateway);
-    let profile = folder.add_user(&client, user).await?;
+    let profile = directory.add_user(&client, user).await?;
     printer.line(&format!(
         "Wrote {}, the profile of the user {name}.",
         profile.display()
     ))?;
     if is_for_gateway {
-        for file in folder.without_gateway()? {
+        for file in directory.without_gateway()? {
             report(&format!(
                 "Warning: {} turns the gateway off. Set `enable-grpc-gateway: true`, copy the file, and restart the member.",
                 quoted(&file)
@@ -312,11 +315,11 @@ async fn add_user(
 }
 
 fn site_to_join(path: &Path, site: Option<String>, replaced: Option<&str>) -> Result<String> {
-    let folder = ClusterDir::open(path)?;
+    let directory = ClusterDir::open(path)?;
     match site {
-        Some(site) if !folder.sites()?.contains(&site) => Err(Error::NoSite(site).into()),
+        Some(site) if !directory.sites()?.contains(&site) => Err(Error::NoSite(site).into()),
         Some(site) => Ok(site),
-        None => Ok(folder.site_of(replaced)?),
+        None => Ok(directory.site_of(replaced)?),
     }
 }
 
@@ -326,12 +329,12 @@ async fn add_member(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterDir::open(path)?;
+    let directory = ClusterDir::open(path)?;
     let context = administrator(path, globals).await?;
-    let has_standby = folder.sites()?.len() > 1;
+    let has_standby = directory.sites()?.len() > 1;
     let mut options = context.options.clone();
     if has_standby && context.has_profile_endpoints {
-        options.endpoints = folder.endpoints_of(&joining.site)?;
+        options.endpoints = directory.endpoints_of(&joining.site)?;
     }
     let client = client_among(&context.client, options.endpoints.clone())?;
     refuse_split_brain(options).await?;
@@ -340,7 +343,7 @@ async fn add_member(
         (true, _) => Some(client.clone()),
         (false, true) => Some(client_among(
             &client,
-            folder.endpoints_except(&joining.site)?,
+            directory.endpoints_except(&joining.site)?,
         )?),
         (false, false) => None,
     };
@@ -348,7 +351,7 @@ async fn add_member(
     let place = replaced
         .as_ref()
         .map_or_else(String::new, |old| format!(" in place of {old}"));
-    let changed = folder.add_member(&client, joining).await?;
+    let changed = directory.add_member(&client, joining).await?;
     if let Some(old) = replaced.filter(|_| !can_revoke) {
         report(&format!(
             "Warning: the certificate of {old} stays valid, because a standby cannot store a revocation."
@@ -383,14 +386,16 @@ async fn change_site(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let (folder, name) = (ClusterDir::open(path)?, site.name.clone());
-    let others = folder.endpoints_except(&name)?;
+    let (directory, name) = (ClusterDir::open(path)?, site.name.clone());
+    let others = directory.endpoints_except(&name)?;
     if others.is_empty() {
         return Err(Error::LastSite(name).into());
     }
     let primary = client_among(&administrator(path, globals).await?.client, others)?;
     let (done, changed) = if remove {
-        let changed = folder.remove_site(&primary, &name, site.validity).await?;
+        let changed = directory
+            .remove_site(&primary, &name, site.validity)
+            .await?;
         (
             format!("Removed the site {name}. Stop its members."),
             changed,
@@ -398,7 +403,7 @@ async fn change_site(
     } else {
         let profile = quoted(&path.join(&name));
         let done = format!("Created the standby {name}. Manage it with the profile {profile}.");
-        (done, folder.add_site(&primary, site).await?)
+        (done, directory.add_site(&primary, site).await?)
     };
     let added = changed.added.iter().map(|it| it.dir.to_string_lossy());
     let updated = changed.updated.iter().map(|it| it.to_string_lossy());
@@ -438,13 +443,13 @@ fn next_steps(path: &Path, changed: &Changed) -> String {
 }
 
 /// A client that finds the primary among all sites of the directory.
-fn of_all_sites(folder: &ClusterDir, admin: &Client) -> Result<Client> {
-    let (sites, mut endpoints) = (folder.sites()?, admin.endpoints().to_vec());
+fn of_all_sites(directory: &ClusterDir, admin: &Client) -> Result<Client> {
+    let (sites, mut endpoints) = (directory.sites()?, admin.endpoints().to_vec());
     if sites.len() < 2 {
         return Ok(admin.clone());
     }
     for site in sites {
-        let mut more = folder.endpoints_of(&site)?;
+        let mut more = directory.endpoints_of(&site)?;
         more.retain(|it| !endpoints.contains(it));
         endpoints.extend(more);
     }
@@ -459,17 +464,17 @@ async fn revoke(
     globals: GlobalOptions,
     printer: &Printer,
 ) -> Result<()> {
-    let folder = ClusterDir::open(path)?;
+    let directory = ClusterDir::open(path)?;
     let Context {
         client,
         mut options,
         ..
     } = administrator(path, globals).await?;
     options.wait_for_server = false;
-    let client = of_all_sites(&folder, &client)?;
-    let (mut sites, mut clusters) = (folder.sites()?, Vec::new());
+    let client = of_all_sites(&directory, &client)?;
+    let (mut sites, mut clusters) = (directory.sites()?, Vec::new());
     if sites.is_empty() {
-        sites.push(folder.site_of(None)?);
+        sites.push(directory.site_of(None)?);
     }
     let prober = client.with_deadline(options.call.deadline);
     let mut affected_sites = Vec::new();
@@ -477,11 +482,11 @@ async fn revoke(
         .iter()
         .filter(|it| path.join(it).join(CONFIGURATION).exists())
     {
-        affected_sites.push(folder.site_of(Some(name))?);
+        affected_sites.push(directory.site_of(Some(name))?);
     }
     for site in &sites {
         if sites.len() > 1 {
-            options.endpoints = folder.endpoints_of(site)?;
+            options.endpoints = directory.endpoints_of(site)?;
         }
         let cluster = Report::of(&options).await?.cluster;
         // `--superseded` is checked too, because a member may not have its new key yet.
@@ -498,10 +503,10 @@ async fn revoke(
         clusters.extend(cluster);
     }
     let revocations = match names {
-        [] => folder.revoke_again(&client).await?,
-        names => folder.revoke(&client, names, which).await?,
+        [] => directory.revoke_again(&client).await?,
+        names => directory.revoke(&client, names, which).await?,
     };
-    for profile in folder.reissue_site_profiles()? {
+    for profile in directory.reissue_site_profiles()? {
         report(&format!(
             "The profile {} is also one of root, so it has a new key now. Copy it to where it is used.",
             quoted(&profile)
@@ -552,16 +557,16 @@ fn rotate(path: &Path, step: Step, printer: &Printer) -> Result<()> {
     printer.text_or_json(&text, &json)
 }
 
-fn file_list(folders: &[PathBuf], pattern: &str) -> String {
-    let lines = folders
+fn file_list(directories: &[PathBuf], pattern: &str) -> String {
+    let lines = directories
         .iter()
         .map(|it| format!("\n  {}/{pattern}", quoted(it)));
     lines.collect()
 }
 
-/// Connects with the folder's own profile, because the environment may name another cluster.
-async fn administrator(folder: &Path, mut globals: GlobalOptions) -> Result<Context> {
-    let profile = ClusterDir::admin(folder);
+/// Connects with the directory's own profile, because the environment may name another cluster.
+async fn administrator(directory: &Path, mut globals: GlobalOptions) -> Result<Context> {
+    let profile = ClusterDir::admin(directory);
     if !profile.exists() {
         return Err(Error::NoAdmin(profile).into());
     }

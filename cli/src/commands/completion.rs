@@ -67,9 +67,7 @@ fn with_value(arg: Arg) -> Arg {
     }
     let value_name = arg.get_value_names().and_then(<[_]>::first);
     let hint = match value_name.map_or("", |name| name.as_str()) {
-        name if name == "DIRECTORY" || name == "FOLDER" || long.ends_with("-dir") => {
-            ValueHint::DirPath
-        }
+        name if name == "DIRECTORY" || long.ends_with("-dir") => ValueHint::DirPath,
         name if name == "FILE" || long.ends_with("-file") => ValueHint::FilePath,
         "N" | "DURATION" | "SECONDS" | "REVISION" | "NAME" | "URL" | "URLS" | "ADDRESS" => {
             ValueHint::Other

@@ -17,7 +17,7 @@ use crate::terminal::report;
 #[command(after_help = "Example: keystead init cluster 10.0.0.1 10.0.0.2 10.0.0.3")]
 pub struct Init {
     /// The directory to create. It will contain a directory for each member, the `admin` profile, and the certificate authorities
-    folder: PathBuf,
+    directory: PathBuf,
     /// The name or address of each member's host, as [NAME=]HOST[:PORT]. A member uses PORT (default 2379) and the next two ports
     #[arg(value_name = "HOST", required = true, value_delimiter = ',')]
     hosts: Vec<Host>,
@@ -41,17 +41,17 @@ impl ValidityOption {
 
 impl Init {
     pub fn run(self, printer: &Printer) -> Result<()> {
-        let members = ClusterDir::create(&self.folder, &self.hosts, self.validity.or_default())?;
+        let members = ClusterDir::create(&self.directory, &self.hosts, self.validity.or_default())?;
         if members.len().is_multiple_of(2) {
             report(
                 "Warning: an even number of members tolerates no more failures than one member fewer",
             );
         }
-        let admin = path::absolute(ClusterDir::admin(&self.folder))?;
+        let admin = path::absolute(ClusterDir::admin(&self.directory))?;
         printer.line(&format!(
             "Wrote {}. Keep it secret, and keep a copy: it has the keys that sign all certificates.\n{}{}\
              Then use the cluster:\n  export KEYSTEAD_PROFILE={}\n  keystead member list",
-            self.folder.display(),
+            self.directory.display(),
             start_commands(&members),
             service_commands(&members),
             quoted(&admin),
@@ -73,14 +73,18 @@ pub fn validity(text: &str) -> Result<Duration, String> {
 pub fn start_commands(members: &[NewMember]) -> String {
     let (mut copies, mut starts) = (String::new(), String::new());
     for member in members {
-        let mut folder = member.dir.as_path();
+        let mut directory = member.dir.as_path();
         if !member.host.is_loopback() {
-            copies += &format!("  scp -r {} {}:\n", quoted(folder), member.host.bracketed());
-            folder = Path::new(&member.name);
+            copies += &format!(
+                "  scp -r {} {}:\n",
+                quoted(directory),
+                member.host.bracketed()
+            );
+            directory = Path::new(&member.name);
         }
         starts += &format!(
             "  keystead serve --config-file {}\n",
-            quoted(&folder.join(CONFIGURATION))
+            quoted(&directory.join(CONFIGURATION))
         );
     }
     match (copies.is_empty(), members.len()) {

@@ -4,12 +4,12 @@
 ///
 /// `member remove` revokes a certificate of `keystead init`, so `member add` cannot bring such a member back.
 pub const REPLACE_MEMBER: &str = "move this member's data directory away and replace the member. In a cluster created by \
-    `keystead init`, run `keystead cert member FOLDER HOST --replace NAME`. In other clusters, restart it if it has \
+    `keystead init`, run `keystead cert member DIRECTORY HOST --replace NAME`. In other clusters, restart it if it has \
     --initial-cluster-state=auto; otherwise run `keystead member remove NAME` if it is still listed, then \
     `keystead member add NAME --peer-urls URL`, and start it with the printed settings";
 
 /// How to add a member. It continues a sentence.
-pub const ADD_MEMBER: &str = "run `keystead cert member FOLDER HOST` in a cluster created by `keystead init`, or else \
+pub const ADD_MEMBER: &str = "run `keystead cert member DIRECTORY HOST` in a cluster created by `keystead init`, or else \
     `keystead member add NAME --peer-urls URL`, and start it with an empty data directory and the printed settings";
 
 /// How to end a conflict of histories in favour of this member.

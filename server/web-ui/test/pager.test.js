@@ -8,13 +8,13 @@ import { ALL_KEYS, decodeRange, prefixRange } from "../web/api/ranges.js";
 
 Object.assign(globalThis, { location: { pathname: "/ui/" } });
 const { Pager } = await import("../web/api/pager.js");
-const { folderSource } = await import("../web/model/tree.js");
+const { directorySource } = await import("../web/model/tree.js");
 
-const FOLDERS = 40;
-const KEYS_PER_FOLDER = 2500;
+const DIRECTORIES = 40;
+const KEYS_PER_DIRECTORY = 2500;
 const padded = (/** @type {number} */ number) => `${number}`.padStart(4, "0");
-const keys = Array.from({ length: FOLDERS * KEYS_PER_FOLDER }, (_, index) => {
-  return `app/${padded(Math.floor(index / KEYS_PER_FOLDER))}/${padded(index % KEYS_PER_FOLDER)}`;
+const keys = Array.from({ length: DIRECTORIES * KEYS_PER_DIRECTORY }, (_, index) => {
+  return `app/${padded(Math.floor(index / KEYS_PER_DIRECTORY))}/${padded(index % KEYS_PER_DIRECTORY)}`;
 });
 keys.push("app/leaf", "\xff\xff");
 
@@ -40,9 +40,9 @@ mock.method(globalThis, "fetch", async (/** @type {string} */ url, /** @type {{ 
 
 const { signal } = new AbortController();
 
-/** @param {Parameters<typeof folderSource>} folder */
-function list(...folder) {
-  return folderSource(...folder).load({ signal, previous: undefined, publish() {} });
+/** @param {Parameters<typeof directorySource>} directory */
+function list(...directory) {
+  return directorySource(...directory).load({ signal, previous: undefined, publish() {} });
 }
 
 test("a scan finds each key once, without counting the whole rest for each page", async () => {
@@ -55,19 +55,19 @@ test("a scan finds each key once, without counting the whole rest for each page"
   assert.ok(cost.counted < 12 * keys.length, `the server counted ${cost.counted} keys`);
 });
 
-test("a folder is listed without reading the keys of its subfolders", async () => {
+test("a directory is listed without reading the keys of its subdirectories", async () => {
   Object.assign(cost, { counted: 0, sent: 0 });
   const { children, rest } = await list([ALL_KEYS], "app/", () => 100);
-  const folders = Array.from({ length: FOLDERS }, (_, index) => [`app/${padded(index)}/`, KEYS_PER_FOLDER]);
+  const directories = Array.from({ length: DIRECTORIES }, (_, index) => [`app/${padded(index)}/`, KEYS_PER_DIRECTORY]);
   assert.deepEqual(
     children.map((child) => [child.path, child.keys]),
-    [...folders, ["app/leaf", undefined]],
+    [...directories, ["app/leaf", undefined]],
   );
   assert.equal(rest, "none");
   assert.ok(cost.sent < 1000, `the server sent ${cost.sent} keys`);
 });
 
-test("a folder counts only the keys that the user may read", async () => {
+test("a directory counts only the keys that the user may read", async () => {
   const { children } = await list([prefixRange("app/0001/00"), prefixRange("app/0002/")], "", () => 100);
-  assert.deepEqual(children, [{ path: "app/", isFolder: true, keys: 100 + KEYS_PER_FOLDER }]);
+  assert.deepEqual(children, [{ path: "app/", isDirectory: true, keys: 100 + KEYS_PER_DIRECTORY }]);
 });

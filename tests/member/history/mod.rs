@@ -100,7 +100,7 @@ async fn contents(server: &Server, prefix: &str) -> String {
     keys.trim_end().replace('\n', " ")
 }
 
-/// Starts a backup in the folder `backup` of the server's directory, and waits for its snapshot.
+/// Starts a backup in the directory `backup` of the server's directory, and waits for its snapshot.
 async fn start_backup(server: &Server, revision: i64) -> Child {
     let mut recorder = command(server, "backup run backup --write-interval=50ms");
     let recorder = recorder.stderr(Stdio::null()).spawn().expect("it runs");

@@ -22,22 +22,22 @@ pub struct Forwarder {
     pub name: &'static str,
     pub address: SocketAddr,
     process: Process,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Forwarder {
     /// Starts a server that knows the names below `test` in `hosts`, which has the form of a hosts file.
     pub async fn upstream(hosts: &str) -> Option<Forwarder> {
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let file = folder.path().join("hosts");
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let file = directory.path().join("hosts");
         fs::write(&file, hosts).expect("it can be written");
         let configuration = format!("local=/test/\naddn-hosts={}", file.display());
-        Forwarder::dnsmasq(folder, &configuration).await
+        Forwarder::dnsmasq(directory, &configuration).await
     }
 
     /// Replaces the names of an upstream server.
     pub fn set_hosts(&self, hosts: &str) {
-        fs::write(self.folder.path().join("hosts"), hosts).expect("it can be written");
+        fs::write(self.directory.path().join("hosts"), hosts).expect("it can be written");
         self.process.signal(Signal::HUP);
     }
 
@@ -46,37 +46,37 @@ impl Forwarder {
         if skip_unless_long() {
             return Vec::new();
         }
-        let folder = || tempfile::tempdir().expect("a temporary directory");
+        let directory = || tempfile::tempdir().expect("a temporary directory");
         let recipe = |text| recipe(text).replace("8600", &nameserver.dns.port().to_string());
         let upstream_port = upstream.address.port();
         let dnsmasq = format!("{}server=127.0.0.1#{upstream_port}", recipe("server=/"));
         let all = [
-            Forwarder::dnsmasq(folder(), &dnsmasq).await,
-            Forwarder::bind(folder(), &recipe("type forward"), upstream_port).await,
-            Forwarder::coredns(folder(), &recipe("forward . ")).await,
+            Forwarder::dnsmasq(directory(), &dnsmasq).await,
+            Forwarder::bind(directory(), &recipe("type forward"), upstream_port).await,
+            Forwarder::coredns(directory(), &recipe("forward . ")).await,
         ];
         all.into_iter().flatten().collect()
     }
 
-    async fn dnsmasq(folder: TempDir, recipe: &str) -> Option<Forwarder> {
+    async fn dnsmasq(directory: TempDir, recipe: &str) -> Option<Forwarder> {
         let (program, address) = (installed("dnsmasq")?, free_address());
         let port = address.port();
         let own =
             format!("port={port}\nlisten-address=127.0.0.1\nbind-interfaces\nno-resolv\nno-hosts");
-        let file = configure(folder.path(), &format!("{own}\n{recipe}\n"));
+        let file = configure(directory.path(), &format!("{own}\n{recipe}\n"));
         let process = Process::start(program, &["--no-daemon", "-C", &file]);
-        Some(Forwarder::listening("dnsmasq", address, process, folder).await)
+        Some(Forwarder::listening("dnsmasq", address, process, directory).await)
     }
 
-    async fn bind(folder: TempDir, recipe: &str, upstream_port: u16) -> Option<Forwarder> {
+    async fn bind(directory: TempDir, recipe: &str, upstream_port: u16) -> Option<Forwarder> {
         let (program, address) = (installed("named")?, free_address());
-        let (directory, port) = (folder.path().display(), address.port());
+        let (path, port) = (directory.path().display(), address.port());
         // The upstream server is the root too. It signs nothing, so no name is validated.
         let hints = ". 3600 NS root.test.\nroot.test. 3600 A 127.0.0.1\n";
-        fs::write(folder.path().join("hints"), hints).expect("it can be written");
+        fs::write(directory.path().join("hints"), hints).expect("it can be written");
         let configuration = format!(
             r#"options {{
-                directory "{directory}"; pid-file none; session-keyfile none; max-cache-size 16m;
+                directory "{path}"; pid-file none; session-keyfile none; max-cache-size 16m;
                 listen-on port {port} {{ 127.0.0.1; }}; listen-on-v6 {{ none; }};
                 port {upstream_port}; forward only; forwarders {{ 127.0.0.1 port {upstream_port}; }};
                 dnssec-validation auto; validate-except {{ keystead; test; }};
@@ -85,40 +85,40 @@ impl Forwarder {
             zone "." {{ type hint; file "hints"; }};
             {recipe}"#
         );
-        let file = configure(folder.path(), &configuration);
+        let file = configure(directory.path(), &configuration);
         let process = Process::start(program, &["-g", "-4", "-n", "1", "-c", &file]);
         process.logs(" running\n").await;
-        Some(Forwarder::listening("BIND", address, process, folder).await)
+        Some(Forwarder::listening("BIND", address, process, directory).await)
     }
 
-    async fn coredns(folder: TempDir, recipe: &str) -> Option<Forwarder> {
+    async fn coredns(directory: TempDir, recipe: &str) -> Option<Forwarder> {
         let (program, address) = (from_conda("coredns", "1.8.4").await?, free_address());
-        let file = configure(folder.path(), &recipe.replace('{', "{\nbind 127.0.0.1"));
+        let file = configure(directory.path(), &recipe.replace('{', "{\nbind 127.0.0.1"));
         let port = address.port().to_string();
         let process = Process::start(program, &["-conf", &file, "-dns.port", &port]);
         process.logs("CoreDNS-").await;
-        Some(Forwarder::listening("CoreDNS", address, process, folder).await)
+        Some(Forwarder::listening("CoreDNS", address, process, directory).await)
     }
 
     async fn listening(
         name: &'static str,
         address: SocketAddr,
         mut process: Process,
-        folder: TempDir,
+        directory: TempDir,
     ) -> Forwarder {
         process.listens(address).await;
         Forwarder {
             name,
             address,
             process,
-            folder,
+            directory,
         }
     }
 }
 
 /// Writes a configuration file, and returns its path.
-pub fn configure(folder: &Path, text: &str) -> String {
-    let file = folder.join("configuration");
+pub fn configure(directory: &Path, text: &str) -> String {
+    let file = directory.join("configuration");
     fs::write(&file, text).expect("it can be written");
     file.display().to_string()
 }

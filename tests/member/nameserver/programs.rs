@@ -9,8 +9,8 @@ use tokio::task::spawn_blocking;
 /// Finds a program, or reports a skip.
 pub fn installed(name: &str) -> Option<PathBuf> {
     let path = env::var_os("PATH").unwrap_or_default();
-    let folders = env::split_paths(&path).chain(["/usr/sbin".into()]);
-    let found = folders.map(|it| it.join(name)).find(|it| it.exists());
+    let directories = env::split_paths(&path).chain(["/usr/sbin".into()]);
+    let found = directories.map(|it| it.join(name)).find(|it| it.exists());
     if found.is_none() {
         skip(&format!("{name} is not installed"));
     }

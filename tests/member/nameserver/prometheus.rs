@@ -72,14 +72,14 @@ async fn prometheus_finds_a_target_and_scrapes_it() {
         let revision = add(&client(server), "dns", &target, json!({"zone": "a"})).await;
         nameserver.reaches(revision).await;
 
-        let folder = tempfile::tempdir().expect("a temporary directory");
-        let (file, web) = (folder.path().join("prometheus.yml"), free_address());
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let (file, web) = (directory.path().join("prometheus.yml"), free_address());
         let recipe = recipe("scrape_configs").replace("127.0.0.1:8601", &target);
         let configuration = format!("global: {{scrape_interval: 1s}}\n{recipe}");
         fs::write(&file, configuration).expect("it can be written");
         let arguments = [
             format!("--config.file={}", file.display()),
-            format!("--storage.tsdb.path={}/data", folder.path().display()),
+            format!("--storage.tsdb.path={}/data", directory.path().display()),
             format!("--web.listen-address={web}"),
         ];
         let mut prometheus = Process::start(&program, &arguments.each_ref().map(String::as_str));

@@ -24,7 +24,7 @@ pub struct Fronts {
     processes: Vec<Process>,
     nginxes: Vec<Process>,
     forwarders: Vec<Forwarder>,
-    folder: TempDir,
+    directory: TempDir,
 }
 
 impl Fronts {
@@ -36,7 +36,7 @@ impl Fronts {
             processes: Vec::new(),
             nginxes: Vec::new(),
             forwarders: Vec::new(),
-            folder: tempfile::tempdir().expect("a temporary directory"),
+            directory: tempfile::tempdir().expect("a temporary directory"),
         };
         let with_dns = |text| {
             let recipe = recipe(text).replace("127.0.0.1:8600", &nameserver.dns.to_string());
@@ -53,10 +53,10 @@ impl Fronts {
                 ("nginx-srv", "service=_api"),
                 ("nginx-variable", "set $api"),
             ] {
-                let (folder, address) = fronts.place(name);
+                let (directory, address) = fronts.place(name);
                 let recipe = listening_on(&with_dns(text), address);
-                fs::write(folder.join("api.conf"), recipe).expect("it can be written");
-                fronts.nginx(&program, &folder, address).await;
+                fs::write(directory.join("api.conf"), recipe).expect("it can be written");
+                fronts.nginx(&program, &directory, address).await;
             }
             fronts.nginx_with_template(&program, server).await;
         }
@@ -106,24 +106,24 @@ impl Fronts {
         .await;
     }
 
-    /// A folder and an address for a new proxy.
+    /// A directory and an address for a new proxy.
     fn place(&mut self, name: &'static str) -> (PathBuf, SocketAddr) {
-        let (folder, address) = (self.folder.path().join(name), free_address());
-        fs::create_dir(&folder).expect("a new folder");
+        let (directory, address) = (self.directory.path().join(name), free_address());
+        fs::create_dir(&directory).expect("a new directory");
         self.entrances.push((name, Entrance::Proxy(address)));
-        (folder, address)
+        (directory, address)
     }
 
     fn start_prometheus(&mut self, program: &Path, nameserver: &Nameserver) {
         let recipe =
             recipe("scrape_configs").replace("127.0.0.1:8601", &nameserver.http.to_string());
-        let (folder, web) = (self.folder.path(), free_address());
+        let (directory, web) = (self.directory.path(), free_address());
         let arguments = [
             format!(
                 "--config.file={}",
-                configure(folder, &recipe.replace("10s", "1s"))
+                configure(directory, &recipe.replace("10s", "1s"))
             ),
-            format!("--storage.tsdb.path={}/data", folder.display()),
+            format!("--storage.tsdb.path={}/data", directory.display()),
             format!("--web.listen-address={web}"),
         ];
         self.processes.push(Process::start(
@@ -134,19 +134,19 @@ impl Fronts {
     }
 
     async fn haproxy(&mut self, program: &Path, recipe: &str) {
-        let (folder, address) = self.place("haproxy");
+        let (directory, address) = self.place("haproxy");
         let frontend = format!("frontend proxy\n bind {address}\n default_backend api\n");
-        let file = configure(&folder, &[DEFAULTS, recipe, &frontend].concat());
+        let file = configure(&directory, &[DEFAULTS, recipe, &frontend].concat());
         let mut haproxy = Process::start(program, &["-f", &file]);
         haproxy.listens(address).await;
         self.processes.push(haproxy);
     }
 
-    /// Starts nginx with the folder's `api.conf`.
-    async fn nginx(&mut self, program: &Path, folder: &Path, address: SocketAddr) {
+    /// Starts nginx with the directory's `api.conf`.
+    async fn nginx(&mut self, program: &Path, directory: &Path, address: SocketAddr) {
         let mut nginx = Process::start(
             program,
-            &["-e", "stderr", "-c", &nginx_configuration(folder)],
+            &["-e", "stderr", "-c", &nginx_configuration(directory)],
         );
         nginx.listens(address).await;
         self.nginxes.push(nginx);
@@ -154,8 +154,8 @@ impl Fronts {
 
     /// The template's command starts first, so its first reloads fail, as they may when a host boots.
     async fn nginx_with_template(&mut self, program: &Path, server: &Server) {
-        let (folder, address) = self.place("nginx-template");
-        let (nginx, configuration) = (program.to_string_lossy(), nginx_configuration(&folder));
+        let (directory, address) = self.place("nginx-template");
+        let (nginx, configuration) = (program.to_string_lossy(), nginx_configuration(&directory));
         let reload = [
             "--",
             &nginx,
@@ -167,17 +167,22 @@ impl Fronts {
             "reload",
         ];
         let template = listening_on(recipe("| nginx"), address);
-        self.template(server, &template, &folder.join("api.conf"), &reload)
+        self.template(server, &template, &directory.join("api.conf"), &reload)
             .await;
-        self.nginx(program, &folder, address).await;
+        self.nginx(program, &directory, address).await;
     }
 
     async fn traefik(&mut self, program: &Path, server: &Server) {
-        let (folder, address) = self.place("traefik-template");
-        self.template(server, recipe("loadBalancer"), &folder.join("api.yml"), &[])
-            .await;
+        let (directory, address) = self.place("traefik-template");
+        self.template(
+            server,
+            recipe("loadBalancer"),
+            &directory.join("api.yml"),
+            &[],
+        )
+        .await;
         let arguments = [
-            &format!("--providers.file.directory={}", folder.display()),
+            &format!("--providers.file.directory={}", directory.display()),
             &format!("--entrypoints.web.address={address}"),
             "--providers.providersThrottleDuration=100ms",
             "--global.checknewversion=false",
@@ -218,8 +223,8 @@ fn listening_on(recipe: &str, address: SocketAddr) -> String {
     recipe.replace("listen 8000", &format!("listen {address}"))
 }
 
-fn nginx_configuration(folder: &Path) -> String {
-    let at = folder.display();
+fn nginx_configuration(directory: &Path) -> String {
+    let at = directory.display();
     let kinds = ["client_body", "proxy", "fastcgi", "scgi", "uwsgi"];
     let paths = kinds
         .map(|kind| format!("{kind}_temp_path {at}/{kind};"))
@@ -229,5 +234,5 @@ fn nginx_configuration(folder: &Path) -> String {
     let text = format!(
         "user root root; daemon off; pid {at}/pid; error_log stderr; events {{}} http {{ {http} }}"
     );
-    configure(folder, &text)
+    configure(directory, &text)
 }

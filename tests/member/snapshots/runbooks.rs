@@ -1,4 +1,4 @@
-//! What etcd's runbooks do with the folder `member/`: they remove it, and replace it by one that etcdutl has restored.
+//! What etcd's runbooks do with the directory `member/`: they remove it, and replace it by one that etcdutl has restored.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,19 +19,19 @@ async fn with_snapshot() -> (Session, PathBuf) {
     (s, file)
 }
 
-fn member_folder(server: &Server) -> PathBuf {
+fn member_directory(server: &Server) -> PathBuf {
     Path::new(server.flag("--data-dir")).join("member")
 }
 
-/// Restores the member in another directory, and returns the folder `member/` there.
+/// Restores the member in another directory, and returns the directory `member/` there.
 fn restore_elsewhere(program: &Path, server: &mut Server, file: &Path, more: &[&str]) -> PathBuf {
     let own = server.flag("--data-dir").to_owned();
     server.set_flag("--data-dir", &format!("{own}.restored"));
     let restored = restore(program, server, file, more);
     assert!(restored.status.success(), "{restored:?}");
-    let folder = member_folder(server);
+    let directory = member_directory(server);
     server.set_flag("--data-dir", &own);
-    folder
+    directory
 }
 
 async fn value_after_start(s: &mut Session) -> Option<bytes::Bytes> {
@@ -41,19 +41,19 @@ async fn value_after_start(s: &mut Session) -> Option<bytes::Bytes> {
 }
 
 #[tokio::test]
-async fn removing_the_folder_member_wipes_the_member() {
+async fn removing_the_directory_member_wipes_the_member() {
     let (mut s, _) = with_snapshot().await;
-    fs::remove_dir_all(member_folder(s.server())).expect("the folder exists");
+    fs::remove_dir_all(member_directory(s.server())).expect("the directory exists");
     assert_eq!(value_after_start(&mut s).await, None);
 }
 
 #[tokio::test]
-async fn a_restored_folder_member_that_is_moved_in_is_served() {
+async fn a_restored_directory_member_that_is_moved_in_is_served() {
     for program in [Some(keystead()), oracle("etcdutl")].into_iter().flatten() {
         let (mut s, file) = with_snapshot().await;
         let restored = restore_elsewhere(&program, s.server(), &file, &[]);
-        let member = member_folder(s.server());
-        fs::remove_dir_all(&member).expect("the folder exists");
+        let member = member_directory(s.server());
+        fs::remove_dir_all(&member).expect("the directory exists");
         fs::rename(restored, &member).expect("moved");
         assert_eq!(value_after_start(&mut s).await.expect("the key"), "saved");
         assert!(!member.join("snap").exists(), "etcd's files are gone");
@@ -84,7 +84,7 @@ async fn files_of_etcdutl_that_are_copied_beside_the_members_are_refused() {
     };
     let (mut s, file) = with_snapshot().await;
     let restored = restore_elsewhere(&etcdutl, s.server(), &file, &[]);
-    let snap = member_folder(s.server()).join("snap");
+    let snap = member_directory(s.server()).join("snap");
     fs::rename(restored.join("snap"), &snap).expect("moved");
     let ended = s.server().try_restart().await;
     assert_eq!(ended.expect_err("the start is refused").code(), Some(1));

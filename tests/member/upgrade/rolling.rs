@@ -92,7 +92,7 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     );
 }
 
-/// The step that docs/upgrading.md asks for before a release that does not know the folder `member/`.
+/// The step that docs/upgrading.md asks for before a release that does not know the directory `member/`.
 fn move_files_up(server: &Server) {
     let mut command = Command::new("sh");
     command.args(["-c", "mv -n member/* ."]);

@@ -14,7 +14,7 @@ const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
 const RELOAD_FAILED: &str = "keystead_certificate_reload_failed";
 
-const RENEW: &str = "keystead cert renew FOLDER   # the directory created by keystead init";
+const RENEW: &str = "keystead cert renew DIRECTORY   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
 const ENDED: [&str; 2] = ["has expired on", "certificate as expired"];
 

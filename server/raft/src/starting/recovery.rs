@@ -63,7 +63,7 @@ pub enum RecoveryError {
     #[error(
         "the member at {url} may be running, and its state cannot be checked: {reason}. It may have a quorum or newer \
          writes. If the members use TLS, pass --config-file, and renew expired certificates with `keystead cert renew \
-         FOLDER`. If that member is to be dropped, stop whatever listens at its address"
+         DIRECTORY`. If that member is to be dropped, stop whatever listens at its address"
     )]
     Unchecked {
         /// The peer URL.

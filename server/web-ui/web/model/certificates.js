@@ -32,7 +32,7 @@ export function* certificates({ members }, nowSecs) {
       tone: hasExpired ? "bad" : "warning",
       sentence: `The certificate ${first.subject} on ${first.member} ${hasExpired ? `expired ${time} ago` : `expires in ${time}`}.`,
       advice: `Renew ${first.file}: new connections cannot use an expired certificate.${more}`,
-      commands: ["keystead cert renew FOLDER   # the directory created by keystead init"],
+      commands: ["keystead cert renew DIRECTORY   # the directory created by keystead init"],
     };
   }
   for (const { name, metrics } of members) {

@@ -51,7 +51,7 @@ function decodeUsage(usage) {
   const historyBytes = Number(usage.history_bytes ?? 0);
   return {
     path: atob(usage.path ?? ""),
-    isFolder: usage.is_folder ?? false,
+    isDirectory: usage.is_folder ?? false,
     keys: Number(usage.keys ?? 0),
     versions: Number(usage.versions ?? 0),
     bytes: Number(usage.current_bytes ?? 0) + historyBytes,

@@ -1,4 +1,4 @@
-// The keys as a tree, whose folders are the prefixes that end with a slash. Listing a folder jumps over each subfolder,
+// The keys as a tree, whose directories are the prefixes that end with a slash. Listing a directory jumps over each subdirectory,
 // so its cost depends on the children that are shown and not on the keys below them.
 
 import { countKeys } from "../api/kv.js";
@@ -10,47 +10,47 @@ import { watch } from "../api/watch.js";
 /** @import { Range } from "../api/ranges.js" */
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
-/** @typedef {{ path: Bytes, isFolder: boolean, keys?: number }} Child */
-/** @typedef {{ children: Child[], rest: "none" | "loading" | "more", revision: bigint }} Folder */
+/** @typedef {{ path: Bytes, isDirectory: boolean, keys?: number }} Child */
+/** @typedef {{ children: Child[], rest: "none" | "loading" | "more", revision: bigint }} Directory */
 
-/** The keys of a page: few while each page ends inside the subfolder in which it began, and otherwise many. */
+/** The keys of a page: few while each page ends inside the subdirectory in which it began, and otherwise many. */
 const PAGE_KEYS = { few: 8, many: 256 };
 
-/** A key may have any number of slashes. Only this many lead to it as folders. */
+/** A key may have any number of slashes. Only this many lead to it as directories. */
 const MAX_LEVELS = 24;
 
 /**
- * The child of a folder that is or contains `key`. A leading slash belongs to the first name, as in `/registry/`.
+ * The child of a directory that is or contains `key`. A leading slash belongs to the first name, as in `/registry/`.
  * @param {Bytes} prefix
  * @param {Bytes} key
  * @returns {Child}
  */
 export function childOf(prefix, key) {
   const slash = key.indexOf("/", Math.max(1, prefix.length));
-  return slash < 0 ? { path: key, isFolder: false } : { path: key.slice(0, slash + 1), isFolder: true };
+  return slash < 0 ? { path: key, isDirectory: false } : { path: key.slice(0, slash + 1), isDirectory: true };
 }
 
 /**
- * The folders on the way to a key or a prefix, from the top.
+ * The directories on the way to a key or a prefix, from the top.
  * @param {Bytes} path
  */
-export function foldersOf(path) {
-  const folders = [];
+export function directoriesOf(path) {
+  const directories = [];
   let child = childOf("", path);
-  while (child.isFolder && folders.length < MAX_LEVELS) {
-    folders.push(child.path);
+  while (child.isDirectory && directories.length < MAX_LEVELS) {
+    directories.push(child.path);
     child = childOf(child.path, path);
   }
-  return folders;
+  return directories;
 }
 
 /**
  * @param {Range[]} readable
  * @param {Bytes} prefix
  * @param {() => number} wanted How many children to list.
- * @returns {Source<Folder>}
+ * @returns {Source<Directory>}
  */
-export function folderSource(readable, prefix, wanted) {
+export function directorySource(readable, prefix, wanted) {
   const ranges = within(readable, prefixRange(prefix));
   return {
     async load({ signal, previous, publish }) {
@@ -66,7 +66,7 @@ export function folderSource(readable, prefix, wanted) {
           if (child.path !== found.at(-1)?.path) found.push(child);
         }
         const last = found.at(-1);
-        if (last?.isFolder) pager.skip(last.path);
+        if (last?.isDirectory) pager.skip(last.path);
         pageKeys = found.length - before > 1 ? PAGE_KEYS.many : PAGE_KEYS.few;
         if (!previous) publish({ children: found.slice(0, most), rest: "loading", revision: pager.revision });
       }
@@ -83,11 +83,11 @@ export function folderSource(readable, prefix, wanted) {
  * @param {AbortSignal} signal
  */
 async function withCounts(readable, children, signal) {
-  const parts = children.map(({ path, isFolder }) => (isFolder ? within(readable, prefixRange(path)) : []));
+  const parts = children.map(({ path, isDirectory }) => (isDirectory ? within(readable, prefixRange(path)) : []));
   const { counts } = await countKeys(parts.flat(), signal);
   return children.map((child, index) => {
     const own = counts.splice(0, parts[index]?.length ?? 0);
-    return child.isFolder ? { ...child, keys: own.reduce((sum, count) => sum + count, 0) } : child;
+    return child.isDirectory ? { ...child, keys: own.reduce((sum, count) => sum + count, 0) } : child;
   });
 }
 

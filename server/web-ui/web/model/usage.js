@@ -9,7 +9,7 @@ import { childOf } from "./tree.js";
 /** @import { Range } from "../api/ranges.js" */
 /** @import { Source } from "../dom/live.js" */
 /** @import { Bytes } from "../formats/bytes.js" */
-/** @typedef {{ path: Bytes, isFolder: boolean, keys: number, bytes: number }} Share */
+/** @typedef {{ path: Bytes, isDirectory: boolean, keys: number, bytes: number }} Share */
 
 /** Only the largest children are remembered. */
 const KEPT_CHILDREN = 20;

@@ -82,7 +82,7 @@ function keysOf({ start, end }) {
   if (start === "" && end === END) return "all keys";
   if (end === keyRange(start).end) return ["the key ", keyLink(start)];
   if (end === prefixRange(start).end) {
-    return ["the prefix ", h("a.name", { href: childHref({ path: start, isFolder: true }) }, printable(start))];
+    return ["the prefix ", h("a.name", { href: childHref({ path: start, isDirectory: true }) }, printable(start))];
   }
   return ["from ", h("code", printable(start)), end !== END && [" to before ", h("code", printable(end))]];
 }

@@ -13,7 +13,7 @@ const PATHS = {
   lease: `${CIRCLE}M12 7v5l3 2`,
   user: "M8 8a4 4 0 1 0 8 0 4 4 0 1 0-8 0M4 21a8 7 0 0 1 16 0",
   top: "M4 6h16M4 12h10M4 18h5",
-  folder: "M3 6h6l2 2h10v11H3z",
+  directory: "M3 6h6l2 2h10v11H3z",
   file: "M6 3h8l4 4v14H6zM14 3v4h4",
   chevron: "m9 6 6 6-6 6",
   search: "M4 11a7 7 0 1 0 14 0 7 7 0 1 0-14 0M16 16l5 5",

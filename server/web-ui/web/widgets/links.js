@@ -18,9 +18,9 @@ export function keyLink(key, text = printable(key)) {
   return h("a.name", { href: href("keys", { key: printable(key) }) }, text);
 }
 
-/** @param {{ path: Bytes, isFolder: boolean }} child */
-export function childHref({ path, isFolder }) {
-  return href("keys", { [isFolder ? "prefix" : "key"]: printable(path) });
+/** @param {{ path: Bytes, isDirectory: boolean }} child */
+export function childHref({ path, isDirectory }) {
+  return href("keys", { [isDirectory ? "prefix" : "key"]: printable(path) });
 }
 
 /** @param {bigint} lease */

@@ -72,8 +72,12 @@ export function spaceReport(prefix, { isDone, total, children, measuredMs, usedB
 /**
  * A link to a key, or to a prefix if it ends with a slash.
  * @param {Bytes} path
- * @param {Bytes} folder Its beginning, which the text leaves out.
+ * @param {Bytes} directory Its beginning, which the text leaves out.
  */
-export function pathLink(path, folder = "") {
-  return h("a.name", { href: childHref({ path, isFolder: path.endsWith("/") }) }, printable(path.slice(folder.length)));
+export function pathLink(path, directory = "") {
+  return h(
+    "a.name",
+    { href: childHref({ path, isDirectory: path.endsWith("/") }) },
+    printable(path.slice(directory.length)),
+  );
 }

@@ -177,8 +177,8 @@ impl State {
         let objects = self.objects.iter().filter(|(key, _)| key.as_str() > after);
         let rows = objects.filter_map(|(key, bytes)| {
             Some(match key.strip_prefix(prefix)?.split_once('/') {
-                Some((folder, _)) if parameter("delimiter=").is_some() => {
-                    format!("<CommonPrefixes><Prefix>{prefix}{folder}/</Prefix></CommonPrefixes>")
+                Some((directory, _)) if parameter("delimiter=").is_some() => {
+                    format!("<CommonPrefixes><Prefix>{prefix}{directory}/</Prefix></CommonPrefixes>")
                 }
                 _ => format!(
                     "<Contents><Key>{key}</Key><Size>{}</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",

@@ -9,8 +9,8 @@ use super::{Place, assert_says};
 
 /// A place whose commands read their wall clock through libfaketime.
 fn place_with_clock() -> Option<Place> {
-    let folders = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
-    let mut libraries = folders.map(|it| it.path().join("faketime/libfaketimeMT.so.1"));
+    let directories = fs::read_dir("/usr/lib").into_iter().flatten().flatten();
+    let mut libraries = directories.map(|it| it.path().join("faketime/libfaketimeMT.so.1"));
     let Some(library) = libraries.find(|it| it.exists()) else {
         skip("libfaketime is not installed");
         return None;

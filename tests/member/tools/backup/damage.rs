@@ -61,7 +61,10 @@ async fn a_missing_or_damaged_object_is_reported() {
         assert_eq!(newest.is_ok(), restorable == Some(4), "{newest:?}");
         // The name of a missing head is not known.
         let is_lost_head = file == &head && !file.exists();
-        let named = file.ancestors().nth(is_lost_head.into()).expect("a folder");
+        let named = file
+            .ancestors()
+            .nth(is_lost_head.into())
+            .expect("a directory");
         for text in [errors(&verified), newest.unwrap_or_else(|error| error)] {
             assert_says(&text, &name(&place, named));
             assert_says(&text, verdict);

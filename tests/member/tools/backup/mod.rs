@@ -235,7 +235,7 @@ fn errors(output: &Output) -> String {
 }
 
 fn files_below(dir: &Path) -> Vec<PathBuf> {
-    // The retention may remove a folder meanwhile.
+    // The retention may remove a directory meanwhile.
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let paths = entries.map(|entry| entry.path());
     let files = |path: PathBuf| match path.is_dir() {

@@ -30,7 +30,10 @@ pub(super) struct Consumer {
 impl Consumer {
     /// Begins with a snapshot of a source that has no data yet.
     pub(super) async fn of(client: Client) -> Self {
-        let (source, dir) = (Source::new(client), tempfile::tempdir().expect("a folder"));
+        let (source, dir) = (
+            Source::new(client),
+            tempfile::tempdir().expect("a directory"),
+        );
         let file = dir.path().join("snapshot");
         let taken = eventually("a snapshot", async || source.snapshot(&file).await.ok());
         let (snapshot, feed) = taken.await;

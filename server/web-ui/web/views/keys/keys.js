@@ -2,7 +2,7 @@
 
 import { h } from "../../dom/element.js";
 import { bytesParameter, route } from "../../dom/route.js";
-import { foldersOf } from "../../model/tree.js";
+import { directoriesOf } from "../../model/tree.js";
 import { changeButton } from "../../widgets/changes.js";
 import { heading, searchField } from "../../widgets/controls.js";
 import { icon } from "../../widgets/icon.js";
@@ -18,7 +18,7 @@ import { tree } from "./tree.js";
 export function keysView({ readable, isLimited }) {
   const [key, prefix] = [bytesParameter("key"), bytesParameter("prefix")];
   const text = route().query["q"];
-  const create = () => openEditor(key ? (foldersOf(key).at(-1) ?? "") : prefix, undefined);
+  const create = () => openEditor(key ? (directoriesOf(key).at(-1) ?? "") : prefix, undefined);
   const summary = isLimited ? "The keys that this user may read." : "Values, their history, and what takes the space.";
   return [
     heading("Keys", summary, changeButton([icon("plus"), "New key"], create)),
@@ -28,7 +28,7 @@ export function keysView({ readable, isLimited }) {
         "section.card.finder",
         { "aria-label": "Find a key" },
         searchField("q", "Search keys"),
-        text ? searchResults(readable, text, key) : tree(readable, { path: key || prefix, isFolder: !key }),
+        text ? searchResults(readable, text, key) : tree(readable, { path: key || prefix, isDirectory: !key }),
       ),
       key ? keyPanel(key) : prefixPanel(readable, prefix, isLimited),
     ),

@@ -1,10 +1,10 @@
-// The tree of keys. Each open folder is loaded and watched by itself. The arrow keys work as in a file manager.
+// The tree of keys. Each open directory is loaded and watched by itself. The arrow keys work as in a file manager.
 
 import { h } from "../../dom/element.js";
 import { follow } from "../../dom/live.js";
 import { printable } from "../../formats/bytes.js";
 import { count, number } from "../../formats/units.js";
-import { folderSource, foldersOf } from "../../model/tree.js";
+import { directorySource, directoriesOf } from "../../model/tree.js";
 import { icon } from "../../widgets/icon.js";
 import { childHref } from "../../widgets/links.js";
 import { loaded } from "../../widgets/notice.js";
@@ -14,21 +14,21 @@ import { loaded } from "../../widgets/notice.js";
 /** @import { Bytes } from "../../formats/bytes.js" */
 /** @import { Child } from "../../model/tree.js" */
 
-/** A folder shows this many more children at a time, up to the most. */
+/** A directory shows this many more children at a time, up to the most. */
 const CHILDREN = { step: 100, most: 2000 };
 
-/** Opening more folders closes the one that was opened first, which bounds the watches and the rows. */
-const MAX_OPEN_FOLDERS = 32;
+/** Opening more directories closes the one that was opened first, which bounds the watches and the rows. */
+const MAX_OPEN_DIRECTORIES = 32;
 
 /**
- * The open folders, with how many children each shows.
+ * The open directories, with how many children each shows.
  * @type {Map<Bytes, number>}
  */
 const opened = new Map();
 let topChildren = CHILDREN.step;
 
 /**
- * The selection whose folders were last opened.
+ * The selection whose directories were last opened.
  * @type {Bytes | undefined}
  */
 let revealed;
@@ -38,7 +38,7 @@ let revealed;
  * @param {Child} selected
  */
 export function tree(readable, selected) {
-  if (revealed !== selected.path) foldersOf(selected.path).forEach(open);
+  if (revealed !== selected.path) directoriesOf(selected.path).forEach(open);
   revealed = selected.path;
   return h(
     "div.tree",
@@ -47,12 +47,12 @@ export function tree(readable, selected) {
   );
 }
 
-/** @param {Bytes} folder */
-function open(folder) {
-  const shown = opened.get(folder) ?? CHILDREN.step;
-  opened.delete(folder);
-  opened.set(folder, shown);
-  for (const oldest of [...opened.keys()].slice(0, -MAX_OPEN_FOLDERS)) opened.delete(oldest);
+/** @param {Bytes} directory */
+function open(directory) {
+  const shown = opened.get(directory) ?? CHILDREN.step;
+  opened.delete(directory);
+  opened.set(directory, shown);
+  for (const oldest of [...opened.keys()].slice(0, -MAX_OPEN_DIRECTORIES)) opened.delete(oldest);
 }
 
 /**
@@ -64,7 +64,7 @@ function open(folder) {
  */
 function rows(readable, prefix, level, selected) {
   const wanted = () => opened.get(prefix) ?? topChildren;
-  const live = follow(`folder ${prefix}`, folderSource(readable, prefix, wanted));
+  const live = follow(`directory ${prefix}`, directorySource(readable, prefix, wanted));
   const place = { role: "treeitem", "aria-level": level, "--level": level, tabindex: -1 };
   const showMore = () => {
     if (prefix) opened.set(prefix, wanted() + CHILDREN.step);
@@ -74,7 +74,7 @@ function rows(readable, prefix, level, selected) {
   return loaded(live, ({ children, rest }) => [
     children.map((child) => [
       row(child, prefix, place, selected),
-      child.isFolder && opened.has(child.path) && rows(readable, child.path, level + 1, selected),
+      child.isDirectory && opened.has(child.path) && rows(readable, child.path, level + 1, selected),
     ]),
     rest === "loading" && h("p.loading", "Loading…"),
     rest === "none" && children.length === 0 && h("p.footnote", "No keys"),
@@ -92,8 +92,8 @@ function rows(readable, prefix, level, selected) {
  * @param {Child} selected
  */
 function row(child, prefix, place, selected) {
-  const { path, isFolder, keys } = child;
-  const isSelected = path === selected.path && isFolder === selected.isFolder;
+  const { path, isDirectory, keys } = child;
+  const isSelected = path === selected.path && isDirectory === selected.isDirectory;
   const isOpen = opened.has(path);
   const toggle = () => (isOpen ? opened.delete(path) : open(path));
   const ontwist = (/** @type {Event} */ event) => {
@@ -106,18 +106,18 @@ function row(child, prefix, place, selected) {
     "a.row",
     {
       ...place,
-      key: `${isFolder} ${path}`,
+      key: `${isDirectory} ${path}`,
       href: childHref(child),
       title: printable(path),
       "aria-label": name,
       "aria-description": keys !== undefined && count(keys, "key"),
       "aria-selected": String(isSelected),
-      "aria-expanded": isFolder && String(isOpen),
-      onclick: isFolder && isSelected && toggle,
+      "aria-expanded": isDirectory && String(isOpen),
+      onclick: isDirectory && isSelected && toggle,
       mounted: (element) => isSelected && scrollTo(element),
     },
-    h("span.twisty", { onclick: isFolder && ontwist }, isFolder && icon("chevron")),
-    icon(isFolder ? "folder" : "file"),
+    h("span.twisty", { onclick: isDirectory && ontwist }, isDirectory && icon("chevron")),
+    icon(isDirectory ? "directory" : "file"),
     h("span.label", name),
     keys !== undefined && h("span.amount", number(keys)),
   );

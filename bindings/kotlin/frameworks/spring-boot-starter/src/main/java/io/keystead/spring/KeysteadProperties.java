@@ -98,7 +98,7 @@ public record KeysteadProperties(
 
     /** Spring sets the profile from the variable too. A client that reads the environment finds that one, and lets ETCDCTL_* override it. */
     Optional<Path> profileOption(String variable) {
-        return given(profile).filter(folder -> !(endpoints.isEmpty() && folder.equals(variable))).map(Path::of);
+        return given(profile).filter(directory -> !(endpoints.isEmpty() && directory.equals(variable))).map(Path::of);
     }
 
     /** A placeholder such as <code>${USER:}</code> can only give an empty text for a missing value. */

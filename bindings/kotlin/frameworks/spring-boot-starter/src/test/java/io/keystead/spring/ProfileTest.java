@@ -65,10 +65,10 @@ class ProfileTest {
     }
 
     @Test
-    void an_application_with_a_wrong_profile_does_not_start(@TempDir Path folder) {
-        var failure = assertThrows(RuntimeException.class, () -> Applications.of("keystead.profile=" + folder).run());
+    void an_application_with_a_wrong_profile_does_not_start(@TempDir Path directory) {
+        var failure = assertThrows(RuntimeException.class, () -> Applications.of("keystead.profile=" + directory).run());
         var cause = NestedExceptionUtils.getMostSpecificCause(failure).getMessage();
-        assertTrue(cause.contains("cannot use the profile " + folder), cause);
+        assertTrue(cause.contains("cannot use the profile " + directory), cause);
     }
 
     @Test
