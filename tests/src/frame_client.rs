@@ -66,10 +66,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FrameClient<S> {
         ]
         .concat();
         let frames = block.len().div_ceil(FRAME_BYTES);
-        for (index, piece) in block.chunks(FRAME_BYTES).enumerate() {
+        for (index, chunk) in block.chunks(FRAME_BYTES).enumerate() {
             let kind = if index == 0 { HEADERS } else { CONTINUATION };
             let flags = if index + 1 == frames { END_HEADERS } else { 0 };
-            self.queue(kind, flags, piece);
+            self.queue(kind, flags, chunk);
         }
         self.queue(DATA, END_STREAM, RANGE);
         let answered = timeout(TIMEOUT, self.exchange()).await;

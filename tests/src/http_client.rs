@@ -106,10 +106,10 @@ impl HttpAnswer {
         self.0.headers()
     }
 
-    /// The next piece of a streamed body; `None` at its end.
-    pub async fn piece(&mut self) -> Option<String> {
+    /// The next chunk of a streamed body; `None` at its end.
+    pub async fn chunk(&mut self) -> Option<String> {
         let frame = timeout(TIMEOUT, self.0.frame()).await;
-        let frame = frame.expect("a piece in time")?.expect("a whole body");
+        let frame = frame.expect("a chunk in time")?.expect("a whole body");
         let data = frame.into_data().expect("no trailers");
         Some(String::from_utf8(data.into()).expect("text"))
     }

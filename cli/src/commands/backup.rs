@@ -242,9 +242,9 @@ async fn verify(from: &Source, printer: Printer, scratch: &Path) -> Result<()> {
     printer.print(&Response::Backup(listing))?;
     if listing.problems.is_empty() {
         let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
-        let pieces = verified.pieces;
+        let chunks = verified.chunks;
         anstream::eprintln!(
-            "The backup is intact. Snapshots checked: {snapshots}, pieces replayed: {pieces}"
+            "The backup is intact. Snapshots checked: {snapshots}, pieces replayed: {chunks}"
         );
         return Ok(());
     }

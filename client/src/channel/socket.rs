@@ -142,8 +142,8 @@ mod tests {
             .map(|byte| byte as u8)
             .collect();
         let writing = async {
-            for piece in sent.chunks(70_001) {
-                socket.write_all(piece).await.expect("taken");
+            for part in sent.chunks(70_001) {
+                socket.write_all(part).await.expect("taken");
                 assert!(socket.buffered.len() <= MAX_BUFFERED_BYTES);
             }
             socket

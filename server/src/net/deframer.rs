@@ -150,12 +150,12 @@ mod tests {
         [&[0u8][..], &length.to_be_bytes(), payload].concat()
     }
 
-    /// Pushes `body` in pieces of `step` bytes and returns the messages.
+    /// Pushes `body` in chunks of `step` bytes and returns the messages.
     fn messages(body: &[u8], step: usize) -> Vec<Vec<u8>> {
         let mut deframer = Deframer::new(100, false);
         let mut out = Vec::new();
-        for piece in body.chunks(step) {
-            deframer.push(Bytes::copy_from_slice(piece));
+        for chunk in body.chunks(step) {
+            deframer.push(Bytes::copy_from_slice(chunk));
             while let Some(message) = deframer.next().expect("the body is well formed") {
                 out.push(message.to_vec());
             }

@@ -56,7 +56,7 @@ pub struct Http2Body {
 pub enum ResponseBody {
     /// The whole body. Empty once it is sent.
     Whole(Bytes),
-    /// Pieces that are sent as soon as they are ready.
+    /// Chunks that are sent as soon as they are ready.
     Stream(Pin<Box<dyn Stream<Item = Bytes>>>),
     /// No body: the connection becomes a WebSocket. The status must be 101.
     WebSocket(WebSocketCall),
@@ -66,7 +66,7 @@ pub enum ResponseBody {
 pub struct WebSocketCall {
     /// The largest message that the client may send.
     pub max_message_bytes: usize,
-    /// Takes the client's messages and returns the response. Each of its pieces must be one line of text.
+    /// Takes the client's messages and returns the response. Each of its chunks must be one line of text.
     pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 
@@ -79,19 +79,19 @@ impl Http2Body {
         }
     }
 
-    fn poll_piece(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, h2::Error>> {
+    fn poll_chunk(&mut self, cx: &mut Context<'_>) -> Poll<Result<Option<Bytes>, h2::Error>> {
         if let Some(windows) = self
             .windows
             .take_if(|it| it.is_nearly_used(self.read_bytes))
         {
             windows.open(&self.stream);
         }
-        let piece = ready!(self.stream.poll_data(cx)).transpose()?;
-        if let Some(piece) = &piece {
-            self.read_bytes = self.read_bytes.saturating_add(piece.len());
-            self.stream.flow_control().release_capacity(piece.len())?;
+        let chunk = ready!(self.stream.poll_data(cx)).transpose()?;
+        if let Some(chunk) = &chunk {
+            self.read_bytes = self.read_bytes.saturating_add(chunk.len());
+            self.stream.flow_control().release_capacity(chunk.len())?;
         }
-        Poll::Ready(Ok(piece))
+        Poll::Ready(Ok(chunk))
     }
 }
 
@@ -110,7 +110,7 @@ impl Body for RequestBody {
                 Poll::Ready(frame.map(|frame| Ok(frame?)))
             }
             Self::Http2(body) => {
-                Poll::Ready(ready!(body.poll_piece(cx))?.map(|it| Ok(Frame::data(it))))
+                Poll::Ready(ready!(body.poll_chunk(cx))?.map(|it| Ok(Frame::data(it))))
             }
             Self::WebSocket(lines) => lines
                 .poll_recv(cx)
@@ -143,10 +143,10 @@ impl Body for ResponseBody {
             Self::Whole(bytes) if bytes.is_empty() => Poll::Ready(None),
             Self::WebSocket(_) => Poll::Ready(None),
             Self::Whole(bytes) => Poll::Ready(Some(Ok(Frame::data(std::mem::take(bytes))))),
-            Self::Stream(pieces) => pieces
+            Self::Stream(chunks) => chunks
                 .as_mut()
                 .poll_next(cx)
-                .map(|piece| piece.map(|piece| Ok(Frame::data(piece)))),
+                .map(|chunk| chunk.map(|chunk| Ok(Frame::data(chunk)))),
         }
     }
 

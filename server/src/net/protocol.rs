@@ -112,15 +112,15 @@ mod tests {
     use super::*;
     use tokio::io::AsyncWriteExt as _;
 
-    /// Sends `pieces` one after the other. Returns the detected protocol and all bytes that a
+    /// Sends `chunks` one after the other. Returns the detected protocol and all bytes that a
     /// reader gets.
-    async fn detected(pieces: &[&[u8]]) -> io::Result<(Protocol, Vec<u8>)> {
-        // The pipe has room for one piece, so each is read before the next is written.
-        let largest = pieces.iter().map(|piece| piece.len()).max().unwrap_or(1);
+    async fn detected(chunks: &[&[u8]]) -> io::Result<(Protocol, Vec<u8>)> {
+        // The pipe has room for one chunk, so each is read before the next is written.
+        let largest = chunks.iter().map(|chunk| chunk.len()).max().unwrap_or(1);
         let (mut client, server) = tokio::io::duplex(largest);
         let write = async {
-            for piece in pieces {
-                client.write_all(piece).await.expect("the server reads");
+            for chunk in chunks {
+                client.write_all(chunk).await.expect("the server reads");
             }
             drop(client);
         };
@@ -136,7 +136,7 @@ mod tests {
     #[tokio::test]
     async fn the_first_bytes_tell_the_protocol_and_readers_get_them_again() {
         let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
-        for (pieces, protocol) in [
+        for (chunks, protocol) in [
             (&[&preface[..]][..], Protocol::Http2),
             (&[b"P", b"R", b"I", b" ", b"* HTTP/2.0"], Protocol::Http2),
             (&[b"\x16\x03\x01"], Protocol::Tls),
@@ -144,15 +144,15 @@ mod tests {
             (&[b"P", b"OST / HTTP/1.1\r\n\r\n"], Protocol::Http1),
             (&[b"PR", b"OPFIND / HTTP/1.1\r\n\r\n"], Protocol::Http1),
         ] {
-            let (found, read) = detected(pieces).await.expect("enough was sent");
-            assert_eq!((found, read), (protocol, pieces.concat()), "{pieces:?}");
+            let (found, read) = detected(chunks).await.expect("enough was sent");
+            assert_eq!((found, read), (protocol, chunks.concat()), "{chunks:?}");
         }
     }
 
     #[tokio::test]
     async fn a_client_that_disconnects_too_early_is_an_error() {
-        for pieces in [&[][..], &[&b"PR"[..]]] {
-            let error = detected(pieces).await.expect_err("the protocol is unknown");
+        for chunks in [&[][..], &[&b"PR"[..]]] {
+            let error = detected(chunks).await.expect_err("the protocol is unknown");
             assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
         }
     }

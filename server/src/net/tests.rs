@@ -324,9 +324,9 @@ async fn a_stream_of_many_small_messages_is_echoed_in_order() {
     let body: BytesMut = (0u32..20_000)
         .flat_map(|n| framed(&n.to_be_bytes()))
         .collect();
-    for piece in body.chunks(9) {
+    for chunk in body.chunks(9) {
         stream
-            .send_data(Bytes::copy_from_slice(piece), false)
+            .send_data(Bytes::copy_from_slice(chunk), false)
             .expect("the stream is open");
     }
     stream

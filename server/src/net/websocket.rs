@@ -41,7 +41,7 @@ pub(super) async fn serve(upgraded: Upgraded, call: WebSocketCall) -> Result<(),
     let mut socket =
         Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
     let (requests, lines) = mpsc::channel(1);
-    let answers = once((call.start)(RequestBody::WebSocket(lines))).flat_map(pieces);
+    let answers = once((call.start)(RequestBody::WebSocket(lines))).flat_map(chunks);
     let relayed = relay(&mut socket, requests, answers).await;
     let code = match &relayed {
         Ok(()) => CloseCode::Normal,
@@ -89,7 +89,7 @@ async fn relay(
     }
 }
 
-fn pieces(body: ResponseBody) -> impl Stream<Item = Bytes> {
+fn chunks(body: ResponseBody) -> impl Stream<Item = Bytes> {
     unfold(body, |mut body| async move {
         let Ok(frame) = poll_fn(|cx| Pin::new(&mut body).poll_frame(cx)).await?;
         Some((frame.into_data().ok()?, body))

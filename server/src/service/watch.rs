@@ -127,7 +127,7 @@ impl Session {
                         return GrpcStatus::reopen(refusal);
                     }
                     let large = messages.size_bytes() >= YIELD_BYTES;
-                    for (own, shared) in messages.into_pieces(&self.member.budget.events) {
+                    for (own, shared) in messages.into_chunks(&self.member.budget.events) {
                         self.outgoing.try_send_split(own, shared);
                     }
                     self.writable = false;

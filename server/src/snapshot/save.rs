@@ -88,7 +88,7 @@ impl Snapshot {
         self.head.file_bytes()
     }
 
-    /// Writes the file to `out` in small pieces, followed by its SHA-256.
+    /// Writes the file to `out` in small chunks, followed by its SHA-256.
     ///
     /// # Errors
     /// An error of reading the store or of writing.

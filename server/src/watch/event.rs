@@ -42,9 +42,9 @@ impl Events {
     pub(super) fn end(&mut self) {
         self.arena.clear();
         self.arena.shrink_to(ARENA_KEPT_BYTES);
-        for pieces in [&mut self.plain, &mut self.with_previous] {
-            pieces.clear();
-            pieces.shrink_to(KEPT_ROWS);
+        for chunks in [&mut self.plain, &mut self.with_previous] {
+            chunks.clear();
+            chunks.shrink_to(KEPT_ROWS);
         }
         self.previous.clear();
         self.previous.shrink_to(KEPT_ROWS);
@@ -62,8 +62,8 @@ impl Events {
         with_previous: bool,
     ) -> Option<usize> {
         let (at, row) = (index as usize, &rows[index as usize]);
-        if let Some(piece) = &self.pieces(with_previous)[at] {
-            return Some(piece.len());
+        if let Some(chunk) = &self.chunks(with_previous)[at] {
+            return Some(chunk.len());
         }
         if with_previous {
             self.previous.resize(rows.len(), None);
@@ -84,20 +84,20 @@ impl Events {
     }
 
     /// Returns a row that [`Events::measure`] has measured in this form. It is encoded only the first time.
-    pub(super) fn piece(&mut self, rows: &[Row], index: u32, with_previous: bool) -> &[u8] {
-        let piece = self.pieces(with_previous)[index as usize].clone();
-        let piece = piece.unwrap_or_else(|| {
+    pub(super) fn chunk(&mut self, rows: &[Row], index: u32, with_previous: bool) -> &[u8] {
+        let chunk = self.chunks(with_previous)[index as usize].clone();
+        let chunk = chunk.unwrap_or_else(|| {
             let mut arena = std::mem::take(&mut self.arena);
             let start = arena.len();
             self.encode_into(&mut arena, rows, index, with_previous);
-            self.pieces(with_previous)[index as usize] = Some(start..arena.len());
+            self.chunks(with_previous)[index as usize] = Some(start..arena.len());
             self.arena = arena;
             start..self.arena.len()
         });
-        &self.arena[piece]
+        &self.arena[chunk]
     }
 
-    /// Like [`Events::piece`], but appends the row to `out` and keeps no copy.
+    /// Like [`Events::chunk`], but appends the row to `out` and keeps no copy.
     pub(super) fn encode_into(
         &self,
         out: &mut Vec<u8>,
@@ -112,7 +112,7 @@ impl Events {
         );
     }
 
-    fn pieces(&mut self, with_previous: bool) -> &mut [Option<Range<usize>>] {
+    fn chunks(&mut self, with_previous: bool) -> &mut [Option<Range<usize>>] {
         if with_previous {
             &mut self.with_previous
         } else {

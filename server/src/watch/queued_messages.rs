@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::budget::Pool;
 
-/// Taken bytes up to this size are not counted. A stream has at most one such piece beyond its client's window.
+/// Taken bytes up to this size are not counted. A stream has at most one such chunk beyond its client's window.
 const UNCOUNTED_BYTES: usize = 16 << 10;
 
 /// Whole messages in order, each with gRPC's prefix.
@@ -26,10 +26,10 @@ impl Messages {
 
     /// Returns the messages in pairs: bytes that begin with a message, and the rest of the last message in them. The own
     /// bytes count in `pool` until they are dropped.
-    pub fn into_pieces(self, pool: &Pool) -> impl Iterator<Item = (Bytes, Bytes)> {
+    pub fn into_chunks(self, pool: &Pool) -> impl Iterator<Item = (Bytes, Bytes)> {
         let last = (!self.open.is_empty()).then(|| (self.open.into(), Bytes::new()));
-        let pieces = self.earlier.into_iter().chain(last);
-        pieces.map(|(own, shared): (Bytes, _)| match own.len() {
+        let chunks = self.earlier.into_iter().chain(last);
+        chunks.map(|(own, shared): (Bytes, _)| match own.len() {
             0..=UNCOUNTED_BYTES => (own, shared),
             _ => (pool.count(own), shared),
         })

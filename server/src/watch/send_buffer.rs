@@ -179,13 +179,13 @@ impl<H: History> Core<H> {
             out.reserve(PREFIX_LEN + head.len() + size);
             Head { fragment, ..head }.put(out, size);
             for hit in hits {
-                out.extend_from_slice(events.piece(rows, *hit, prev_kv));
+                out.extend_from_slice(events.chunk(rows, *hit, prev_kv));
             }
         };
         if !watcher.fragment || head.len() + size < self.limits.fragment_bytes {
             return put(&mut self.events, false, hits, size);
         }
-        let size_of = |hit: &u32| self.events.piece(rows, *hit, prev_kv).len();
+        let size_of = |hit: &u32| self.events.chunk(rows, *hit, prev_kv).len();
         let sizes: Vec<usize> = hits.iter().map(size_of).collect();
         let mut at = 0;
         for count in fragments(head.len(), &sizes, self.limits.fragment_bytes) {

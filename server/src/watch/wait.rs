@@ -195,7 +195,7 @@ impl Waits {
         }
     }
 
-    /// Reads a piece of history for the next wait that is behind. Returns true if another wait is
+    /// Reads a chunk of history for the next wait that is behind. Returns true if another wait is
     /// behind.
     pub(super) fn catch_up(
         &mut self,

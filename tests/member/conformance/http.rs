@@ -334,18 +334,18 @@ async fn streams_send_one_line_per_message() {
         .await;
         s.note(leaders.head());
         s.note(changes.head());
-        let first = leaders.piece().await.expect("there is a leader");
+        let first = leaders.chunk().await.expect("there is a leader");
         s.note(mask_json(&first));
         let mut seen = Vec::new();
         // Two answers to the create requests and one event, in any order.
         while seen.len() < 3 {
-            let piece = changes.piece().await.expect("the watch continues");
-            seen.extend(piece.lines().map(mask_json));
+            let chunk = changes.chunk().await.expect("the watch continues");
+            seen.extend(chunk.lines().map(mask_json));
         }
         seen.sort();
         s.note(format!("{seen:#?}"));
         call(s, "kv/put", r#"{"key":"ZQ==","value":"eA=="}"#).await;
-        let change = changes.piece().await.expect("the watch continues");
+        let change = changes.chunk().await.expect("the watch continues");
         s.note(mask_json(&change));
     })
     .await;

@@ -10,12 +10,12 @@ use keystead_tests::Random;
 
 use super::{connect, on_each, revision};
 
-const PIECES: [&[u8]; 7] = [b"a", b"/", b"\n", b"\\x41", b"\xff", b"\0", "é".as_bytes()];
+const CHUNKS: [&[u8]; 7] = [b"a", b"/", b"\n", b"\\x41", b"\xff", b"\0", "é".as_bytes()];
 
 /// Few enough choices that keys and values recur.
 fn text(random: &mut Random) -> Vec<u8> {
     (0..random.below(3))
-        .flat_map(|_| random.pick(&PIECES).to_vec())
+        .flat_map(|_| random.pick(&CHUNKS).to_vec())
         .collect()
 }
 

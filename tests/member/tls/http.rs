@@ -52,13 +52,13 @@ async fn ask(stream: TlsStream<TcpStream>, method: &str, path: &str, body: &'sta
         .expect("sent");
     let (head, mut received) = answer.await.expect("an answer").into_parts();
     let mut text = Vec::new();
-    while let Some(piece) = received.data().await {
-        let piece = piece.expect("the body is complete");
+    while let Some(chunk) = received.data().await {
+        let chunk = chunk.expect("the body is complete");
         let window = received.flow_control();
         window
-            .release_capacity(piece.len())
+            .release_capacity(chunk.len())
             .expect("it was received");
-        text.extend(piece);
+        text.extend(chunk);
     }
     let text = String::from_utf8(text).expect("text");
     let kind = head.headers.get("content-type");

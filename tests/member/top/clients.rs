@@ -181,7 +181,7 @@ async fn a_client_of_the_gateway_is_listed_with_its_address_and_disconnected() {
     let server = start(&[]).await;
     let create = r#"{"create_request":{"key":"YQ=="}}"#;
     let mut watcher = post(server.address(), "/v3/watch", create).await;
-    watcher.piece().await.expect("the watcher is created");
+    watcher.chunk().await.expect("the watcher is created");
     let seen = sample(&server, "top --connections --sort watches").await;
     let client = &seen["clients"][0];
     assert_eq!(

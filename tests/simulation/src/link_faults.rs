@@ -134,7 +134,7 @@ impl NetworkFaults for LinkFaults {
         self.between(ends).into_iter().any(refuses)
     }
 
-    fn piece(&self, ends: Endpoints) -> usize {
+    fn chunk(&self, ends: Endpoints) -> usize {
         match self.between(ends).contains(&LinkFault::SmallReads) {
             true => self.random.borrow_mut().usize(1..64),
             false => usize::MAX,

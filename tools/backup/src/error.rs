@@ -111,7 +111,7 @@ pub enum Error {
         /// What the backup has instead.
         reason: String,
     },
-    /// A piece is missing or cannot be used.
+    /// A chunk is missing or cannot be used.
     #[error(transparent)]
     Problem(#[from] Problem),
 }
@@ -123,12 +123,12 @@ pub enum Problem {
     /// An object does not exist.
     #[error("{0} is missing")]
     Missing(String),
-    /// No piece has these changes.
+    /// No chunk has these changes.
     #[error(
-        "the changes between revisions {after} and {last} are missing: they were in {name}, or in several pieces"
+        "the changes between revisions {after} and {last} are missing: they were in {name}, or in several chunks"
     )]
     MissingChanges {
-        /// The name of one piece with all of them.
+        /// The name of one chunk with all of them.
         name: String,
         /// The revision before them.
         after: i64,

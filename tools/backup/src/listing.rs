@@ -60,7 +60,7 @@ impl fmt::Display for Point {
     }
 }
 
-/// Lists a backup. It reads no pieces or snapshots.
+/// Lists a backup. It reads no chunks or snapshots.
 ///
 /// # Errors
 /// [`Error::Empty`], [`Error::Storage`], and [`Problem::Newer`].

@@ -39,7 +39,7 @@ enum Step {
         key: Vec<u8>,
         end: Vec<u8>,
         percent: i64,
-        piece: usize,
+        chunk: usize,
     },
 }
 
@@ -185,10 +185,10 @@ fn run<const FANOUT: usize>(steps: &[Step]) {
                 key,
                 end,
                 percent,
-                piece,
+                chunk,
             } => {
                 let at = model.revision_at(*percent);
-                check_read(&model, &index, KeyRange::new(key, end), at, *piece);
+                check_read(&model, &index, KeyRange::new(key, end), at, *chunk);
             }
         }
     }
@@ -240,13 +240,13 @@ fn check_read<const F: usize>(
     index: &KeyIndex<F>,
     range: KeyRange<'_>,
     at: i64,
-    piece: usize,
+    chunk: usize,
 ) {
     let expected = model.live(range, at);
     let mut found = Vec::new();
     let mut cursor = Cursor::new();
     while !cursor.is_done() {
-        index.scan(range, at, &mut cursor, piece, |key, revision| {
+        index.scan(range, at, &mut cursor, chunk, |key, revision| {
             found.push((key.to_vec(), revision));
             found.len() % 5 != 0
         });
@@ -254,7 +254,7 @@ fn check_read<const F: usize>(
     assert_eq!(found, expected, "{range:?} at {at}");
     let (mut walked, mut cursor) = (0, Cursor::new());
     while !cursor.is_done() {
-        walked += index.count_piece(range, at, &mut cursor, piece);
+        walked += index.count_chunk(range, at, &mut cursor, chunk);
     }
     assert_eq!(walked, expected.len() as u64, "{range:?} walked at {at}");
     let counted = index.count(range, at);
@@ -311,7 +311,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => Just(Step::Publish),
         2 => (0i64..101).prop_map(|percent| Step::Restart { percent }),
         10 => (key(), end(), 0i64..101, 1usize..20)
-            .prop_map(|(key, end, percent, piece)| Step::Read { key, end, percent, piece }),
+            .prop_map(|(key, end, percent, chunk)| Step::Read { key, end, percent, chunk }),
     ]
 }
 
@@ -379,7 +379,7 @@ fn old_revisions_are_counted_as_far_back_as_the_change_log_reaches() {
     );
     assert_eq!(index.count(KeyRange::ALL, main(n - 80_000)), None);
     let mut cursor = Cursor::new();
-    let walked = index.count_piece(KeyRange::ALL, main(99), &mut cursor, usize::MAX);
+    let walked = index.count_chunk(KeyRange::ALL, main(99), &mut cursor, usize::MAX);
     assert_eq!(walked, 100);
 }
 
@@ -404,6 +404,6 @@ fn a_scan_at_a_recent_revision_skips_deleted_keys() {
         index.delete(&n.to_be_bytes(), Revision::new(2 * n + 1, 0));
     }
     let mut cursor = Cursor::new();
-    let steps = [(); 2].map(|()| index.count_piece(KeyRange::ALL, 1998, &mut cursor, 8));
+    let steps = [(); 2].map(|()| index.count_chunk(KeyRange::ALL, 1998, &mut cursor, 8));
     assert_eq!((steps, cursor.is_done()), ([0, 1], true));
 }

@@ -116,7 +116,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
     /// The number of keys of `range` that are live at revision `at`, without a scan.
     ///
     /// `None` when `at` is too old for that. Then the caller must count in steps with
-    /// [`count_piece`](Self::count_piece).
+    /// [`count_chunk`](Self::count_chunk).
     pub fn count(&self, range: KeyRange<'_>, at: i64) -> Option<u64> {
         if range.is_single() {
             return Some(u64::from(self.at(range.key, at).is_some()));
@@ -139,7 +139,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
 
     /// Counts the keys of `range` that are live at revision `at`, from the position of `cursor`. Visits at most `max`
     /// keys.
-    pub fn count_piece(
+    pub fn count_chunk(
         &self,
         range: KeyRange<'_>,
         at: i64,

@@ -13,7 +13,7 @@ pub trait Read {
     /// Every kind of [`ReadError`].
     fn read(&self, query: &Query<'_>) -> Result<Page, ReadError>;
 
-    /// Begins to read a range in pieces. `end` is as in [`Query`]. `revision` must be [`current`](Self::current) or older.
+    /// Begins to read a range in chunks. `end` is as in [`Query`]. `revision` must be [`current`](Self::current) or older.
     fn scan<'a>(&'a self, key: &'a [u8], end: &'a [u8], revision: i64) -> Scan<'a>;
 
     /// The metadata of a live key. `None` if the key does not exist.

@@ -107,7 +107,7 @@ impl<'a> ReadView<'a> {
         loop {
             count += state
                 .index
-                .count_piece(range, revision, &mut cursor, KEYS_PER_LOCK);
+                .count_chunk(range, revision, &mut cursor, KEYS_PER_LOCK);
             if cursor.is_done() {
                 return Ok((state, count));
             }

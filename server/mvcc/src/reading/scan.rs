@@ -1,4 +1,4 @@
-//! Reads a range of any size piece by piece, for callers that must not hold all of it or need no values.
+//! Reads a range of any size part by part, for callers that must not hold all of it or need no values.
 //!
 //! No callback runs under the store's lock, so a callback may read again.
 

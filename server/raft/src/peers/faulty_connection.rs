@@ -42,7 +42,7 @@ pub trait NetworkFaults {
     fn refuses(&self, endpoints: Endpoints) -> bool;
 
     /// The largest number of bytes that the next read returns; at least one.
-    fn piece(&self, endpoints: Endpoints) -> usize;
+    fn chunk(&self, endpoints: Endpoints) -> usize;
 }
 
 /// Uses `faults` for all connections on this thread.
@@ -104,14 +104,14 @@ impl AsyncRead for FaultyConnection {
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let endpoints = self.endpoints;
-        let max = with_faults(usize::MAX, |faults| faults.piece(endpoints));
+        let max = with_faults(usize::MAX, |faults| faults.chunk(endpoints));
         if max >= buf.remaining() {
             return Pin::new(&mut self.stream).poll_read(cx, buf);
         }
         let mut bytes = vec![0; max.max(1)];
-        let mut piece = ReadBuf::new(&mut bytes);
-        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut piece))?;
-        buf.put_slice(piece.filled());
+        let mut chunk = ReadBuf::new(&mut bytes);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut chunk))?;
+        buf.put_slice(chunk.filled());
         Poll::Ready(Ok(()))
     }
 }

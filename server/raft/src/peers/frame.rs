@@ -44,12 +44,12 @@ pub(crate) fn put(out: &mut BytesMut, message: &impl Message) {
     head.copy_from_slice(&self::head(&[body]));
 }
 
-/// The bytes that precede a body, which is given in pieces.
+/// The bytes that precede a body, which is given in chunks.
 pub(super) fn head(body: &[impl AsRef<[u8]>]) -> [u8; HEAD_BYTES] {
     let (mut length, mut crc) = (0, 0);
-    for piece in body.iter().map(AsRef::as_ref) {
-        length += piece.len() as u32;
-        crc = crc32c_append(crc, piece);
+    for chunk in body.iter().map(AsRef::as_ref) {
+        length += chunk.len() as u32;
+        crc = crc32c_append(crc, chunk);
     }
     let mut head = [0; HEAD_BYTES];
     head[..4].copy_from_slice(&length.to_le_bytes());

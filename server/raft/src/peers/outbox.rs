@@ -21,12 +21,12 @@ const ASK_APPEND: u32 = 2;
 const APPEND_ENTRIES: u32 = 4;
 const ENTRY_STORED: u32 = 2;
 
-/// The unsent bytes: first `pieces`, then `last`.
+/// The unsent bytes: first `parts`, then `last`.
 #[derive(Default)]
 pub(super) struct Outbox {
-    /// No piece is empty.
-    pieces: VecDeque<Bytes>,
-    pieces_bytes: usize,
+    /// No part is empty.
+    parts: VecDeque<Bytes>,
+    parts_bytes: usize,
     last: BytesMut,
 }
 
@@ -35,12 +35,12 @@ impl Outbox {
     pub(super) fn put(&mut self, id: u64, what: ask::What) {
         match what {
             ask::What::Append(append) if append.encoded_len() > COPIED_BYTES => {
-                let body = encode_in_pieces(id, append);
+                let body = encode_in_parts(id, append);
                 self.last.extend_from_slice(&frame::head(&body));
                 let before = self.last.split().freeze();
-                for piece in [before].into_iter().chain(body) {
-                    self.pieces_bytes += piece.len();
-                    self.pieces.push_back(piece);
+                for part in [before].into_iter().chain(body) {
+                    self.parts_bytes += part.len();
+                    self.parts.push_back(part);
                 }
             }
             other => {
@@ -51,9 +51,9 @@ impl Outbox {
     }
 }
 
-/// Encodes the request for an append. Each large entry is a piece of its own, and no piece is empty.
-fn encode_in_pieces(id: u64, mut append: Append) -> Vec<Bytes> {
-    let (mut pieces, mut copied) = (Vec::new(), BytesMut::new());
+/// Encodes the request for an append. Each large entry is a part of its own, and no part is empty.
+fn encode_in_parts(id: u64, mut append: Append) -> Vec<Bytes> {
+    let (mut parts, mut copied) = (Vec::new(), BytesMut::new());
     Ask { id, what: None }.encode_raw(&mut copied);
     begin_field(&mut copied, ASK_APPEND, append.encoded_len());
     let entries = std::mem::take(&mut append.entries);
@@ -67,10 +67,10 @@ fn encode_in_pieces(id: u64, mut append: Append) -> Vec<Bytes> {
         let stored = std::mem::take(&mut entry.stored);
         entry.encode_raw(&mut copied);
         begin_field(&mut copied, ENTRY_STORED, stored.len());
-        pieces.extend([copied.split().freeze(), stored]);
+        parts.extend([copied.split().freeze(), stored]);
     }
-    pieces.extend((!copied.is_empty()).then(|| copied.freeze()));
-    pieces
+    parts.extend((!copied.is_empty()).then(|| copied.freeze()));
+    parts
 }
 
 fn begin_field(out: &mut BytesMut, number: u32, length: usize) {
@@ -80,16 +80,16 @@ fn begin_field(out: &mut BytesMut, number: u32, length: usize) {
 
 impl Buf for Outbox {
     fn remaining(&self) -> usize {
-        self.pieces_bytes + self.last.len()
+        self.parts_bytes + self.last.len()
     }
 
     fn chunk(&self) -> &[u8] {
-        self.pieces.front().map_or(&self.last[..], |piece| piece)
+        self.parts.front().map_or(&self.last[..], |part| part)
     }
 
     fn chunks_vectored<'a>(&'a self, slices: &mut [IoSlice<'a>]) -> usize {
-        let pieces = self.pieces.iter().map(|piece| &piece[..]);
-        let chunks = pieces.chain((!self.last.is_empty()).then_some(&self.last[..]));
+        let parts = self.parts.iter().map(|part| &part[..]);
+        let chunks = parts.chain((!self.last.is_empty()).then_some(&self.last[..]));
         let mut filled = 0;
         for (slice, chunk) in slices.iter_mut().zip(chunks) {
             *slice = IoSlice::new(chunk);
@@ -99,15 +99,15 @@ impl Buf for Outbox {
     }
 
     fn advance(&mut self, mut bytes: usize) {
-        while let Some(piece) = self.pieces.front_mut() {
-            let taken = bytes.min(piece.len());
-            piece.advance(taken);
-            self.pieces_bytes -= taken;
+        while let Some(part) = self.parts.front_mut() {
+            let taken = bytes.min(part.len());
+            part.advance(taken);
+            self.parts_bytes -= taken;
             bytes -= taken;
-            if !piece.is_empty() {
+            if !part.is_empty() {
                 return;
             }
-            self.pieces.pop_front();
+            self.parts.pop_front();
         }
         self.last.advance(bytes);
     }

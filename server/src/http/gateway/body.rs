@@ -17,7 +17,7 @@ use crate::budget::{Budget, Pool, Share, Stall};
 use crate::error::{Code, GrpcStatus};
 use crate::net::RequestBody;
 
-/// An incomplete document up to this size is parsed again after each piece of the body. A larger one
+/// An incomplete document up to this size is parsed again after each chunk of the body. A larger one
 /// is parsed again when it has grown by a share of its size, or the body has ended. That keeps the
 /// work linear.
 const REPARSED_BYTES: usize = 64 << 10;
@@ -84,7 +84,7 @@ impl Documents {
                 return first.ok_or_else(GrpcStatus::cancelled);
             }
             while !self.ended {
-                if let Err(refusal) = self.read_piece().await {
+                if let Err(refusal) = self.read_chunk().await {
                     (self.unread, self.memory) = (BytesMut::new(), None);
                     // Many clients read the answer only after they have sent the whole body.
                     self.discard().await;
@@ -132,7 +132,7 @@ impl Documents {
             if self.ended {
                 return Ok(None);
             }
-            self.read_piece().await?;
+            self.read_chunk().await?;
         }
     }
 
@@ -158,7 +158,7 @@ impl Documents {
         while let Some(Ok(_)) = poll_fn(|cx| Pin::new(&mut self.body).poll_frame(cx)).await {}
     }
 
-    async fn read_piece(&mut self) -> Result<(), GrpcStatus> {
+    async fn read_chunk(&mut self) -> Result<(), GrpcStatus> {
         if self.unread.len() >= self.small_bytes && self.memory.is_none() {
             let bytes = self.length.unwrap_or(usize::MAX).min(self.limit_bytes);
             self.memory = Some(self.pool.take(COPIES * bytes).await);
@@ -174,11 +174,11 @@ impl Documents {
         match frame {
             Some(Ok(frame)) => {
                 // Ignore trailers.
-                let piece = frame.into_data().unwrap_or_default();
-                if self.unread.len() + piece.remaining() > self.limit_bytes {
+                let chunk = frame.into_data().unwrap_or_default();
+                if self.unread.len() + chunk.remaining() > self.limit_bytes {
                     return Err(too_large(self.limit_bytes));
                 }
-                self.unread.extend_from_slice(&piece);
+                self.unread.extend_from_slice(&chunk);
             }
             Some(Err(_)) => return Err(GrpcStatus::cancelled()),
             None => self.ended = true,

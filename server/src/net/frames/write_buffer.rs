@@ -237,8 +237,8 @@ mod tests {
     async fn held_writes_are_sent_together_when_released() {
         let (mut socket, write_buffer, mut client) = pair().await;
         write_buffer.hold();
-        for piece in [&b"one "[..], b"two ", b"three"] {
-            socket.write_all(piece).await.expect("held back");
+        for chunk in [&b"one "[..], b"two ", b"three"] {
+            socket.write_all(chunk).await.expect("held back");
             socket.flush().await.expect("nothing to do");
         }
         assert_eq!(socket.0.borrow().held[..], b"one two three"[..]);
@@ -257,16 +257,16 @@ mod tests {
     #[tokio::test]
     async fn a_client_that_does_not_read_costs_a_limited_buffer_and_loses_nothing() {
         let (mut socket, write_buffer, mut client) = pair().await;
-        let piece = |number: u32| number.to_be_bytes().repeat(4096);
-        let mut pieces = 0;
+        let chunk = |number: u32| number.to_be_bytes().repeat(4096);
+        let mut chunks = 0;
         write_buffer.hold();
         // The kernel buffers some megabytes before a write is pending.
         while let Poll::Ready(written) =
-            poll_once(|cx| Pin::new(&mut socket).poll_write(cx, &piece(pieces))).await
+            poll_once(|cx| Pin::new(&mut socket).poll_write(cx, &chunk(chunks))).await
         {
             assert_eq!(written.expect("the client is there"), 16 << 10);
             assert!(socket.0.borrow().held.len() <= HELD_BYTES);
-            pieces += 1;
+            chunks += 1;
         }
         let reading = tokio::spawn(async move {
             let mut read = Vec::new();
@@ -278,8 +278,8 @@ mod tests {
             .await
             .expect("what was held, then the end");
         let read = reading.await.expect("no panic");
-        let expected: Vec<u8> = (0..pieces).flat_map(piece).collect();
-        assert!(read == expected, "{pieces} pieces in order");
+        let expected: Vec<u8> = (0..chunks).flat_map(chunk).collect();
+        assert!(read == expected, "{chunks} chunks in order");
     }
 
     async fn poll_once<T>(mut poll: impl FnMut(&mut Context<'_>) -> Poll<T>) -> Poll<T> {

@@ -26,13 +26,13 @@ fn noise(seed: u64) -> impl Iterator<Item = u8> {
     })
 }
 
-/// Sends the pieces until the server closes the connection. Panics if it does not.
-async fn until_closed(address: SocketAddr, pieces: impl Iterator<Item = Vec<u8>> + Send + 'static) {
+/// Sends the chunks until the server closes the connection. Panics if it does not.
+async fn until_closed(address: SocketAddr, chunks: impl Iterator<Item = Vec<u8>> + Send + 'static) {
     let closed = tokio::task::spawn_blocking(move || {
         let mut socket = StdStream::connect(address).expect("the port listens");
         socket.set_read_timeout(Some(TIMEOUT)).expect("a timeout");
-        for piece in pieces {
-            if socket.write_all(&piece).is_err() {
+        for chunk in chunks {
+            if socket.write_all(&chunk).is_err() {
                 return true;
             }
         }

@@ -345,10 +345,10 @@ impl Wake for Woken {
 
 pub(super) fn decode(messages: Messages) -> Vec<WatchResponse> {
     let uncounted = Pool::new(0);
-    let pieces = messages
-        .into_pieces(&uncounted)
+    let chunks = messages
+        .into_chunks(&uncounted)
         .flat_map(<[Bytes; 2]>::from);
-    let mut messages = Bytes::from(pieces.collect::<Vec<_>>().concat());
+    let mut messages = Bytes::from(chunks.collect::<Vec<_>>().concat());
     let mut decoded = Vec::new();
     while messages.has_remaining() {
         assert_eq!(messages.get_u8(), 0, "not compressed");

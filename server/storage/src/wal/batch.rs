@@ -136,7 +136,7 @@ pub(super) struct Builder {
     head: Vec<u8>,
     records: Vec<u8>,
     copied: Vec<u8>,
-    payloads: Vec<Piece>,
+    payloads: Vec<Chunk>,
     payloads_len: u64,
     placed: Vec<Placed>,
 }
@@ -151,7 +151,7 @@ pub(super) struct Placed {
 }
 
 /// Part of the payloads: a range of the builder's copies, or an entry's own bytes.
-enum Piece {
+enum Chunk {
     Copied(Range<usize>),
     Shared(Bytes),
 }
@@ -254,9 +254,9 @@ impl Builder {
         const ZEROS: [u8; SECTOR_BYTES as usize] = [0; SECTOR_BYTES as usize];
         let used = self.payloads_offset() + self.payloads_len;
         let padding = (self.batch_len() - used) as usize;
-        let payloads = self.payloads.iter().map(|piece| match piece {
-            Piece::Copied(range) => &self.copied[range.clone()],
-            Piece::Shared(bytes) => bytes,
+        let payloads = self.payloads.iter().map(|chunk| match chunk {
+            Chunk::Copied(range) => &self.copied[range.clone()],
+            Chunk::Shared(bytes) => bytes,
         });
         let front = [&header[..], &self.head, &self.records];
         let slices = front.into_iter().chain(payloads).chain([&ZEROS[..padding]]);
@@ -269,14 +269,14 @@ impl Builder {
     fn put_payload(&mut self, payload: &Bytes) {
         self.payloads_len += payload.len() as u64;
         if payload.len() > COPIED_BYTES_MAX {
-            self.payloads.push(Piece::Shared(payload.clone()));
+            self.payloads.push(Chunk::Shared(payload.clone()));
             return;
         }
         let start = self.copied.len();
         self.copied.extend_from_slice(payload);
         match self.payloads.last_mut() {
-            Some(Piece::Copied(range)) => range.end = self.copied.len(),
-            _ => self.payloads.push(Piece::Copied(start..self.copied.len())),
+            Some(Chunk::Copied(range)) => range.end = self.copied.len(),
+            _ => self.payloads.push(Chunk::Copied(start..self.copied.len())),
         }
     }
 }

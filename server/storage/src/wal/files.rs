@@ -49,8 +49,8 @@ pub trait File: Send + Sync + 'static {
 
 /// Writes zeros to `from..to`. It syncs after every few megabytes, so that the log's own syncs are not delayed.
 ///
-/// The writes are small because the page cache keeps the file in pieces of the size of these writes, and every later write
-/// and sync of a batch processes each piece that it touches as a whole.
+/// The writes are small because the page cache keeps the file in chunks of the size of these writes, and every later write
+/// and sync of a batch processes each chunk that it touches as a whole.
 pub(super) fn fill_with_zeros(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
     const WRITE_BYTES: u64 = 64 << 10;
     const SYNC_BYTES: u64 = 2 << 20;

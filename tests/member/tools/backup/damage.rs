@@ -15,7 +15,7 @@ const FLIP: Harm = |_, file| edit(file, |bytes| bytes[20] ^= 1);
 const CUT: Harm = |_, file| edit(file, |bytes| bytes.truncate(bytes.len() - 1));
 const EMPTY: Harm = |_, file| edit(file, Vec::clear);
 const REPLACE: Harm = |place, file| {
-    fs::copy(piece(place, 2), file).expect("copied");
+    fs::copy(chunk(place, 2), file).expect("copied");
 };
 const NEWER: Harm = |place, file| {
     edit(file, |bytes| {
@@ -35,7 +35,7 @@ async fn a_missing_or_damaged_object_is_reported() {
     }
     recorder.stop().await;
     place.verify();
-    let (middle, last) = (piece(&place, 3), piece(&place, 4));
+    let (middle, last) = (chunk(&place, 3), chunk(&place, 4));
     let snapshot = place.files("_parts1.1").remove(0);
     let head = place.files("/head").remove(0);
     // With the last revision that can be restored, if any.
@@ -86,14 +86,14 @@ async fn a_missing_or_damaged_object_is_reported() {
 }
 
 #[tokio::test]
-async fn an_agent_adds_a_snapshot_after_a_lost_piece() {
+async fn an_agent_adds_a_snapshot_after_a_lost_chunk() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     for key in ["a", "b", "c"] {
         recorder.stores(&source, key).await;
     }
     recorder.stop().await;
-    REMOVE(&place, &piece(&place, 3));
+    REMOVE(&place, &chunk(&place, 3));
     place.recording(&source, &[]).await.stop().await;
     assert_eq!(place.spans(), [(1, 2), (4, 4)]);
     let restored = place
@@ -141,12 +141,12 @@ fn is_after_put(file: &Path) -> bool {
     file.to_string_lossy().contains("-rev2-")
 }
 
-/// The piece that has a revision, after each was stored by itself.
-fn piece(place: &Place, revision: i64) -> PathBuf {
-    let mut pieces = place.files("/changes/").into_iter();
+/// The chunk that has a revision, after each was stored by itself.
+fn chunk(place: &Place, revision: i64) -> PathBuf {
+    let mut chunks = place.files("/changes/").into_iter();
     let ends = format!("-rev{revision}-");
-    let found = pieces.find(|it| it.to_string_lossy().contains(&ends));
-    found.expect("a piece with the revision")
+    let found = chunks.find(|it| it.to_string_lossy().contains(&ends));
+    found.expect("a chunk with the revision")
 }
 
 /// The name of a file in the backup.

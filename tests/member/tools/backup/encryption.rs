@@ -81,7 +81,7 @@ async fn an_agent_needs_no_private_key_and_a_restore_needs_any_one() {
 }
 
 #[tokio::test]
-async fn snapshots_and_pieces_are_compressed() {
+async fn snapshots_and_chunks_are_compressed() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let large = put("large", &"text ".repeat(200_000));
     large.clone().send(source.channel()).await.expect("a put");

@@ -12,7 +12,7 @@ const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
 
 #[tokio::test]
 async fn an_agent_reports_and_replaces_what_vanishes() {
-    // The parts of the paths that vanish: one piece, the snapshots, and everything.
+    // The parts of the paths that vanish: one chunk, the snapshots, and everything.
     for part in ["-rev2-", "/snapshots/", ""] {
         let (place, source) = (Place::new(), Server::keystead().await);
         let recorder = place.recording(&source, &[]).await;

@@ -21,11 +21,11 @@ async fn two_agents_share_a_chain_and_either_may_die() {
     assert_eq!(place.spans(), [(1, last)]);
     place.verify();
 
-    // Each has written a piece with `b`, unless both did in the same millisecond.
+    // Each has written a chunk with `b`, unless both did in the same millisecond.
     let with_b = place.files(&format!("-rev{revision}-")).into_iter();
     let with_b = Vec::from_iter(with_b.filter(|it| it.to_string_lossy().contains("-rev2-")));
-    if let [piece, _, ..] = &with_b[..] {
-        fs::write(piece, "damaged").expect("written");
+    if let [chunk, _, ..] = &with_b[..] {
+        fs::write(chunk, "damaged").expect("written");
     }
     assert_eq!(keys(&mut place.restored(&[]).await).await, "a b c");
 }
@@ -80,7 +80,7 @@ async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
 }
 
 #[tokio::test]
-async fn an_idle_cluster_makes_no_pieces_and_sigterm_stores_the_last_one() {
+async fn an_idle_cluster_makes_no_chunks_and_sigterm_stores_the_last_one() {
     let (place, source) = (Place::new(), Server::keystead().await);
     let recorder = place.recording(&source, &[]).await;
     let before = place.files("/heads/");

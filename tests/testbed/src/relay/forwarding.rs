@@ -14,9 +14,9 @@ use tokio::time::Instant;
 
 use super::route::{Link, Route, State, Trap};
 
-/// How many pieces a slow or held link buffers. When it is full, the sender is blocked.
-const PIECES: usize = 64;
-const PIECE_BYTES: usize = 64 << 10;
+/// How many chunks a slow or held link buffers. When it is full, the sender is blocked.
+const CHUNKS: usize = 64;
+const CHUNK_BYTES: usize = 64 << 10;
 
 /// A port that forwards connections until it is dropped.
 pub(crate) struct Listener {
@@ -113,21 +113,21 @@ impl Connection {
         Ok(())
     }
 
-    /// Forwards one direction until it ends or breaks. The end of the stream is an empty piece, delayed like the others.
+    /// Forwards one direction until it ends or breaks. The end of the stream is an empty chunk, delayed like the others.
     async fn forward(
         &self,
         direction: Direction,
         mut from: ReadHalf<'_>,
         to: WriteHalf<'_>,
     ) -> Option<Caught> {
-        let (pieces, arriving) = mpsc::channel(PIECES);
+        let (chunks, arriving) = mpsc::channel(CHUNKS);
         let reading = async move {
-            let mut buffer = vec![0; PIECE_BYTES];
+            let mut buffer = vec![0; CHUNK_BYTES];
             loop {
                 let read = from.read(&mut buffer).await.unwrap_or(0);
-                let piece = (Instant::now(), buffer[..read].to_vec());
-                if pieces.send(piece).await.is_err() || read == 0 {
-                    // The earlier pieces must still be written, so do not end the connection yet.
+                let chunk = (Instant::now(), buffer[..read].to_vec());
+                if chunks.send(chunk).await.is_err() || read == 0 {
+                    // The earlier chunks must still be written, so do not end the connection yet.
                     std::future::pending::<()>().await;
                 }
             }
@@ -145,36 +145,36 @@ impl Connection {
         mut to: WriteHalf<'_>,
     ) -> Option<Caught> {
         let (mut has_gap, mut rationed) = (false, 0);
-        while let Some((sent, mut piece)) = arriving.recv().await {
+        while let Some((sent, mut chunk)) = arriving.recv().await {
             let link = self.admit(direction, sent).await?;
             if link == Link::Discard {
                 has_gap = true;
                 continue;
             }
             // TCP never delivers bytes after a gap.
-            if has_gap || piece.is_empty() {
+            if has_gap || chunk.is_empty() {
                 break;
             }
             if direction == Direction::Requests
-                && let Some(trap) = self.route.spring(self.client, &piece)
+                && let Some(trap) = self.route.spring(self.client, &chunk)
                 && trap != Trap::Response
             {
-                return Some((trap, piece));
+                return Some((trap, chunk));
             }
             let mut is_last = false;
             if let Link::Ration(bytes) = link {
                 let left = bytes.saturating_sub(rationed);
-                is_last = piece.len() as u64 >= left;
-                piece.truncate(usize::try_from(left).unwrap_or(usize::MAX));
-                rationed += piece.len() as u64;
+                is_last = chunk.len() as u64 >= left;
+                chunk.truncate(usize::try_from(left).unwrap_or(usize::MAX));
+                rationed += chunk.len() as u64;
             }
-            if to.write_all(&piece).await.is_err() {
+            if to.write_all(&chunk).await.is_err() {
                 // The receiver has exited. Let the other direction deliver the bytes that were held back from it.
                 tokio::task::yield_now().await;
                 break;
             }
             let carried_bytes = &self.route.carried_bytes;
-            carried_bytes.fetch_add(piece.len() as u64, Relaxed);
+            carried_bytes.fetch_add(chunk.len() as u64, Relaxed);
             if is_last {
                 break;
             }
@@ -182,7 +182,7 @@ impl Connection {
         None
     }
 
-    /// Waits while a piece is held back, and returns the link that it then meets. `None` if the connection must break.
+    /// Waits while a chunk is held back, and returns the link that it then meets. `None` if the connection must break.
     async fn admit(&self, direction: Direction, sent: Instant) -> Option<Link> {
         let mut state = self.route.state.subscribe();
         let mut is_lost = false;

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use keystead_proto::internal::Timeline;
 
 use super::head::{Head, Label, read_heads, read_label};
-use super::names::{ChainDir, ChainId, Mark, Piece, Role, Snapshot};
+use super::names::{ChainDir, ChainId, Chunk, Mark, Role, Snapshot};
 use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
@@ -19,10 +19,10 @@ pub(crate) struct Chain {
     pub heads: Vec<RunTime>,
     pub label: Label,
     /// Sorted by end position.
-    pub pieces: Vec<Piece>,
+    pub chunks: Vec<Chunk>,
     /// In the order of their marks.
     pub snapshots: Vec<StoredSnapshot>,
-    /// The size of all pieces and snapshots.
+    /// The size of all chunks and snapshots.
     pub size_bytes: u64,
 }
 
@@ -67,7 +67,7 @@ impl Chain {
     /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
     pub(crate) async fn list(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let mut chain = Chain::of_heads(storage, dir).await?;
-        chain.add_pieces(storage, None).await?;
+        chain.add_chunks(storage, None).await?;
         chain.add_snapshots(storage).await?;
         chain.recover_label(storage).await?;
         Ok(chain)
@@ -83,7 +83,7 @@ impl Chain {
         })
     }
 
-    /// Like [`Chain::list`], without the pieces.
+    /// Like [`Chain::list`], without the chunks.
     pub(crate) async fn outline(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let mut chain = Chain::of_heads(storage, dir).await?;
         chain.add_snapshots(storage).await?;
@@ -91,7 +91,7 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Lists only what a restore of the state at `head` needs: the snapshots, and the pieces after the last one.
+    /// Lists only what a restore of the state at `head` needs: the snapshots, and the chunks after the last one.
     pub(crate) async fn leading_to(
         storage: &Storage,
         dir: ChainDir,
@@ -100,11 +100,11 @@ impl Chain {
         let mut chain = Chain::new(dir, Ok(head));
         chain.add_snapshots(storage).await?;
         if let Some(last) = chain.snapshots.iter().rfind(|it| it.is_complete()) {
-            chain.add_pieces(storage, Some(last.name.mark)).await?;
+            chain.add_chunks(storage, Some(last.name.mark)).await?;
         }
-        // A directory's listing may overlook a piece that is added meanwhile, and show a later one.
+        // A directory's listing may overlook a chunk that is added meanwhile, and show a later one.
         chain
-            .pieces
+            .chunks
             .retain(|it| it.after.order() < head.mark.order());
         Ok(chain)
     }
@@ -115,7 +115,7 @@ impl Chain {
             head,
             heads: Vec::new(),
             label: Label::default(),
-            pieces: Vec::new(),
+            chunks: Vec::new(),
             snapshots: Vec::new(),
             size_bytes: 0,
         }
@@ -134,14 +134,14 @@ impl Chain {
         })
     }
 
-    async fn add_pieces(&mut self, storage: &Storage, after: Option<Mark>) -> Result<(), Error> {
+    async fn add_chunks(&mut self, storage: &Storage, after: Option<Mark>) -> Result<(), Error> {
         let (changes, after) = (self.dir.changes(), after.map(|it| it.to_string()));
         let add = |name: &str, bytes| {
-            self.pieces.extend(Piece::parse(name));
+            self.chunks.extend(Chunk::parse(name));
             self.size_bytes += bytes;
         };
         storage.list(&changes, after.as_deref(), add).await?;
-        self.pieces
+        self.chunks
             .sort_by_key(|it| (it.end.order(), it.end.time, it.after.order()));
         Ok(())
     }
@@ -207,17 +207,17 @@ impl Chain {
         &self.snapshots[oldest.unwrap_or(0)..]
     }
 
-    /// The pieces that end after `mark`.
-    pub(crate) fn pieces_after(&self, mark: &Mark) -> &[Piece] {
-        let is_before = |piece: &Piece| piece.end.order() <= mark.order();
-        &self.pieces[self.pieces.partition_point(is_before)..]
+    /// The chunks that end after `mark`.
+    pub(crate) fn chunks_after(&self, mark: &Mark) -> &[Chunk] {
+        let is_before = |chunk: &Chunk| chunk.end.order() <= mark.order();
+        &self.chunks[self.chunks.partition_point(is_before)..]
     }
 
-    /// The pieces that the retention keeps.
-    pub(crate) fn kept_pieces(&self) -> &[Piece] {
+    /// The chunks that the retention keeps.
+    pub(crate) fn kept_chunks(&self) -> &[Chunk] {
         match self.oldest() {
-            Some(oldest) => self.pieces_after(&oldest),
-            None => &self.pieces,
+            Some(oldest) => self.chunks_after(&oldest),
+            None => &self.chunks,
         }
     }
 
@@ -236,9 +236,9 @@ impl Chain {
     /// When a backup agent last added to the chain, by its wall clock.
     pub(crate) fn last_time(&self) -> Time {
         let head = self.head.iter().map(|it| it.current);
-        let pieces = self.pieces.iter().map(|it| it.end.time);
+        let chunks = self.chunks.iter().map(|it| it.end.time);
         let snapshots = self.snapshots.iter().map(|it| it.name.received);
-        head.chain(pieces)
+        head.chain(chunks)
             .chain(snapshots)
             .max()
             .unwrap_or_default()

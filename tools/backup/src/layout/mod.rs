@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! CLUSTER/CHAIN/heads/RUN_TIME                      how far the chain reaches, and its label
-//!               changes/END_after_MARK              a piece: the changes between two marks
+//!               changes/END_after_MARK              a chunk: the changes between two marks
 //!               snapshots/SNAPSHOT.1 .. .N          the parts of a snapshot file
 //!               snapshots/SNAPSHOT.storedRUN_TIME   all parts were written
 //!               snapshots/SNAPSHOT.oldest           the retention removes everything before this snapshot
@@ -20,6 +20,6 @@ pub(crate) use chain::{Chain, StoredSnapshot, dirs};
 pub(crate) use frame::check;
 pub(crate) use head::{Head, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;
-pub(crate) use names::{ChainDir, Mark, Piece, Role, Snapshot};
-pub(crate) use packed::{Entry, PieceEnd, read, read_end, read_piece, write};
+pub(crate) use names::{ChainDir, Chunk, Mark, Role, Snapshot};
+pub(crate) use packed::{ChunkEnd, Entry, read, read_chunk, read_end, write};
 pub(crate) use runs::Run;

@@ -53,8 +53,8 @@ impl ChainDir {
         format!("{self}/snapshots")
     }
 
-    pub(crate) fn piece(self, piece: &Piece) -> String {
-        format!("{self}/changes/{piece}")
+    pub(crate) fn chunk(self, chunk: &Chunk) -> String {
+        format!("{self}/changes/{chunk}")
     }
 
     pub(crate) fn snapshot(self, snapshot: &Snapshot, role: Role) -> String {
@@ -125,22 +125,22 @@ impl fmt::Display for Mark {
     }
 }
 
-/// The changes between two marks. The name begins with the end, so that a listing can skip to the pieces after a mark.
+/// The changes between two marks. The name begins with the end, so that a listing can skip to the chunks after a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct Piece {
+pub(crate) struct Chunk {
     pub after: Mark,
     pub end: Mark,
 }
 
-impl Piece {
-    pub(crate) fn parse(name: &str) -> Option<Piece> {
+impl Chunk {
+    pub(crate) fn parse(name: &str) -> Option<Chunk> {
         let (end, after) = name.split_once("_after_")?;
         let (after, end) = (Mark::parse(after)?, Mark::parse(end)?);
-        (after.order() < end.order()).then_some(Piece { after, end })
+        (after.order() < end.order()).then_some(Chunk { after, end })
     }
 }
 
-impl fmt::Display for Piece {
+impl fmt::Display for Chunk {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}_after_{}", self.end, self.after)
     }

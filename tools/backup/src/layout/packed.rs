@@ -1,4 +1,4 @@
-//! The objects with a source's data: pieces, and the parts of snapshots. They are compressed, and then encrypted if the
+//! The objects with a source's data: chunks, and the parts of snapshots. They are compressed, and then encrypted if the
 //! backup agent has recipients. Format 1 stores their content unmodified.
 
 use std::io::{Read, Write};
@@ -29,7 +29,7 @@ pub(crate) struct Entry {
     pub received_ms: i64,
 }
 
-/// The content of a piece.
+/// The content of a chunk.
 #[derive(Clone, PartialEq, Message)]
 struct Entries {
     #[prost(message, repeated, tag = "1")]
@@ -45,27 +45,27 @@ struct Packed {
     /// The size of the content.
     #[prost(uint64, tag = "3")]
     size_bytes: u64,
-    /// The end of the chain after a piece, so that a backup agent needs no key to continue there.
+    /// The end of the chain after a chunk, so that a backup agent needs no key to continue there.
     #[prost(message, optional, tag = "4")]
     end: Option<StoredHead>,
 }
 
-/// What a piece tells about its end without a key.
-pub(crate) enum PieceEnd {
+/// What a chunk tells about its end without a key.
+pub(crate) enum ChunkEnd {
     Head(Head),
     /// Format 1 has only its entries.
     After(Vec<Entry>),
 }
 
 impl Entry {
-    /// Encodes the entry so that a piece is a concatenation of such bytes.
+    /// Encodes the entry so that a chunk is a concatenation of such bytes.
     pub(crate) fn into_bytes(self) -> Bytes {
         let entries = vec![self];
         Entries { entries }.encode_to_vec().into()
     }
 }
 
-/// Stores the concatenation of `content`. A piece has an `end`. Returns the size of the object.
+/// Stores the concatenation of `content`. A chunk has an `end`. Returns the size of the object.
 pub(crate) async fn write(
     storage: &Storage,
     recipients: &Recipients,
@@ -123,7 +123,7 @@ pub(crate) async fn read(
     }
 }
 
-pub(crate) async fn read_piece(
+pub(crate) async fn read_chunk(
     storage: &Storage,
     identities: &Identities,
     name: &str,
@@ -132,12 +132,12 @@ pub(crate) async fn read_piece(
     Ok(decode::<Entries>(name, content)?.entries)
 }
 
-pub(crate) async fn read_end(storage: &Storage, piece: &str) -> Result<PieceEnd, Error> {
-    match frame::read(storage, piece).await? {
-        (1, content) => Ok(PieceEnd::After(decode::<Entries>(piece, content)?.entries)),
+pub(crate) async fn read_end(storage: &Storage, chunk: &str) -> Result<ChunkEnd, Error> {
+    match frame::read(storage, chunk).await? {
+        (1, content) => Ok(ChunkEnd::After(decode::<Entries>(chunk, content)?.entries)),
         (_, content) => {
-            let end = decode::<Packed>(piece, content)?.end.unwrap_or_default();
-            end.head(piece).map(PieceEnd::Head)
+            let end = decode::<Packed>(chunk, content)?.end.unwrap_or_default();
+            end.head(chunk).map(ChunkEnd::Head)
         }
     }
 }

@@ -1,11 +1,11 @@
-//! Finds the contiguous ranges of pieces in a chain, and the gaps between them.
+//! Finds the contiguous ranges of chunks in a chain, and the gaps between them.
 
 use super::chain::{Chain, StoredSnapshot};
-use super::names::{Mark, Piece, Snapshot};
+use super::names::{Chunk, Mark, Snapshot};
 use crate::error::Problem;
 use crate::time::Time;
 
-/// A part of a chain in which no piece is missing. An intact chain is one run.
+/// A part of a chain in which no chunk is missing. An intact chain is one run.
 pub(crate) struct Run {
     pub from: Mark,
     pub to: Mark,
@@ -20,7 +20,7 @@ pub(crate) struct Run {
 impl Run {
     /// Whether `next`, which begins no earlier, follows without missing changes.
     fn is_continued_by(&self, next: &Run) -> bool {
-        // A snapshot of an idle etcd is later than the last piece, at the same revision.
+        // A snapshot of an idle etcd is later than the last chunk, at the same revision.
         let is_idle = !next.snapshots.is_empty() && next.from.position == self.to.position;
         next.from.order() <= self.to.order() || is_idle
     }
@@ -36,7 +36,7 @@ impl Run {
 }
 
 impl Chain {
-    /// The runs, in order. A head after the last piece is a run of its own.
+    /// The runs, in order. A head after the last chunk is a run of its own.
     pub(crate) fn runs(&self) -> Vec<Run> {
         let run = |from: Mark, to: Mark, until, snapshots| Run {
             from,
@@ -45,18 +45,18 @@ impl Chain {
             until,
             snapshots,
         };
-        let pieces = self.kept_pieces().iter();
-        let pieces = pieces.map(|it| run(it.after, it.end, it.end.time, Vec::new()));
+        let chunks = self.kept_chunks().iter();
+        let chunks = chunks.map(|it| run(it.after, it.end, it.end.time, Vec::new()));
         let complete = self.kept_snapshots().iter().filter(|it| it.is_complete());
         let snapshots = complete.map(|it| it.name);
         let snapshots = snapshots.map(|it| run(it.mark, it.mark, it.received, vec![it]));
-        // The retention may have removed the pieces after a head that is a few seconds old.
+        // The retention may have removed the chunks after a head that is a few seconds old.
         let head = self.head.iter().map(|head| {
             let oldest = self.oldest().filter(|it| it.order() > head.mark.order());
             let mark = oldest.unwrap_or(head.mark);
             run(mark, mark, head.current, Vec::new())
         });
-        let mut all = Vec::from_iter(pieces.chain(head).chain(snapshots));
+        let mut all = Vec::from_iter(chunks.chain(head).chain(snapshots));
         all.sort_by_key(|it| it.from.order());
         let mut runs = Vec::<Run>::new();
         for next in all {
@@ -71,7 +71,7 @@ impl Chain {
     /// The problem of the changes that are missing between two marks.
     pub(crate) fn missing_changes(&self, after: Mark, end: Mark) -> Problem {
         Problem::MissingChanges {
-            name: self.dir.piece(&Piece { after, end }),
+            name: self.dir.chunk(&Chunk { after, end }),
             after: after.revision,
             last: end.revision,
         }

@@ -16,7 +16,7 @@ use crate::layout::{Chain, ChainDir, Head, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
-/// The least pause between two inspections. Each costs a bucket four requests, and one for each thousand pieces.
+/// The least pause between two inspections. Each costs a bucket four requests, and one for each thousand chunks.
 const PAUSE_OF_DIRECTORY: Duration = Duration::from_secs(2);
 const PAUSE_OF_BUCKET: Duration = Duration::from_secs(10);
 /// The pause is this many times as long as the inspection has taken, up to the longest one.

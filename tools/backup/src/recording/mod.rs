@@ -58,7 +58,7 @@ pub struct Options {
     pub retention: Duration,
     /// The time between snapshots. A restore replays at most the changes of this time.
     pub snapshot_interval: Duration,
-    /// The least time between two pieces, unless one is full.
+    /// The least time between two chunks, unless one is full.
     pub write_interval: Duration,
     /// Where `/metrics` and `/readyz` are served.
     pub http: Option<SocketAddr>,

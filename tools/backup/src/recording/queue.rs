@@ -10,14 +10,14 @@ use keystead_proto::replication::Batch;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::layout::{ChainDir, Entry, Head, Label, Piece};
+use crate::layout::{ChainDir, Chunk, Entry, Head, Label};
 use crate::time::{RunTime, Time};
 
 /// The recorder stops reading at this size, and the source's log or history must keep the rest. It covers a storage
 /// outage of about five minutes at 1,000 small writes a second.
 const QUEUE_BYTES: usize = 64 << 20;
-/// The size at which a piece is full.
-const PIECE_BYTES: usize = 8 << 20;
+/// The size at which a chunk is full.
+const CHUNK_BYTES: usize = 8 << 20;
 
 pub(super) struct Queue {
     pub dir: ChainDir,
@@ -54,7 +54,7 @@ pub(super) struct End {
     pub confirmed: Option<Instant>,
 }
 
-/// The last part of a chain in which no piece is missing.
+/// The last part of a chain in which no chunk is missing.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Coverage {
     /// A position from which it reaches to the end.
@@ -72,8 +72,8 @@ impl State {
         self.bytes < QUEUE_BYTES
     }
 
-    pub(super) fn fills_a_piece(&self) -> bool {
-        self.bytes >= PIECE_BYTES
+    pub(super) fn fills_a_chunk(&self) -> bool {
+        self.bytes >= CHUNK_BYTES
     }
 
     /// The end of what was read.
@@ -81,11 +81,11 @@ impl State {
         self.entries.back().map_or(self.stored, |(_, end)| *end)
     }
 
-    /// The oldest entries, as many as make a piece, and the end after them. `None` if there are none.
-    pub(super) fn next_piece(&self) -> Option<(Piece, Head, Vec<Bytes>)> {
+    /// The oldest entries, as many as make a chunk, and the end after them. `None` if there are none.
+    pub(super) fn next_chunk(&self) -> Option<(Chunk, Head, Vec<Bytes>)> {
         let (mut content, mut bytes, mut last) = (Vec::new(), 0, None);
         for (entry, end) in &self.entries {
-            if bytes >= PIECE_BYTES {
+            if bytes >= CHUNK_BYTES {
                 break;
             }
             bytes += entry.len();
@@ -95,7 +95,7 @@ impl State {
         let after = self.stored.head.mark;
         last.map(|head| {
             (
-                Piece {
+                Chunk {
                     after,
                     end: head.mark,
                 },

@@ -126,9 +126,9 @@ fn is_abandoned(time: Time) -> bool {
 
 async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) -> Result<(), Error> {
     let snapshots = chain.snapshots.iter().take_while(|it| it.name != base.name);
-    let pieces = &chain.pieces[..chain.pieces.len() - chain.pieces_after(&base.name.mark).len()];
+    let chunks = &chain.chunks[..chain.chunks.len() - chain.chunks_after(&base.name.mark).len()];
     let names = snapshots.flat_map(|it| object_names(chain, it));
-    let names = Vec::from_iter(names.chain(pieces.iter().map(|it| chain.dir.piece(it))));
+    let names = Vec::from_iter(names.chain(chunks.iter().map(|it| chain.dir.chunk(it))));
     if names.is_empty() || base.has(Role::Oldest) {
         return backup.storage.delete(names).await;
     }
@@ -153,8 +153,8 @@ async fn remove_chain(storage: &Storage, chain: &Chain) -> Result<(), Error> {
     let heads = [RunTime(0)].into_iter().chain(chain.heads.iter().copied());
     let names = names.chain(heads.map(|it| chain.dir.head(it)));
     storage.delete(names.collect()).await?;
-    let pieces = chain.pieces.iter().map(|piece| chain.dir.piece(piece));
-    storage.delete(pieces.collect()).await
+    let chunks = chain.chunks.iter().map(|chunk| chain.dir.chunk(chunk));
+    storage.delete(chunks.collect()).await
 }
 
 fn object_names(chain: &Chain, snapshot: &StoredSnapshot) -> Vec<String> {

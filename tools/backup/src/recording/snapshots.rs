@@ -1,4 +1,4 @@
-//! Stores a chain's snapshots: its first one, one at each interval, and one after pieces have gone missing. The changes are
+//! Stores a chain's snapshots: its first one, one at each interval, and one after chunks have gone missing. The changes are
 //! recorded meanwhile.
 
 use std::convert::Infallible;

@@ -15,7 +15,7 @@ use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
 use super::uploader::HEAD_INTERVAL;
 use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, ChainDir, ChainId, Head, Label, Piece, PieceEnd};
+use crate::layout::{self, Chain, ChainDir, ChainId, Chunk, ChunkEnd, Head, Label};
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
@@ -287,23 +287,23 @@ async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Err
     Ok(advances == 2)
 }
 
-/// A killed backup agent has written some pieces after its last head. `None` if the chain has no intact head.
+/// A killed backup agent has written some chunks after its last head. `None` if the chain has no intact head.
 async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error> {
     let (dir, Ok(head)) = (chain.dir, chain.head.clone()) else {
         return Ok(None);
     };
     let mut later = Vec::new();
-    let add = |name: &str, _| later.extend(Piece::parse(name));
+    let add = |name: &str, _| later.extend(Chunk::parse(name));
     let mark = head.mark.to_string();
     storage.list(&dir.changes(), Some(&mark), add).await?;
-    let last = later.iter().max_by_key(|piece| piece.end.order());
-    let Some(last) = last.filter(|piece| piece.end.order() > head.mark.order()) else {
+    let last = later.iter().max_by_key(|chunk| chunk.end.order());
+    let Some(last) = last.filter(|chunk| chunk.end.order() > head.mark.order()) else {
         return Ok(Some(head));
     };
     Ok(Some(
-        match layout::read_end(storage, &dir.piece(last)).await {
-            Ok(PieceEnd::Head(end)) => end,
-            Ok(PieceEnd::After(entries)) => Head {
+        match layout::read_end(storage, &dir.chunk(last)).await {
+            Ok(ChunkEnd::Head(end)) => end,
+            Ok(ChunkEnd::After(entries)) => Head {
                 mark: last.end,
                 ..entries.iter().fold(head, |head, entry| {
                     advanced(head, &entry.batch, Time(entry.received_ms))

@@ -1,7 +1,7 @@
-//! Stores the queue's changes as pieces, and keeps the chain's head current.
+//! Stores the queue's changes as chunks, and keeps the chain's head current.
 //!
-//! An idle source produces no pieces. The head then records until when the last piece reflects the source's state. The
-//! head is written after the pieces, so it also reveals a missing last piece.
+//! An idle source produces no chunks. The head then records until when the last chunk reflects the source's state. The
+//! head is written after the chunks, so it also reveals a missing last chunk.
 
 use std::time::Duration;
 
@@ -32,16 +32,16 @@ pub(super) async fn upload(backup: &Backup, queue: &Queue) {
 }
 
 async fn write_all(backup: &Backup, queue: &Queue) {
-    let (mut last_piece, mut next_head) = (None::<Instant>, Instant::now());
+    let (mut last_chunk, mut next_head) = (None::<Instant>, Instant::now());
     while !queue.read(|state| state.is_closed && state.is_empty()) {
         let has_work = queue.wait_until(|state| state.is_closed || !state.is_empty());
         if timeout_at(next_head, has_work).await.is_ok() {
-            if let Some(last) = last_piece {
-                let is_due = queue.wait_until(|state| state.is_closed || state.fills_a_piece());
+            if let Some(last) = last_chunk {
+                let is_due = queue.wait_until(|state| state.is_closed || state.fills_a_chunk());
                 let _ = timeout_at(last + backup.options.write_interval, is_due).await;
             }
-            last_piece = Some(Instant::now());
-            write_piece(backup, queue).await;
+            last_chunk = Some(Instant::now());
+            write_chunk(backup, queue).await;
         }
         if Instant::now() >= next_head {
             if queue.read(|state| state.has_snapshot) {
@@ -54,11 +54,11 @@ async fn write_all(backup: &Backup, queue: &Queue) {
     write_head(backup, queue).await;
 }
 
-async fn write_piece(backup: &Backup, queue: &Queue) {
-    let Some((piece, end, content)) = queue.read(State::next_piece) else {
+async fn write_chunk(backup: &Backup, queue: &Queue) {
+    let Some((chunk, end, content)) = queue.read(State::next_chunk) else {
         return;
     };
-    let (name, recipients) = (queue.dir.piece(&piece), &backup.options.recipients);
+    let (name, recipients) = (queue.dir.chunk(&chunk), &backup.options.recipients);
     let write = || {
         layout::write(
             &backup.storage,

@@ -1,5 +1,5 @@
-//! Loads a snapshot of a chain and applies the pieces after it. It checks every object, and compares the revision with the
-//! source's wherever a batch includes it. A piece that cannot be used is replaced by one from another backup agent, if
+//! Loads a snapshot of a chain and applies the chunks after it. It checks every object, and compares the revision with the
+//! source's wherever a batch includes it. A chunk that cannot be used is replaced by one from another backup agent, if
 //! there is one.
 
 use std::collections::{HashMap, HashSet};
@@ -13,12 +13,12 @@ use tempfile::NamedTempFile;
 
 use crate::error::{Error, Problem};
 use crate::keys::Identities;
-use crate::layout::{self, Chain, Entry, Mark, Piece, Role, Snapshot};
+use crate::layout::{self, Chain, Chunk, Entry, Mark, Role, Snapshot};
 use crate::listing::Point;
 use crate::storage::Storage;
 use crate::time::Time;
 
-/// How many objects are read ahead. Most pieces are small, so the storage's latency limits a replay. Each object has about
+/// How many objects are read ahead. Most chunks are small, so the storage's latency limits a replay. Each object has about
 /// 8 MiB at most.
 pub(super) const READS_AT_ONCE: usize = 16;
 
@@ -29,9 +29,9 @@ pub(super) struct Reading<'a> {
     pub chain: &'a Chain,
     pub scratch: &'a Path,
     pub problems: Vec<Problem>,
-    /// The pieces that were intact, and those that were not.
-    pub intact: HashSet<Piece>,
-    pub unusable: HashSet<Piece>,
+    /// The chunks that were intact, and those that were not.
+    pub intact: HashSet<Chunk>,
+    pub unusable: HashSet<Chunk>,
 }
 
 /// Nothing beyond any of these is applied.
@@ -55,13 +55,13 @@ impl Limit {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Ended {
     AtLimit,
-    /// No usable piece continues.
-    AtLastPiece,
+    /// No usable chunk continues.
+    AtLastChunk,
 }
 
 pub(super) struct Replayer {
     pub replay: Replay,
-    /// The end of the last piece that was applied completely.
+    /// The end of the last chunk that was applied completely.
     pub mark: Mark,
     /// The position in the source's changes. The digest is 0 if it is not known.
     pub position: u64,
@@ -122,7 +122,7 @@ impl<'a> Reading<'a> {
         Ok(replayer)
     }
 
-    /// Applies pieces up to the limit. After an error the replayer must be dropped.
+    /// Applies chunks up to the limit. After an error the replayer must be dropped.
     pub(super) async fn replay(
         &mut self,
         replayer: &mut Replayer,
@@ -130,51 +130,51 @@ impl<'a> Reading<'a> {
     ) -> Result<Ended, Error> {
         let (storage, identities, dir) = (self.storage, self.identities, self.chain.dir);
         'path: loop {
-            let read = async |piece| {
+            let read = async |chunk| {
                 (
-                    piece,
-                    layout::read_piece(storage, identities, &dir.piece(&piece)).await,
+                    chunk,
+                    layout::read_chunk(storage, identities, &dir.chunk(&chunk)).await,
                 )
             };
             let path = self.path(replayer.mark);
-            let mut pieces = stream::iter(path).map(read).buffered(READS_AT_ONCE);
+            let mut chunks = stream::iter(path).map(read).buffered(READS_AT_ONCE);
             loop {
                 if replayer.mark.time >= limit.time || replayer.position >= limit.position {
                     return Ok(Ended::AtLimit);
                 }
-                let Some((piece, entries)) = pieces.next().await else {
-                    return Ok(Ended::AtLastPiece);
+                let Some((chunk, entries)) = chunks.next().await else {
+                    return Ok(Ended::AtLastChunk);
                 };
                 let Some(entries) = self.note(entries)? else {
-                    self.unusable.insert(piece);
+                    self.unusable.insert(chunk);
                     continue 'path;
                 };
-                self.intact.insert(piece);
+                self.intact.insert(chunk);
                 for entry in &entries {
                     let applied = replayer.apply(entry, limit);
-                    if !applied.map_err(|fault| fault.of(dir.piece(&piece)))? {
+                    if !applied.map_err(|fault| fault.of(dir.chunk(&chunk)))? {
                         return Ok(Ended::AtLimit);
                     }
                 }
-                replayer.mark = piece.end;
+                replayer.mark = chunk.end;
             }
         }
     }
 
-    /// The usable pieces that continue after a mark without a hole. It stays with one backup agent for as long as it
+    /// The usable chunks that continue after a mark without a hole. It stays with one backup agent for as long as it
     /// can, because a backup agent reports an etcd's leases only when they differ from its own last report.
-    fn path(&self, mut mark: Mark) -> Vec<Piece> {
-        let is_usable = |piece: &&Piece| !self.unusable.contains(piece);
-        let later = |mark: &Mark| self.chain.pieces_after(mark).iter().filter(is_usable);
-        let successors: HashMap<_, _> = later(&mark).map(|piece| (piece.after, piece)).collect();
+    fn path(&self, mut mark: Mark) -> Vec<Chunk> {
+        let is_usable = |chunk: &&Chunk| !self.unusable.contains(chunk);
+        let later = |mark: &Mark| self.chain.chunks_after(mark).iter().filter(is_usable);
+        let successors: HashMap<_, _> = later(&mark).map(|chunk| (chunk.after, chunk)).collect();
         let mut path = Vec::new();
         loop {
-            let overlapping = || later(&mark).find(|piece| piece.after.order() <= mark.order());
-            let Some(piece) = successors.get(&mark).copied().or_else(overlapping) else {
+            let overlapping = || later(&mark).find(|chunk| chunk.after.order() <= mark.order());
+            let Some(chunk) = successors.get(&mark).copied().or_else(overlapping) else {
                 return path;
             };
-            path.push(*piece);
-            mark = piece.end;
+            path.push(*chunk);
+            mark = chunk.end;
         }
     }
 }
@@ -228,7 +228,7 @@ impl Replayer {
             return Ok(false);
         }
         if end.position < self.position {
-            // Another backup agent's piece has led further.
+            // Another backup agent's chunk has led further.
             return Ok(true);
         }
         if self.mark.by_revision {

@@ -56,7 +56,7 @@ pub struct Restored {
 /// Replays a backup up to a state, and writes that as a snapshot file.
 ///
 /// # Errors
-/// [`Error::Unavailable`] lists the missing or damaged pieces, and the nearest state that can be restored. After every
+/// [`Error::Unavailable`] lists the missing or damaged chunks, and the nearest state that can be restored. After every
 /// error there is no file.
 pub async fn restore(storage: &Storage, request: Request) -> Result<Restored, Error> {
     let storage = storage.clone();
@@ -155,7 +155,7 @@ pub(super) async fn replay(
         Target::Time(time) => limit.time = time,
     }
     let ended = reading.replay(&mut replayer, limit).await?;
-    let has_all = ended == Ended::AtLastPiece && replayer.mark.order() >= choice.run.to.order();
+    let has_all = ended == Ended::AtLastChunk && replayer.mark.order() >= choice.run.to.order();
     if has_all {
         replayer.current = replayer.current.max(choice.run.until.min(limit.time));
     }

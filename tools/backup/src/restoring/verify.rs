@@ -19,8 +19,8 @@ use crate::storage::Storage;
 pub struct Verified {
     /// The spans, and all problems. Without a problem, every state of the spans can be restored.
     pub listing: Listing,
-    /// The number of intact pieces.
-    pub pieces: usize,
+    /// The number of intact chunks.
+    pub chunks: usize,
 }
 
 /// Reads and replays a whole backup. `scratch` is a private directory with free space for three times the data size.
@@ -42,7 +42,7 @@ async fn verify_chains(
     scratch: &Path,
 ) -> Result<Verified, Error> {
     let chains = chains(storage).await?;
-    let (mut listing, mut pieces) = (Listing::of(&chains), 0);
+    let (mut listing, mut chunks) = (Listing::of(&chains), 0);
     for chain in &chains {
         let mut reading = Reading::new(storage, identities, chain, scratch);
         for run in chain.runs() {
@@ -50,10 +50,10 @@ async fn verify_chains(
         }
         read_the_rest(&mut reading).await?;
         forget_what_has_expired(&mut reading).await?;
-        pieces += reading.intact.len();
+        chunks += reading.intact.len();
         listing.problems.append(&mut reading.problems);
     }
-    Ok(Verified { listing, pieces })
+    Ok(Verified { listing, chunks })
 }
 
 async fn replay(reading: &mut Reading<'_>, run: &Run) -> Result<(), Error> {
@@ -119,21 +119,21 @@ fn compare(
     Err(Problem::Diverged { name, reason }.into())
 }
 
-/// Checks the pieces that no replay has needed.
+/// Checks the chunks that no replay has needed.
 async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
     let (storage, identities, dir) = (reading.storage, reading.identities, reading.chain.dir);
-    let mut rest = reading.chain.kept_pieces().to_vec();
-    rest.retain(|piece| !reading.intact.contains(piece) && !reading.unusable.contains(piece));
-    let read = async |piece| {
+    let mut rest = reading.chain.kept_chunks().to_vec();
+    rest.retain(|chunk| !reading.intact.contains(chunk) && !reading.unusable.contains(chunk));
+    let read = async |chunk| {
         (
-            piece,
-            layout::read_piece(storage, identities, &dir.piece(&piece)).await,
+            chunk,
+            layout::read_chunk(storage, identities, &dir.chunk(&chunk)).await,
         )
     };
     let mut rest = stream::iter(rest).map(read).buffered(READS_AT_ONCE);
-    while let Some((piece, entries)) = rest.next().await {
+    while let Some((chunk, entries)) = rest.next().await {
         if reading.note(entries)?.is_some() {
-            reading.intact.insert(piece);
+            reading.intact.insert(chunk);
         }
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! The list of targets for Prometheus's HTTP discovery. It shows one revision, and is written piece by piece while the
+//! The list of targets for Prometheus's HTTP discovery. It shows one revision, and is written chunk by chunk while the
 //! client reads, so that a large registry neither fills the memory nor delays DNS.
 
 use std::collections::BTreeSet;
@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 use crate::registry::{Catalog, Instance, Service};
 
 /// The targets in one piece of the body. They take about half a millisecond.
-const PIECE_TARGETS: usize = 128;
+const CHUNK_TARGETS: usize = 128;
 
 #[derive(Debug, thiserror::Error)]
 #[error("unknown parameter {0:?}: the only one is service")]
@@ -41,8 +41,8 @@ pub(super) fn list(
     let array = iter::once("[".to_owned())
         .chain(lines)
         .chain(["\n]\n".to_owned()]);
-    let pieces = stream::iter(array).chunks(PIECE_TARGETS).then(frame);
-    Ok(StreamBody::new(pieces))
+    let chunks = stream::iter(array).chunks(CHUNK_TARGETS).then(frame);
+    Ok(StreamBody::new(chunks))
 }
 
 async fn frame(lines: Vec<String>) -> Result<Frame<Bytes>, Infallible> {
