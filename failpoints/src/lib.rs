@@ -47,7 +47,7 @@ declare! {
     /// A stalled export keeps the store's freed pages from being reused without a bound.
     KeepStalledRead,
     /// A watcher that has just caught up misses the next revision.
-    LoseHandoverEvent,
+    LoseCatchUpEvent,
     /// A progress notification names a revision whose events were not sent to all watchers of the stream.
     ProgressTooEarly,
     /// A client that has stalled keeps its memory while other calls wait for it.
@@ -90,8 +90,8 @@ declare! {
     ForwardLost,
     /// A leader whose disk hangs stays the leader.
     LeadWithStalledDisk,
-    /// A leader with a slow disk hands over to a member whose disk is just as slow.
-    HandOverToSlowDisk,
+    /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.
+    TransferToSlowDisk,
     /// A follower that has seen the leader's process end campaigns without a majority that has seen it too.
     CampaignAlone,
     /// Every follower that has seen the leader's process end campaigns, not only the one with the longest log.
@@ -201,7 +201,7 @@ declare! {
     /// A template takes keys that it could not read for keys that do not exist.
     RenderUnread,
     /// A source agrees to the promotion of a second standby.
-    HandOverTwice,
+    SwitchOverTwice,
     /// A standby does not store that its source has lost data.
     ForgetLostSource,
     /// A standby stores the revisions of its source without their authors.

@@ -17,7 +17,7 @@ pub trait Replicator: Send + Sync {
     fn prepare(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>>;
 
     /// Stops the source's writes, and returns when this member has all its changes and the source has committed itself.
-    fn hand_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<HandedOver, String>>;
+    fn switch_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<Switchover, String>>;
 
     /// Lets the source continue if it was stopped for this aborted promotion. Returns warnings.
     fn release(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>>;
@@ -38,7 +38,7 @@ pub struct Report {
     pub problem: Option<String>,
     /// Whether the source was a primary when it was last asked.
     pub source_is_primary: bool,
-    /// The client URLs of another standby to which the source has handed over.
+    /// The client URLs of another standby to which the source has switched over.
     pub other_successor: Option<String>,
     /// The old source of a promoted cluster, if it accepts writes too.
     pub other_primary: Option<OtherPrimary>,
@@ -55,7 +55,7 @@ pub enum OtherPrimary {
 
 /// The source accepts no more writes, and the standby has all of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct HandedOver {
+pub struct Switchover {
     /// Whether the source is an etcd that still runs, with the alarm that stopped its writes.
     pub source_alarmed: bool,
     /// Warnings about what the switchover could not guarantee.

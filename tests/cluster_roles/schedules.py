@@ -61,7 +61,7 @@ FIXED = {
 
 # A bug, the rule that it must break, and a schedule that meets it.
 PLANTED = {
-    "hand_over_twice": (
+    "switch_over_twice": (
         ONE_PRIMARY,
         """bootstrap a, follow b a, follow c a, until b current, until c current,
         promote c before stop, promote b, until b healthy, cut b, heal c, until bug hit, promote c, until c healthy""",

@@ -222,7 +222,7 @@ pub struct Promotion {
     #[prost(string, repeated, tag = "3")]
     pub client_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// A step of a hand-over, or of a standby that protects its data.
+/// A step of a switchover, or of a standby that protects its data.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct RoleStep {
     #[prost(oneof = "role_step::Step", tags = "1, 2, 3, 4, 5, 6, 7, 8")]

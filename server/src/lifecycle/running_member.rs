@@ -345,7 +345,7 @@ impl RunningMember {
             record_removal(&self.data_dir);
         }
         // Transfer the leadership while clients are still served, so that they hardly notice.
-        self.runtime.block_on(self.consensus.hand_over());
+        self.runtime.block_on(self.consensus.transfer_leadership());
         self.stop.send_replace(true);
         if let Err(error) = self.probes.serve("the member is stopping") {
             tracing::warn!(%error, "health checks get no response while the member stops");

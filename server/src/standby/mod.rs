@@ -36,7 +36,7 @@ use keystead_proto::replication::Batch;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
-pub use crate::replicator::{HandedOver, OtherPrimary, Replicator, Report};
+pub use crate::replicator::{OtherPrimary, Replicator, Report, Switchover};
 pub use error::StandbyError;
 pub use history::Page;
 

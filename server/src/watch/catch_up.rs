@@ -252,7 +252,7 @@ impl<H: History> Core<H> {
         watcher.behind = is_behind;
         if watcher.behind {
             behind.insert((cursor, slot));
-        } else if failpoint!(LoseHandoverEvent) {
+        } else if failpoint!(LoseCatchUpEvent) {
             watcher.cursor += 1;
         }
     }

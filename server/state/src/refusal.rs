@@ -160,7 +160,7 @@ pub enum Refusal {
     /// The revision would be too large after the bump.
     #[error("the revision bump is too large")]
     BumpTooLarge,
-    /// A change of the role does not fit the hand-over that the cluster takes part in.
+    /// A change of the role does not fit the switchover that the cluster takes part in.
     #[error(transparent)]
     Conflict(#[from] Conflict),
 
@@ -243,7 +243,7 @@ pub enum Conflict {
         "the source has switched over to the cluster at {0}; if that is still a standby, run `keystead standby abort` \
          there, and if it is gone, use `keystead standby promote --force` with a revision bump"
     )]
-    HandedOver(std::sync::Arc<str>),
+    SwitchedOver(std::sync::Arc<str>),
     /// The promotion never finishes.
     #[error("the promotion has ended: it was aborted, or its source was allowed to continue")]
     Ended,

@@ -26,7 +26,7 @@ pub(crate) const CLUSTER: Table = Table(10);
 pub(crate) const CLUSTER_ROLE: Table = Table(11);
 /// The alarms of a standby's source: see [`crate::alarm`].
 pub(crate) const SOURCE_ALARM: Table = Table(12);
-/// The timeline and the hand-over: see [`crate::standby::lineage`].
+/// The timeline and the switchover: see [`crate::standby::lineage`].
 pub(crate) const LINEAGE: Table = Table(13);
 /// The leases that cannot be renewed: see [`crate::lease`].
 pub(crate) const ENDING_LEASE: Table = Table(14);

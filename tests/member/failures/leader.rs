@@ -131,7 +131,7 @@ async fn read(channel: Channel) -> Result<Option<String>, Status> {
 /// The default election timeout. Without a transfer, no member campaigns earlier.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(1);
 /// The number of attempts: on a busy machine, a transfer may take too long.
-const HANDOVERS: usize = 5;
+const TRANSFERS: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_stopped_transfers_its_leadership_first() {
@@ -140,8 +140,8 @@ async fn a_leader_that_is_stopped_transfers_its_leadership_first() {
             continue;
         };
         let mut tries = Vec::new();
-        while tries.len() < HANDOVERS {
-            tries.push(hand_over(&mut cluster).await);
+        while tries.len() < TRANSFERS {
+            tries.push(transfer_leadership(&mut cluster).await);
             let (took, terms) = tries[tries.len() - 1];
             if terms == 1 && took < ELECTION_TIMEOUT {
                 break;
@@ -158,7 +158,7 @@ async fn a_leader_that_is_stopped_transfers_its_leadership_first() {
 
 /// Stops the leader and restarts it. Returns the time from the signal until another member leads, and the number of
 /// terms that this took.
-async fn hand_over(cluster: &mut Cluster) -> (Duration, u64) {
+async fn transfer_leadership(cluster: &mut Cluster) -> (Duration, u64) {
     let old = cluster.leader().await;
     let term = cluster
         .status(old)

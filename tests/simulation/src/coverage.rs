@@ -48,8 +48,8 @@ coverage! {
     leaders_moved,
     /// Members that stopped on request.
     clean_stops,
-    /// Leaders that handed over during a clean stop.
-    leaders_handed_over,
+    /// Leaders that transferred their leadership during a clean stop.
+    leadership_transfers,
     /// Membership changes of any kind.
     members_changed,
     learners_added,

@@ -218,7 +218,7 @@ impl Faults {
         self.slow_disks.push((now + duration, at));
     }
 
-    /// Lets the next syncs of a disk take so long that a leader hands over.
+    /// Lets the next syncs of a disk take so long that a leader transfers its leadership.
     fn stall_disk(&mut self, now: u64) {
         let Some(at) = self.random_running_host() else {
             return;

@@ -160,9 +160,9 @@ async fn run_command(
             Ok(())
         }
         Command::Stop => {
-            consensus.hand_over().await;
-            let handed_over = was_leader && !consensus.status().is_leader;
-            world.lock().coverage.leaders_handed_over += u64::from(handed_over);
+            consensus.transfer_leadership().await;
+            let has_transferred = was_leader && !consensus.status().is_leader;
+            world.lock().coverage.leadership_transfers += u64::from(has_transferred);
             consensus.shutdown().await;
             Ok(())
         }

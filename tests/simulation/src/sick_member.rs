@@ -23,7 +23,7 @@ const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
 /// A follower still acknowledges entries, but fewer than the leader writes.
 const CRAWLING_SYNC_MS: RangeInclusive<u64> = 4_000..=4_500;
 /// From the first write that meets the sick disk to the election of another leader.
-const HAND_OVER_MS: u64 = 2_000;
+const TRANSFER_MS: u64 = 2_000;
 /// The time in which a member flushes an entry and tells the others.
 const REPORT_MS: u64 = 1_500;
 /// The time in which a member on an older copy must stop.
@@ -46,7 +46,7 @@ impl Scenario<'_, '_> {
         let healthy = self.others(sick);
         self.set_sync_ms(&[sick], sync_ms);
         self.write_through(&healthy);
-        self.require("another member leads", HAND_OVER_MS, |facts| {
+        self.require("another member leads", TRANSFER_MS, |facts| {
             facts.leader().is_some_and(|leader| leader != sick)
         })?;
         self.require_writes(&healthy)?;

@@ -25,7 +25,7 @@
 //!
 //! 1. The standby raises its Raft term above the source's, because clients compare terms under one cluster id.
 //! 2. `compare` checks that both have the same data.
-//! 3. `hand_over` stops the source's writes, waits for the last changes, and gets the source's confirmation.
+//! 3. `switchover` stops the source's writes, waits for the last changes, and gets the source's confirmation.
 //! 4. The standby accepts writes. `leases` renews the leases that clients still keep alive at a fenced etcd.
 //!
 //! # Invariants
@@ -38,7 +38,6 @@
 mod compare;
 mod fence;
 mod follow;
-mod hand_over;
 mod leases;
 mod member;
 mod monitor;
@@ -47,5 +46,6 @@ mod progress;
 mod replicator;
 mod selection;
 mod source;
+mod switchover;
 
 pub use replicator::{Following, SourceReplicator};

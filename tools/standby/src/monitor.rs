@@ -8,10 +8,10 @@ use keystead_state::timeline;
 use tokio::time::sleep;
 
 use crate::fence;
-use crate::hand_over::unless_promoted;
 use crate::member::{Member, whenever};
 use crate::problem::Problem;
 use crate::source::Status;
+use crate::switchover::unless_promoted;
 
 /// The polling interval, and therefore the resolution of the reported lag.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -40,7 +40,7 @@ fn note(member: &Member, problem: Option<&Problem>) {
     let mut progress = member.progress.lock();
     progress.source.set(problem);
     progress.other_successor = match problem {
-        Some(Problem::HandedOver(urls)) => Some(urls.clone()),
+        Some(Problem::SwitchedOver(urls)) => Some(urls.clone()),
         _ => None,
     };
     progress.other_primary = match problem {
@@ -79,7 +79,7 @@ async fn poll_source(member: &Member) -> Option<Problem> {
     }
     // Another cluster has newer revisions, so reaching the source's does not end the lag.
     if let Some(other) = status.other_successor(own) {
-        return Some(Problem::HandedOver(other.client_urls.join(",")));
+        return Some(Problem::SwitchedOver(other.client_urls.join(",")));
     }
     // An older revision proves nothing: the source's member lags, or the source was restored.
     if status.revision >= revision {
@@ -158,7 +158,7 @@ fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
     is_other_primary.then(|| Problem::Sibling(other.client_urls.join(",")))
 }
 
-/// Tells the old source that this cluster has taken over. It then fails its health check, and hands over to no other.
+/// Tells the old source that this cluster has taken over. It then fails its health check, and switches over to no other.
 async fn announce(member: &Member, status: &Status, own: &Timeline) {
     let successor = status.successor.as_ref();
     let knows = successor.is_some_and(|it| it.id == own.id || it.stage() == Stage::Forced);

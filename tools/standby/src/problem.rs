@@ -47,7 +47,7 @@ pub(crate) enum Problem {
         "the source has switched over to the cluster at {0}; make sure that --standby-of lists that cluster and that it \
          is reachable"
     )]
-    HandedOver(String),
+    SwitchedOver(String),
     #[error(
         "another standby has stopped etcd, and may have taken over; if it is still a standby, run `keystead standby abort` \
          there, or if it is gone without having accepted writes, run `etcdctl alarm disarm`"

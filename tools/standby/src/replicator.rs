@@ -7,7 +7,7 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use keystead_client::{Client, ConnectOptions};
 use keystead_proto::internal::{Promotion, Role};
-use keystead_server::standby::{self, HandedOver, Report, Standby};
+use keystead_server::standby::{self, Report, Standby, Switchover};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::{oneshot, watch};
@@ -17,7 +17,7 @@ use crate::member::Member;
 use crate::problem::Problem;
 use crate::progress::Progress;
 use crate::source::Source;
-use crate::{follow, hand_over, leases, monitor, selection};
+use crate::{follow, leases, monitor, selection, switchover};
 
 /// Replicates from a source, running alongside a member. The member's configuration needs the replicator before the
 /// member starts, so creating it and starting it are separate steps.
@@ -123,14 +123,14 @@ impl standby::Replicator for SourceReplicator {
     }
 
     fn prepare(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
-        self.spawn(|member| async move { hand_over::prepare(&member, promotion).await })
+        self.spawn(|member| async move { switchover::prepare(&member, promotion).await })
     }
 
-    fn hand_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<HandedOver, String>> {
-        self.spawn(|member| async move { hand_over::run(&member, promotion).await })
+    fn switch_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<Switchover, String>> {
+        self.spawn(|member| async move { switchover::run(&member, promotion).await })
     }
 
     fn release(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>> {
-        self.spawn(|member| async move { hand_over::release(&member, promotion).await })
+        self.spawn(|member| async move { switchover::release(&member, promotion).await })
     }
 }

@@ -191,7 +191,7 @@ impl Consensus {
 
     /// Transfers the leadership to the most up-to-date voter before this member stops. Returns at once if this member does
     /// not lead, or if no other member can.
-    pub async fn hand_over(&self) {
+    pub async fn transfer_leadership(&self) {
         self.0.leadership_transfer.before_stop().await;
     }
 

@@ -55,7 +55,7 @@ impl DiskComparison {
                 && leads
                 && !failpoint!(LeadWithStalledDisk)
             {
-                self.hand_over(disk, &successors).await;
+                self.transfer_leadership(disk, &successors).await;
             }
         }
     }
@@ -82,7 +82,7 @@ impl DiskComparison {
                 let is_faster = theirs.map_or(own.is_stalled, |theirs| {
                     is_faster(&theirs, disk, own, self.answer_limit)
                 });
-                is_faster || failpoint!(HandOverToSlowDisk)
+                is_faster || failpoint!(TransferToSlowDisk)
             });
             if fast.len() <= voters.len() / 2 {
                 return None;
@@ -101,7 +101,7 @@ impl DiskComparison {
         Some((voter, pong.disks))
     }
 
-    async fn hand_over(&self, disk: Disk, successors: &[u64]) {
+    async fn transfer_leadership(&self, disk: Disk, successors: &[u64]) {
         let Some(successor) = self.transfer.successor(|id| successors.contains(&id)) else {
             return;
         };

@@ -95,7 +95,7 @@ impl Replication {
         let lineage = self.member.reader.lineage();
         if request
             .ticket
-            .is_some_and(|it| !ticket::is_valid(&it, &lineage) && !failpoint!(HandOverTwice))
+            .is_some_and(|it| !ticket::is_valid(&it, &lineage) && !failpoint!(SwitchOverTwice))
         {
             return Ok(HandOverResponse {
                 expired: true,

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 use crate::error::{Code, GrpcStatus};
 use crate::member::cluster_role::client_urls;
 use crate::member::local_member::LocalMember;
-use crate::replicator::{HandedOver, Replicator};
+use crate::replicator::{Replicator, Switchover};
 use crate::standby::ticket;
 
 /// A promoted cluster's Raft term exceeds its source's by at least this much, because the source may still hold elections
@@ -34,7 +34,7 @@ pub(super) async fn promote(
     role: Role,
     request: PromoteRequest,
 ) -> Result<PromoteResponse, GrpcStatus> {
-    let mut done = HandedOver::default();
+    let mut done = Switchover::default();
     let has_whole_state = role != Role::Loading || member.reader.whole_revision().is_some();
     match role {
         Role::Primary if member.reader.role_state().promoted_at == 0 => {
@@ -59,7 +59,7 @@ pub(super) async fn promote(
             ));
         }
         Role::Standby => match take_over(member, replicator(member)?).await {
-            Ok(handed_over) => done = handed_over,
+            Ok(switchover) => done = switchover,
             Err(_) if member.role() == Role::Primary => done.warnings.push(OVERTAKEN.to_owned()),
             Err(status) => return Err(status),
         },
@@ -76,7 +76,7 @@ pub(super) async fn promote(
 async fn take_over(
     member: &LocalMember,
     replicator: &dyn Replicator,
-) -> Result<HandedOver, GrpcStatus> {
+) -> Result<Switchover, GrpcStatus> {
     // The election interrupts the replication, so it comes before the wait for the standby to catch up.
     pass_term(member, source_term(member)).await?;
     let new = Promotion {
@@ -95,15 +95,15 @@ async fn take_over(
     pass_term(member, source_term(member)).await?;
     advance(member, &promotion, Stage::Begun).await?;
     let id = promotion.id;
-    let handed_over = replicator.hand_over(promotion).await;
-    let mut handed_over = handed_over.map_err(|cause| unfinished(member, &cause))?;
-    handed_over.warnings.extend(warnings);
+    let switchover = replicator.switch_over(promotion).await;
+    let mut switchover = switchover.map_err(|cause| unfinished(member, &cause))?;
+    switchover.warnings.extend(warnings);
     let take_over = TakeOver {
         id,
         ..TakeOver::default()
     };
     member.step(Step::TakeOver(take_over)).await?;
-    Ok(handed_over)
+    Ok(switchover)
 }
 
 /// Ends a promotion whose checks have failed, unless it has begun. Another request may have begun it during the checks.

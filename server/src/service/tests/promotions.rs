@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use super::Running;
 use super::calls::Client;
 use super::standby::{load, promote, run};
-use crate::standby::{HandedOver, Replicator, Report};
+use crate::standby::{Replicator, Report, Switchover};
 
 /// Ends one call to the source.
 type Answer = oneshot::Sender<Result<(), String>>;
@@ -42,7 +42,7 @@ impl Replicator for Directed {
         self.call().boxed()
     }
 
-    fn hand_over(&self, _: Promotion) -> BoxFuture<'_, Result<HandedOver, String>> {
+    fn switch_over(&self, _: Promotion) -> BoxFuture<'_, Result<Switchover, String>> {
         self.call().boxed()
     }
 
@@ -69,13 +69,13 @@ fn failed_checks_do_not_abort_a_promotion_that_another_request_has_begun() {
         let slow_checks = next_call(&mut called, &mut slow).await;
         let fast_checks = next_call(&mut called, &mut fast).await;
         fast_checks.send(Ok(())).expect("it waits");
-        let hand_over = next_call(&mut called, &mut fast).await;
+        let switchover = next_call(&mut called, &mut fast).await;
 
         let failure = Err("no answer".to_owned());
         slow_checks.send(failure).expect("it waits");
         let (_, advice) = slow.await.expect_err("its checks have failed");
         assert!(advice.contains("the source may be stopped"), "{advice}");
-        hand_over.send(Ok(())).expect("it waits");
+        switchover.send(Ok(())).expect("it waits");
         fast.await.expect("a promotion");
     });
 }

@@ -18,7 +18,7 @@ use super::calls::{Call, Client, Ended};
 use super::lock::{lock, waiting};
 use super::watch::watching;
 use super::{Running, everything, get, put};
-use crate::standby::{HandedOver, Replicator, Report, Standby, StandbyError};
+use crate::standby::{Replicator, Report, Standby, StandbyError, Switchover};
 use crate::testing::TIMEOUT;
 
 const SOURCE_ID: u64 = 0xc1;
@@ -30,8 +30,8 @@ const CURSOR: Cursor = Cursor {
     digest: 0,
 };
 
-/// A replicator whose hand-over has this result.
-struct Scripted(Result<HandedOver, String>);
+/// A replicator whose switchover has this result.
+struct Scripted(Result<Switchover, String>);
 
 impl Replicator for Scripted {
     fn report(&self) -> Report {
@@ -42,7 +42,7 @@ impl Replicator for Scripted {
         async { Ok(Vec::new()) }.boxed()
     }
 
-    fn hand_over(&self, _: Promotion) -> BoxFuture<'_, Result<HandedOver, String>> {
+    fn switch_over(&self, _: Promotion) -> BoxFuture<'_, Result<Switchover, String>> {
         async { self.0.clone() }.boxed()
     }
 
@@ -61,8 +61,8 @@ pub(super) fn run(test: impl Future<Output = ()>) {
     ran.expect("the test ends in time");
 }
 
-fn start_standby(hand_over: Result<HandedOver, String>) -> Running {
-    Running::start_with(|config| config.replicator = Some(Arc::new(Scripted(hand_over))))
+fn start_standby(switchover: Result<Switchover, String>) -> Running {
+    Running::start_with(|config| config.replicator = Some(Arc::new(Scripted(switchover))))
 }
 
 fn handle(running: &Running) -> Standby {
@@ -156,9 +156,9 @@ async fn assert_interrupted(mut call: Call) {
 #[test]
 fn a_new_standby_serves_nothing_then_old_data_and_after_its_promotion_everything() {
     let source = Running::start();
-    let mut standby = start_standby(Ok(HandedOver {
+    let mut standby = start_standby(Ok(Switchover {
         source_alarmed: true,
-        ..HandedOver::default()
+        ..Switchover::default()
     }));
     run(async {
         let (writer, client) = (Client::of(&source).await, Client::of(&standby).await);
@@ -232,7 +232,7 @@ fn a_new_standby_serves_nothing_then_old_data_and_after_its_promotion_everything
 
 #[test]
 fn leases_expire_only_after_the_promotion() {
-    let (source, standby) = (Running::start(), start_standby(Ok(HandedOver::default())));
+    let (source, standby) = (Running::start(), start_standby(Ok(Switchover::default())));
     run(async {
         let client = Client::of(&standby).await;
         load(&standby, &source).await.expect("a load");
@@ -262,7 +262,7 @@ fn leases_expire_only_after_the_promotion() {
 
 #[test]
 fn watches_continue_across_a_load_unless_revisions_or_their_rights_are_gone() {
-    let (source, standby) = (Running::start(), start_standby(Ok(HandedOver::default())));
+    let (source, standby) = (Running::start(), start_standby(Ok(Switchover::default())));
     run(async {
         let (writer, client) = (Client::of(&source).await, Client::of(&standby).await);
         load(&standby, &source).await.expect("a load");
@@ -300,7 +300,7 @@ fn watches_continue_across_a_load_unless_revisions_or_their_rights_are_gone() {
 
 #[test]
 fn an_interrupted_load_leaves_the_last_whole_state_to_read_save_and_promote() {
-    let (source, mut standby) = (Running::start(), start_standby(Ok(HandedOver::default())));
+    let (source, mut standby) = (Running::start(), start_standby(Ok(Switchover::default())));
     run(async {
         let writer = Client::of(&source).await;
         writer.put("a", "old", 0).await;
@@ -319,7 +319,7 @@ fn an_interrupted_load_leaves_the_last_whole_state_to_read_save_and_promote() {
         .await;
     });
     standby.restart();
-    let other = start_standby(Ok(HandedOver::default()));
+    let other = start_standby(Ok(Switchover::default()));
     run(async {
         let client = Client::of(&standby).await;
         let keys = async |client: &Client| {
@@ -363,7 +363,7 @@ fn a_forced_promotion_compacts_the_revisions_of_all_watchers() {
             watching(&client, "a", 0).await,
             watching(&client, "a", 50).await,
         ];
-        let (code, advice) = promote(&client, None).await.expect_err("no hand-over");
+        let (code, advice) = promote(&client, None).await.expect_err("no switchover");
         assert!(
             code == 9 && advice.contains("standby abort") && advice.ends_with("the source is gone"),
             "{advice}"

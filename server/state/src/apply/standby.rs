@@ -117,7 +117,7 @@ impl State {
                 self.lineage_mut().promotion.take_if(|it| it.id == id);
             }
             Step::TakeOver(take_over) => self.take_over(take_over, position, changes)?,
-            Step::Successor(promotion) => self.hand_over(promotion, position, changes)?,
+            Step::Successor(promotion) => self.switch_over(promotion, position, changes)?,
             Step::Resume(_) => self.resume(),
             Step::Hold(_) | Step::BeginLoad(_) | Step::SourceTimeline(_)
                 if role == Role::Primary =>
@@ -135,7 +135,7 @@ impl State {
         Ok(self.done())
     }
 
-    fn hand_over(
+    fn switch_over(
         &mut self,
         promotion: Promotion,
         position: u64,

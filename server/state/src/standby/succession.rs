@@ -65,7 +65,7 @@ pub(crate) fn at_source(
     let current = lineage.successor.as_ref();
     let own = current.filter(|it| it.id == next.id).map(Promotion::stage);
     let other = current.filter(|it| it.id != next.id && it.stage() != Stage::Aborted);
-    let other = other.filter(|_| !failpoint!(HandOverTwice));
+    let other = other.filter(|_| !failpoint!(SwitchOverTwice));
     let is_older = |it| timeline::continues(it, next.id);
     let writes = match (next.stage(), own, other) {
         (Stage::Aborted, Some(Stage::Begun | Stage::Committed), _) => Writes::Continue,
@@ -77,7 +77,7 @@ pub(crate) fn at_source(
             return Err(Conflict::Ended);
         }
         (Stage::Forced, ..) => Writes::Unchanged,
-        (_, _, Some(other)) => return Err(handed_over(other)),
+        (_, _, Some(other)) => return Err(switched_over(other)),
         (Stage::Begun, None, None) => Writes::Stop,
         (Stage::Begun, Some(_), None) => return Ok(Writes::Unchanged),
         (Stage::Committed, Some(_), None) if role == Role::Demoted => Writes::Unchanged,
@@ -90,7 +90,9 @@ pub(crate) fn at_source(
 /// Refuses to undo a demotion once the successor may have accepted writes, because revisions would be used twice.
 pub(crate) fn may_undo(lineage: &Lineage) -> Result<(), Conflict> {
     match &lineage.successor {
-        Some(it) if matches!(it.stage(), Stage::Committed | Stage::Forced) => Err(handed_over(it)),
+        Some(it) if matches!(it.stage(), Stage::Committed | Stage::Forced) => {
+            Err(switched_over(it))
+        }
         _ => Ok(()),
     }
 }
@@ -102,8 +104,8 @@ pub(crate) fn overrule(lineage: &mut Lineage) {
     }
 }
 
-fn handed_over(successor: &Promotion) -> Conflict {
-    Conflict::HandedOver(successor.client_urls.join(",").into())
+fn switched_over(successor: &Promotion) -> Conflict {
+    Conflict::SwitchedOver(successor.client_urls.join(",").into())
 }
 
 #[cfg(test)]

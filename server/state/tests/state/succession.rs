@@ -1,4 +1,4 @@
-//! Format 4: hand-overs, timelines, holds, and what a forced promotion does to leases and to an unfinished load.
+//! Format 4: switchovers, timelines, holds, and what a forced promotion does to leases and to an unfinished load.
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
@@ -12,7 +12,7 @@ use crate::machine::Machine;
 use crate::records::*;
 use crate::standby_records::*;
 
-const HANDED_OVER: &str = r#"Conflict(HandedOver("standby-1"))"#;
+const SWITCHED_OVER: &str = r#"Conflict(SwitchedOver("standby-1"))"#;
 const ENDED: &str = "Conflict(Ended)";
 
 fn step(step: Step) -> Record {
@@ -60,7 +60,7 @@ fn timeline(machine: &Machine) -> (u64, Vec<(u64, i64)>) {
 }
 
 #[test]
-fn a_source_hands_over_to_one_successor() {
+fn a_source_switches_over_to_one_successor() {
     let mut source = Machine::new();
     source.script([
         (successor(1, Stage::Committed), ENDED),
@@ -68,11 +68,11 @@ fn a_source_hands_over_to_one_successor() {
         (put("a", "v"), "NotPrimary(Demoted)"),
     ]);
     source.restart().script([
-        (successor(2, Stage::Begun), HANDED_OVER),
+        (successor(2, Stage::Begun), SWITCHED_OVER),
         (successor(2, Stage::Aborted), "@1"),
         (successor(1, Stage::Committed), "@1"),
         (successor(1, Stage::Begun), "@1"),
-        (promote(0), HANDED_OVER),
+        (promote(0), SWITCHED_OVER),
         (put("a", "v"), "NotPrimary(Demoted)"),
     ]);
 }
@@ -134,7 +134,7 @@ fn a_primary_keeps_its_first_timeline_and_yields_only_to_a_later_one() {
         (successor(5, Stage::Forced), ENDED),
         (successor(1, Stage::Forced), "@1"),
         (put("a", "v"), "@2"),
-        (successor(2, Stage::Begun), HANDED_OVER),
+        (successor(2, Stage::Begun), SWITCHED_OVER),
         (step(Step::Resume(true)), "@2"),
         (successor(1, Stage::Forced), ENDED),
     ]);

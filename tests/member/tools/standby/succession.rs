@@ -32,7 +32,7 @@ async fn set_alarm(standby: &Site, action: AlarmAction) {
 }
 
 #[tokio::test]
-async fn a_source_hands_over_to_one_standby_only() {
+async fn a_source_switches_over_to_one_standby_only() {
     for (kind, cause) in [
         (Kind::Keystead, "over to the cluster at"),
         (Kind::Etcd, "another standby has stopped etcd"),
@@ -118,7 +118,7 @@ async fn interrupt_a_promotion(kind: Kind, end: impl AsyncFn(&Site, &Site)) {
 }
 
 #[tokio::test]
-async fn a_source_hands_over_while_a_member_is_down() {
+async fn a_source_switches_over_while_a_member_is_down() {
     let mut source = Site::keystead(3).await;
     let revision = put(&source.client(), "k", "v").await;
     // After their restart, the others do not know which release the third member runs.

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use keystead_client::{Kind, Outcome};
 use keystead_proto::internal::{Promotion, Role, Stage};
-use keystead_server::standby::HandedOver;
+use keystead_server::standby::Switchover;
 use keystead_state::Conflict;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -42,7 +42,7 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
         fence::check(&member.source, promotion.id).await?;
     }
     if let Some(other) = status.other_successor(promotion.id) {
-        return Err(Conflict::HandedOver(other.client_urls.join(",").into()).into());
+        return Err(Conflict::SwitchedOver(other.client_urls.join(",").into()).into());
     }
     member.check_history(is_etcd).await?;
     let mut warning = None;
@@ -58,7 +58,7 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
 }
 
 /// Stops the source's writes, and returns when the member has all of them.
-pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedOver, Problem> {
+pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<Switchover, Problem> {
     // The endpoints may lead elsewhere by now.
     let is_etcd = member.check_source().await?.is_etcd;
     info!("stopping the source's writes for a promotion");
@@ -85,7 +85,7 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<HandedO
         .await?;
     }
     info!(took = ?begin.elapsed(), "the standby has all changes of its stopped source");
-    Ok(HandedOver {
+    Ok(Switchover {
         source_alarmed: is_etcd,
         warnings: Vec::from_iter(warning),
     })
