@@ -18,13 +18,13 @@ use crate::fork::ProcessLocal;
 #[derive(Debug)]
 pub struct Server {
     options: ServerOptions,
-    place: ArcSwapOption<Place>,
+    location: ArcSwapOption<Location>,
     held: ProcessLocal<Mutex<Option<Launcher>>>,
 }
 
 /// Where a server that is not closed listens and stores its data.
 #[derive(Debug)]
-struct Place {
+struct Location {
     endpoint: String,
     data: PathBuf,
 }
@@ -34,7 +34,7 @@ impl Server {
     pub fn new(options: ServerOptions) -> Server {
         Server {
             options,
-            place: ArcSwapOption::empty(),
+            location: ArcSwapOption::empty(),
             held: ProcessLocal::new(Mutex::new(None)),
         }
     }
@@ -50,7 +50,7 @@ impl Server {
             Some(held) => held,
             none => {
                 let held = none.insert(Launcher::new(self.options.directory.clone())?);
-                self.place.store(Some(Arc::new(Place {
+                self.location.store(Some(Arc::new(Location {
                     endpoint: held.endpoint(),
                     data: held.directory().to_owned(),
                 })));
@@ -82,19 +82,19 @@ impl Server {
     /// end.
     pub fn close(&self) {
         if let Some(held) = self.held.get() {
-            self.place.store(None);
+            self.location.store(None);
             drop(held.lock().take());
         }
     }
 
     /// The member's client URL, which stays the same until it is closed. `None` before the first start and after the end.
     pub fn endpoint(&self) -> Option<String> {
-        Some(self.place.load().as_ref()?.endpoint.clone())
+        Some(self.location.load().as_ref()?.endpoint.clone())
     }
 
     /// The data directory. `None` before the first start and after the end.
     pub fn directory(&self) -> Option<PathBuf> {
-        Some(self.place.load().as_ref()?.data.clone())
+        Some(self.location.load().as_ref()?.data.clone())
     }
 
     /// The process id of the member. `None` if it is not running.

@@ -26,7 +26,7 @@ use crate::session_state::Loss;
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
-use crate::wait_queue::position::Place;
+use crate::wait_queue::position::QueuePosition;
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -168,7 +168,7 @@ struct Acquisition {
 /// The key is in the queue.
 struct Enqueued {
     entry: QueueEntry,
-    place: Place,
+    place: QueuePosition,
     results: Vec<OpResult>,
 }
 
@@ -200,7 +200,7 @@ impl Acquisition {
             return;
         }
         let owns = match place {
-            Place::Owner => Ok(true),
+            QueuePosition::Owner => Ok(true),
             _ if self.when_held == WhenHeld::GiveUp => Ok(false),
             place => tokio::select! {
                 owns = self.wait(guard.entry(), place) => owns,
@@ -223,7 +223,7 @@ impl Acquisition {
     }
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
-    async fn wait(&self, entry: &QueueEntry, place: Place) -> Result<bool> {
+    async fn wait(&self, entry: &QueueEntry, place: QueuePosition) -> Result<bool> {
         tokio::select! {
             turn = entry.wait_for_turn(place) => return turn.map(|()| true),
             () = self.limit.passed() => {}
@@ -358,7 +358,7 @@ impl Acquisition {
         let place = if !oldest.more || read.any(|kv| kv.create_revision >= create_revision) {
             entry.place_behind(&oldest.kvs, done.header.revision)
         } else {
-            Place::Unknown
+            QueuePosition::Unknown
         };
         let results = done.results[2..].to_vec();
         Ok(Some(Enqueued {

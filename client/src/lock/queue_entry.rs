@@ -25,7 +25,7 @@ use crate::session::task::SessionHandle;
 use crate::session_state::Loss;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn};
-use crate::wait_queue::position::{Ahead, Place};
+use crate::wait_queue::position::{Ahead, QueuePosition};
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
 /// seconds; the rest allows for a member that was paused.
@@ -63,18 +63,18 @@ impl QueueEntry {
     ///
     /// # Errors
     /// `LockLost`: the entry was removed while waiting. Transient failures are retried.
-    pub(super) async fn wait_for_turn(&self, mut place: Place) -> Result<()> {
+    pub(super) async fn wait_for_turn(&self, mut place: QueuePosition) -> Result<()> {
         let mut failures = 0;
         loop {
             let next = match place {
-                Place::Owner => return Ok(()),
-                Place::Gone => return Err(removed_while_waiting()),
-                Place::Behind(ahead) => self.follow(ahead).await,
-                Place::FarBehind { keys, revision } => {
+                QueuePosition::Owner => return Ok(()),
+                QueuePosition::Gone => return Err(removed_while_waiting()),
+                QueuePosition::Behind(ahead) => self.follow(ahead).await,
+                QueuePosition::FarBehind { keys, revision } => {
                     let deleted = until_any_deleted(&self.client, keys, revision + 1).await;
-                    deleted.map(|()| Place::Unknown)
+                    deleted.map(|()| QueuePosition::Unknown)
                 }
-                Place::Unknown => self.read_place().await,
+                QueuePosition::Unknown => self.read_place().await,
             };
             place = match next {
                 Ok(place) => {
@@ -84,7 +84,7 @@ impl QueueEntry {
                 Err(error) if is_transient(&error) => {
                     failures += 1;
                     sleep(ATTEMPTS.after(failures)).await;
-                    Place::Unknown
+                    QueuePosition::Unknown
                 }
                 Err(error) => return Err(error),
             };
@@ -99,8 +99,8 @@ impl QueueEntry {
         let mut failures = 0;
         loop {
             match self.read_place().await {
-                Ok(Place::Gone) => return Err(removed_while_waiting()),
-                Ok(place) => return Ok(place == Place::Owner),
+                Ok(QueuePosition::Gone) => return Err(removed_while_waiting()),
+                Ok(place) => return Ok(place == QueuePosition::Owner),
                 Err(error) if is_transient(&error) => failures += 1,
                 Err(error) => return Err(error),
             }
@@ -109,11 +109,11 @@ impl QueueEntry {
     }
 
     /// Follows the deletions in the queue until they change more than the entries ahead.
-    async fn follow(&self, ahead: Ahead) -> Result<Place> {
+    async fn follow(&self, ahead: Ahead) -> Result<QueuePosition> {
         let watches = self.client.queue_watches();
         let mut deletions = watches.follow(&self.client, &self.contenders);
-        let mut place = Place::Behind(ahead);
-        while let Place::Behind(ahead) = place {
+        let mut place = QueuePosition::Behind(ahead);
+        while let QueuePosition::Behind(ahead) = place {
             place = deletions.next(ahead).await?;
         }
         Ok(place)
@@ -121,7 +121,7 @@ impl QueueEntry {
 
     /// Reads the older entries and the entry itself at one revision, so that an entry whose lease ended while it waited
     /// never counts as the owner.
-    async fn read_place(&self) -> Result<Place> {
+    async fn read_place(&self) -> Result<QueuePosition> {
         let own = Range {
             keys_only: true,
             ..Range::new(KeyRange::key(self.key.clone()))
@@ -142,7 +142,7 @@ impl QueueEntry {
             ));
         };
         if create_revision(own) != Some(self.create_revision) {
-            return Ok(Place::Gone);
+            return Ok(QueuePosition::Gone);
         }
         let revision = done.header.revision;
         if !older.more {
@@ -153,11 +153,11 @@ impl QueueEntry {
         let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
         let own = (self.permits > 1).then_some(&self.key);
         let keys = nearest.chain(own).cloned().collect();
-        Ok(Place::FarBehind { keys, revision })
+        Ok(QueuePosition::FarBehind { keys, revision })
     }
 
     /// The place behind `entries`, which include all older ones at `revision`.
-    pub(super) fn place_behind(&self, entries: &[KeyValue], revision: i64) -> Place {
+    pub(super) fn place_behind(&self, entries: &[KeyValue], revision: i64) -> QueuePosition {
         let older = entries
             .iter()
             .filter(|kv| kv.create_revision < self.create_revision);
@@ -173,9 +173,9 @@ impl QueueEntry {
             own_is_watched: self.key.starts_with(&self.contenders),
         };
         if ahead.has_room() {
-            Place::Owner
+            QueuePosition::Owner
         } else {
-            Place::Behind(ahead)
+            QueuePosition::Behind(ahead)
         }
     }
 

@@ -6,7 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 use tokio::sync::watch::Receiver;
 
-use super::position::{Ahead, Deletion, Place};
+use super::position::{Ahead, Deletion, QueuePosition};
 use crate::error::{Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
@@ -45,11 +45,11 @@ impl Deletions {
     ///
     /// # Errors
     /// The watch could not be created, or has ended.
-    pub(crate) async fn next(&mut self, ahead: Ahead) -> Result<Place> {
+    pub(crate) async fn next(&mut self, ahead: Ahead) -> Result<QueuePosition> {
         let revision = ahead.revision;
         // An error means that the watch ended because no lock seemed to need it.
         let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
-            return Ok(Place::Unknown);
+            return Ok(QueuePosition::Unknown);
         };
         match &*log {
             Log::Watching { since, latest } if *since <= revision => {
@@ -60,7 +60,7 @@ impl Deletions {
                 Err(error.clone())
             }
             // Some deletions are missing, but the keys that are left tell as much.
-            _ => Ok(Place::Unknown),
+            _ => Ok(QueuePosition::Unknown),
         }
     }
 }

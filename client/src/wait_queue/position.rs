@@ -21,7 +21,7 @@ pub(crate) struct Deletion {
 
 /// The place of an entry in its queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum QueuePosition {
     /// It owns the lock.
     Owner,
     /// It no longer exists.
@@ -60,21 +60,24 @@ impl Ahead {
     }
 
     /// The place after `deletions`, which must be all that followed `revision`, in order.
-    pub(crate) fn after<'a>(mut self, deletions: impl Iterator<Item = &'a Deletion>) -> Place {
+    pub(crate) fn after<'a>(
+        mut self,
+        deletions: impl Iterator<Item = &'a Deletion>,
+    ) -> QueuePosition {
         for Deletion { revision, keys } in deletions {
             if keys.contains(&self.own) && !failpoint!(SkipOwnKeyAfterWait) {
-                return Place::Gone;
+                return QueuePosition::Gone;
             }
             self.older.retain(|key| !keys.contains(key));
             self.limits.retain(|(key, _)| !keys.contains(key));
             self.revision = *revision;
         }
         if !self.has_room() {
-            Place::Behind(self)
+            QueuePosition::Behind(self)
         } else if self.own_is_watched {
-            Place::Owner
+            QueuePosition::Owner
         } else {
-            Place::Unknown
+            QueuePosition::Unknown
         }
     }
 }
@@ -95,7 +98,7 @@ mod tests {
         }
     }
 
-    fn after(ahead: Ahead, deletions: &[&[&'static str]]) -> Place {
+    fn after(ahead: Ahead, deletions: &[&[&'static str]]) -> QueuePosition {
         let deletions: Vec<_> = (6..)
             .zip(deletions)
             .map(|(revision, keys)| Deletion {
@@ -109,7 +112,7 @@ mod tests {
     #[test]
     fn an_entry_owns_the_lock_once_few_enough_are_older() {
         let left = |older: &[&'static str], revision| {
-            Place::Behind(Ahead {
+            QueuePosition::Behind(Ahead {
                 revision,
                 ..behind(older, 1)
             })
@@ -121,12 +124,15 @@ mod tests {
             (&[&["b"], &["later"]], left(&["a"], 7)),
             // "a" left the queue and joined it again behind this entry.
             (&[&["a"], &["a"]], left(&["b"], 7)),
-            (&[&["b"], &["a"]], Place::Owner),
-            (&[&["a", "b"]], Place::Owner),
+            (&[&["b"], &["a"]], QueuePosition::Owner),
+            (&[&["a", "b"]], QueuePosition::Owner),
         ] {
             assert_eq!(after(behind(&["a", "b"], 1), deletions), place);
         }
-        assert_eq!(after(behind(&["a", "b"], 2), &[&["a"]]), Place::Owner);
+        assert_eq!(
+            after(behind(&["a", "b"], 2), &[&["a"]]),
+            QueuePosition::Owner
+        );
     }
 
     #[test]
@@ -136,7 +142,7 @@ mod tests {
             &[&["a"], &["own"]],
             &[&["a", "own"]],
         ] {
-            assert_eq!(after(behind(&["a"], 1), deletions), Place::Gone);
+            assert_eq!(after(behind(&["a"], 1), deletions), QueuePosition::Gone);
         }
     }
 
@@ -146,6 +152,6 @@ mod tests {
             own_is_watched: false,
             ..behind(&["a"], 1)
         };
-        assert_eq!(after(reader, &[&["a"]]), Place::Unknown);
+        assert_eq!(after(reader, &[&["a"]]), QueuePosition::Unknown);
     }
 }

@@ -66,7 +66,7 @@ pub struct Standby {
 
 /// What a member has applied of its source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Place {
+pub struct Progress {
     /// The cluster's role. A cluster without data is a primary here.
     pub role: Role,
     /// Where the source's changes continue. None if the cluster needs a [load](Standby::load) first.
@@ -100,9 +100,9 @@ impl Standby {
     }
 
     /// What this member has applied. The revision is at least that of the cursor.
-    pub fn place(&self) -> Place {
+    pub fn place(&self) -> Progress {
         let state = self.reader.role_state();
-        Place {
+        Progress {
             role: state.role,
             cursor: state.cursor.filter(|cursor| cursor.origin != UNFINISHED),
             revision: self.reader.store().current(),

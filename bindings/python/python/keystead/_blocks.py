@@ -21,7 +21,7 @@ _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 _ENTERING = ("__enter__", "__aenter__")
 
 
-class Place(NamedTuple):
+class CallSite(NamedTuple):
     """A line of the application."""
 
     file: str
@@ -102,11 +102,11 @@ def _frames() -> Iterator[FrameType]:
         frame = frame.f_back
 
 
-def _place(frames: list[FrameType]) -> Place:
+def _place(frames: list[FrameType]) -> CallSite:
     for frame in frames:
         if (module := frame.f_globals.get("__name__", "")) != "contextlib":
-            return Place(frame.f_code.co_filename, frame.f_lineno, module)
-    return Place("<unknown>", 0, "")
+            return CallSite(frame.f_code.co_filename, frame.f_lineno, module)
+    return CallSite("<unknown>", 0, "")
 
 
 def _has_gone_on(code: CodeType, before: int, now: int) -> bool:

@@ -3,7 +3,7 @@
 import sys
 import warnings
 
-from ._blocks import Place
+from ._blocks import CallSite
 from ._errors import DroppedWarning
 
 
@@ -11,7 +11,7 @@ class WarnsOnDrop:
     """Something that lasts only while the application keeps a reference to it."""
 
     # Where it was acquired. None once dropping it is no mistake.
-    _place: Place | None = None
+    _place: CallSite | None = None
 
     def _dropped(self) -> str | None:
         """What dropping it does. None if it has ended already."""

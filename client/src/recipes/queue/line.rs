@@ -39,11 +39,11 @@ pub(super) struct Ticket<'a> {
     guard: Arc<Guard>,
     /// The length of the line when the consumer joined it.
     pub(super) waiting: i64,
-    place: Mutex<Place>,
+    place: Mutex<LinePosition>,
 }
 
 #[derive(Clone)]
-struct Place {
+struct LinePosition {
     /// The ticket directly ahead.
     ahead: Option<KeyValue>,
     /// When that was read. 0 if it must be read.
@@ -85,7 +85,7 @@ impl<'a> Ticket<'a> {
             store,
             guard: Arc::new(guard),
             waiting: newest.count,
-            place: Mutex::new(Place {
+            place: Mutex::new(LinePosition {
                 ahead: newest.kvs.into_iter().nth(1),
                 revision,
                 offered: 0,

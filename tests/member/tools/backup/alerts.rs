@@ -6,7 +6,7 @@ use std::process::Command;
 use keystead_tests::{free_address, output_of, skip, skip_unless_long};
 use serde_json::json;
 
-use super::Place;
+use super::Destination;
 use crate::nameserver::process::get;
 
 const RULES: &str = concat!(
@@ -16,8 +16,10 @@ const RULES: &str = concat!(
 
 #[tokio::test]
 async fn an_agent_that_has_stored_nothing_raises_one_alert() {
-    let place = Place::new();
-    let recorder = place.record_at(&free_address().to_string(), &[]).await;
+    let destination = Destination::new();
+    let recorder = destination
+        .record_at(&free_address().to_string(), &[])
+        .await;
     let (_, metrics) = get(recorder.http, "/metrics").await;
     let rules = fs::read_to_string(RULES).expect("the rules");
     let words = rules.split(|letter: char| !letter.is_ascii_lowercase() && letter != '_');
@@ -48,7 +50,7 @@ async fn an_agent_that_has_stored_nothing_raises_one_alert() {
             }],
         }],
     });
-    let file = place.dir.path().join("test.json");
+    let file = destination.dir.path().join("test.json");
     fs::write(&file, test.to_string()).expect("written");
     let tested = output_of(Command::new("promtool").args(["test", "rules"]).arg(file));
     assert!(tested.status.success(), "{tested:?}");

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use tokio_rustls::rustls::{ServerConfig, ServerConnection, StreamOwned};
 
-use super::Place;
+use super::Destination;
 
 /// A slow link carries this much between two pauses.
 pub(super) const CHUNK_BYTES: usize = 64 << 10;
@@ -67,8 +67,8 @@ impl Bucket {
         self.state.lock().expect("no thread has panicked")
     }
 
-    pub(super) fn place(&self) -> Place {
-        Place::in_s3("bucket", &format!("http://{}", self.address), "secret")
+    pub(super) fn destination(&self) -> Destination {
+        Destination::in_s3("bucket", &format!("http://{}", self.address), "secret")
     }
 
     fn serve(&self, stream: impl Read + Write) -> io::Result<()> {

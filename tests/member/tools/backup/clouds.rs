@@ -10,22 +10,22 @@ use http::Request;
 use keystead_tests::{Process, Server, eventually, free_address, http, is_long, skip};
 
 use super::bucket::Bucket;
-use super::{Place, assert_says, errors};
+use super::{Destination, assert_says, errors};
 
 const AZURITE: &str = "azurite@3.37.0";
 const VERSION: &str = "2023-11-03";
 
 #[tokio::test]
 async fn a_backup_in_google_cloud_storage_is_continued_restored_and_trimmed() {
-    let (bucket, mut place) = (Bucket::start(None), Place::new());
-    place.url = "gs://bucket/some/prefix".to_owned();
-    place.environment.extend([
+    let (bucket, mut destination) = (Bucket::start(None), Destination::new());
+    destination.url = "gs://bucket/some/prefix".to_owned();
+    destination.environment.extend([
         format!("GOOGLE_BASE_URL=http://{}", bucket.address),
         "GOOGLE_BEARER_TOKEN=token".to_owned(),
         format!("GCE_METADATA_HOST={}", free_address()),
         format!("GCE_METADATA_IP={}", free_address()),
     ]);
-    use_fully(&place).await;
+    use_fully(&destination).await;
 }
 
 #[tokio::test]
@@ -49,44 +49,47 @@ async fn a_backup_in_azure_is_continued_restored_and_trimmed() {
     let created = http(address, create_container("backups"), "").await;
     assert!(created.head().starts_with("201"), "{}", created.head());
 
-    let place = |container: &str, key: &str| {
-        let mut place = Place::new();
-        place.url = format!("az://{container}/some/prefix");
-        place.environment.extend([
+    let destination = |container: &str, key: &str| {
+        let mut destination = Destination::new();
+        destination.url = format!("az://{container}/some/prefix");
+        destination.environment.extend([
             format!("AZURE_STORAGE_ENDPOINT=http://{address}/test"),
             format!("AZURE_MSI_ENDPOINT=http://{}", free_address()),
             "AZURE_STORAGE_ACCOUNT_NAME=test".to_owned(),
             format!("AZURE_STORAGE_ACCOUNT_KEY={key}"),
         ]);
-        place
+        destination
     };
     let endpoints = format!("--endpoints={}", free_address());
-    for (place, code) in [
-        (place("backups", "d3Jvbmc="), "AuthorizationFailure"),
-        (place("missing", &key), "ContainerNotFound"),
+    for (destination, code) in [
+        (destination("backups", "d3Jvbmc="), "AuthorizationFailure"),
+        (destination("missing", &key), "ContainerNotFound"),
     ] {
-        assert_says(&errors(&place.run("run", &[&endpoints])), code);
+        assert_says(&errors(&destination.run("run", &[&endpoints])), code);
     }
-    use_fully(&place("backups", &key)).await;
+    use_fully(&destination("backups", &key)).await;
 }
 
-async fn use_fully(place: &Place) {
+async fn use_fully(destination: &Destination) {
     let source = Server::keystead().await;
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     recorder.stores(&source, "a").await;
     drop(recorder);
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     let last = recorder.stores(&source, "b").await;
     recorder.stop().await;
-    assert_eq!(place.spans(), [(1, last)]);
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 2 keys");
+    assert_eq!(destination.spans(), [(1, last)]);
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 2 keys",
+    );
 
     let flags = ["--snapshot-interval=500ms", "--retention=1s"];
-    let recorder = place.recording(&source, &flags).await;
-    let is_trimmed = async || (place.spans() == [(last, last)]).then_some(());
+    let recorder = destination.recording(&source, &flags).await;
+    let is_trimmed = async || (destination.spans() == [(last, last)]).then_some(());
     eventually("the retention", is_trimmed).await;
     recorder.stop().await;
-    place.verify();
+    destination.verify();
 }
 
 /// A request that is signed with the account's key.

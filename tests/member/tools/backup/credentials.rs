@@ -10,9 +10,9 @@ use super::{assert_says, errors};
 #[tokio::test]
 async fn an_agent_follows_a_rotated_credential_file() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
-    let mut place = bucket.place();
-    let file = place.dir.path().join("key");
-    place
+    let mut destination = bucket.destination();
+    let file = destination.dir.path().join("key");
+    destination
         .environment
         .push(format!("AWS_ACCESS_KEY_ID_FILE={}", file.display()));
     let rotate = |key| {
@@ -20,7 +20,7 @@ async fn an_agent_follows_a_rotated_credential_file() {
         fs::write(&file, format!("{key}\n")).expect("written");
     };
     rotate("first");
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     fs::remove_file(&file).expect("removed");
     recorder.stores(&source, "a").await;
     recorder
@@ -30,7 +30,7 @@ async fn an_agent_follows_a_rotated_credential_file() {
     rotate("second");
     recorder.stores(&source, "b").await;
     recorder.stop().await;
-    place.verify();
+    destination.verify();
 }
 
 #[test]
@@ -41,9 +41,9 @@ fn a_line_end_is_ignored_after_a_variable_and_refused_inside_it() {
             ("a\r\n", "has no backup"),
             ("a\nb", "contains a line break"),
         ] {
-            let mut place = bucket.place();
-            place.environment.push(format!("{name}={value}"));
-            assert_says(&errors(&place.run("list", &[])), expected);
+            let mut destination = bucket.destination();
+            destination.environment.push(format!("{name}={value}"));
+            assert_says(&errors(&destination.run("list", &[])), expected);
         }
     }
 }

@@ -5,39 +5,40 @@ use std::path::{Path, PathBuf};
 
 use keystead_tests::{Server, eventually};
 
-use super::{Place, assert_says, errors};
+use super::{Destination, assert_says, errors};
 
 /// What happens to a file.
-type Harm = fn(&Place, &Path);
+type Harm = fn(&Destination, &Path);
 
 const REMOVE: Harm = |_, file| fs::remove_file(file).expect("removed");
 const FLIP: Harm = |_, file| edit(file, |bytes| bytes[20] ^= 1);
 const CUT: Harm = |_, file| edit(file, |bytes| bytes.truncate(bytes.len() - 1));
 const EMPTY: Harm = |_, file| edit(file, Vec::clear);
-const REPLACE: Harm = |place, file| {
-    fs::copy(chunk(place, 2), file).expect("copied");
+const REPLACE: Harm = |destination, file| {
+    fs::copy(chunk(destination, 2), file).expect("copied");
 };
-const NEWER: Harm = |place, file| {
+const NEWER: Harm = |destination, file| {
     edit(file, |bytes| {
         bytes.truncate(bytes.len() - 4);
         bytes[8] = 3;
-        let checksum = crc32c::crc32c_append(crc32c::crc32c(name(place, file).as_bytes()), bytes);
+        let checksum =
+            crc32c::crc32c_append(crc32c::crc32c(name(destination, file).as_bytes()), bytes);
         bytes.extend(checksum.to_le_bytes());
     });
 };
 
 #[tokio::test]
 async fn a_missing_or_damaged_object_is_reported() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     for key in ["a", "b", "c"] {
         recorder.stores(&source, key).await;
     }
     recorder.stop().await;
-    place.verify();
-    let (middle, last) = (chunk(&place, 3), chunk(&place, 4));
-    let snapshot = place.files("_parts1.1").remove(0);
-    let head = place.files("/head").remove(0);
+    destination.verify();
+    let (middle, last) = (chunk(&destination, 3), chunk(&destination, 4));
+    let snapshot = destination.files("_parts1.1").remove(0);
+    let head = destination.files("/head").remove(0);
     // With the last revision that can be restored, if any.
     for (file, harm, verdict, restorable) in [
         (&middle, REMOVE, "missing", Some(2)),
@@ -54,10 +55,10 @@ async fn a_missing_or_damaged_object_is_reported() {
         (&head, NEWER, "needs a newer release", None),
     ] {
         let intact = fs::read(file).expect("a file");
-        harm(&place, file);
-        let verified = place.run("verify", &[]);
+        harm(&destination, file);
+        let verified = destination.run("verify", &[]);
         assert!(!verified.status.success(), "{verified:?}");
-        let newest = place.restore_file(&[]);
+        let newest = destination.restore_file(&[]);
         assert_eq!(newest.is_ok(), restorable == Some(4), "{newest:?}");
         // The name of a missing head is not known.
         let is_lost_head = file == &head && !file.exists();
@@ -66,37 +67,39 @@ async fn a_missing_or_damaged_object_is_reported() {
             .nth(is_lost_head.into())
             .expect("a directory");
         for text in [errors(&verified), newest.unwrap_or_else(|error| error)] {
-            assert_says(&text, &name(&place, named));
+            assert_says(&text, &name(&destination, named));
             assert_says(&text, verdict);
         }
         if let Some(revision) = restorable {
-            let restored = place.restore_file(&[&format!("--revision={revision}")]);
+            let restored = destination.restore_file(&[&format!("--revision={revision}")]);
             let expected = format!("Saved {} keys at revision {revision}", revision - 1);
             assert_says(&restored.expect("it is before the damage"), &expected);
         }
         fs::write(file, intact).expect("repaired");
     }
 
-    place
+    destination
         .files("/snapshots/")
         .iter()
-        .for_each(|it| REMOVE(&place, it));
-    let refused = place.restore_file(&[]).expect_err("there is no snapshot");
+        .for_each(|it| REMOVE(&destination, it));
+    let refused = destination
+        .restore_file(&[])
+        .expect_err("there is no snapshot");
     assert_says(&refused, "/snapshots is missing");
 }
 
 #[tokio::test]
 async fn an_agent_adds_a_snapshot_after_a_lost_chunk() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     for key in ["a", "b", "c"] {
         recorder.stores(&source, key).await;
     }
     recorder.stop().await;
-    REMOVE(&place, &chunk(&place, 3));
-    place.recording(&source, &[]).await.stop().await;
-    assert_eq!(place.spans(), [(1, 2), (4, 4)]);
-    let restored = place
+    REMOVE(&destination, &chunk(&destination, 3));
+    destination.recording(&source, &[]).await.stop().await;
+    assert_eq!(destination.spans(), [(1, 2), (4, 4)]);
+    let restored = destination
         .restore_file(&[])
         .expect("the new snapshot has it all");
     assert_says(
@@ -108,29 +111,29 @@ async fn an_agent_adds_a_snapshot_after_a_lost_chunk() {
 
 #[tokio::test]
 async fn an_earlier_snapshot_stands_in_for_a_damaged_one() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination
         .recording(&source, &["--snapshot-interval=200ms"])
         .await;
     recorder.stores(&source, "a").await;
     let has_later = async || {
-        place
+        destination
             .files("_parts1.stored")
             .pop()
             .filter(|it| is_after_put(it))
     };
     eventually("a later snapshot", has_later).await;
     recorder.stop().await;
-    let parts = place.files("_parts1.1").into_iter();
+    let parts = destination.files("_parts1.1").into_iter();
     let later = parts.filter(|it| is_after_put(it) && it.extension().is_some_and(|it| it == "1"));
-    later.for_each(|file| FLIP(&place, &file));
+    later.for_each(|file| FLIP(&destination, &file));
     // The retention must not give up the intact snapshot for a damaged one.
-    let recorder = place.recording(&source, &["--retention=1ms"]).await;
+    let recorder = destination.recording(&source, &["--retention=1ms"]).await;
     recorder
         .reports("errors_total{side=\"storage\"}", |it| it > 0.0)
         .await;
     recorder.stop().await;
-    let restored = place
+    let restored = destination
         .restore_file(&[])
         .expect("the first snapshot is intact");
     assert_says(&restored, "_parts1.1 is damaged");
@@ -142,16 +145,16 @@ fn is_after_put(file: &Path) -> bool {
 }
 
 /// The chunk that has a revision, after each was stored by itself.
-fn chunk(place: &Place, revision: i64) -> PathBuf {
-    let mut chunks = place.files("/changes/").into_iter();
+fn chunk(destination: &Destination, revision: i64) -> PathBuf {
+    let mut chunks = destination.files("/changes/").into_iter();
     let ends = format!("-rev{revision}-");
     let found = chunks.find(|it| it.to_string_lossy().contains(&ends));
     found.expect("a chunk with the revision")
 }
 
 /// The name of a file in the backup.
-fn name(place: &Place, file: &Path) -> String {
-    file.to_string_lossy()[place.url.len() + 1..].to_owned()
+fn name(destination: &Destination, file: &Path) -> String {
+    file.to_string_lossy()[destination.url.len() + 1..].to_owned()
 }
 
 fn edit(file: &Path, change: impl FnOnce(&mut Vec<u8>)) {

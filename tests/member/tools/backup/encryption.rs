@@ -5,12 +5,12 @@ use std::fs;
 use age::secrecy::ExposeSecret;
 use keystead_tests::{Server, Unary};
 
-use super::{Place, assert_says, errors, keys};
+use super::{Destination, assert_says, errors, keys};
 use crate::conformance::requests::put;
 
 /// The flags that encrypt to a new key, and that read with it.
 #[expect(deprecated, reason = "classic keys must work too")]
-fn key(place: &Place, name: &str, is_post_quantum: bool) -> (String, String) {
+fn key(destination: &Destination, name: &str, is_post_quantum: bool) -> (String, String) {
     let (classic, quantum) = (
         age::x25519::Identity::generate(),
         age::pq::Identity::generate(),
@@ -19,7 +19,7 @@ fn key(place: &Place, name: &str, is_post_quantum: bool) -> (String, String) {
         true => (quantum.to_public().to_string(), quantum.to_string()),
         false => (classic.to_public().to_string(), classic.to_string()),
     };
-    let file = place.dir.path().join(name);
+    let file = destination.dir.path().join(name);
     fs::write(&file, private.expose_secret()).expect("written");
     (
         format!("--encrypt-to={public}"),
@@ -29,18 +29,23 @@ fn key(place: &Place, name: &str, is_post_quantum: bool) -> (String, String) {
 
 #[tokio::test]
 async fn an_agent_needs_no_private_key_and_a_restore_needs_any_one() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let [ann, bob] = ["ann", "bob"].map(|name| key(&place, name, false));
-    let next = key(&place, "next", true);
-    let recorder = place.recording(&source, &[&ann.0, &bob.0]).await;
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let [ann, bob] = ["ann", "bob"].map(|name| key(&destination, name, false));
+    let next = key(&destination, "next", true);
+    let recorder = destination.recording(&source, &[&ann.0, &bob.0]).await;
     recorder.stores(&source, "a").await;
     drop(recorder);
-    let recorder = place.recording(&source, &[&bob.0, &ann.0]).await;
+    let recorder = destination.recording(&source, &[&bob.0, &ann.0]).await;
     let last = recorder.stores(&source, "b").await;
     recorder.stop().await;
-    assert_eq!(place.spans(), [(1, last)]);
-    assert_eq!(place.list()["spans"][0]["encrypted"], true);
-    for file in [place.files("/changes/"), place.files("_parts1.1")].concat() {
+    assert_eq!(destination.spans(), [(1, last)]);
+    assert_eq!(destination.list()["spans"][0]["encrypted"], true);
+    for file in [
+        destination.files("/changes/"),
+        destination.files("_parts1.1"),
+    ]
+    .concat()
+    {
         let bytes = fs::read(file).expect("a file");
         assert_says(
             &String::from_utf8_lossy(&bytes[..40]),
@@ -49,13 +54,16 @@ async fn an_agent_needs_no_private_key_and_a_restore_needs_any_one() {
     }
     for flags in [&[][..], &[next.1.as_str()]] {
         assert_says(
-            &place.restore_file(flags).expect_err("no key fits"),
+            &destination.restore_file(flags).expect_err("no key fits"),
             "use --identity",
         );
-        assert_says(&errors(&place.run("verify", flags)), "use --identity");
+        assert_says(&errors(&destination.run("verify", flags)), "use --identity");
     }
-    assert!(place.run("verify", &[&ann.1]).status.success());
-    assert_eq!(keys(&mut place.restored(&[&bob.1]).await).await, "a b");
+    assert!(destination.run("verify", &[&ann.1]).status.success());
+    assert_eq!(
+        keys(&mut destination.restored(&[&bob.1]).await).await,
+        "a b"
+    );
 
     let endpoints = format!("--endpoints={}", source.address());
     for (flags, reason) in [
@@ -66,29 +74,29 @@ async fn an_agent_needs_no_private_key_and_a_restore_needs_any_one() {
         ),
         (vec!["--encrypt-to=ann"], "a recipient is a public key"),
     ] {
-        let refused = place.run("run", &[&[endpoints.as_str()], &flags[..]].concat());
+        let refused = destination.run("run", &[&[endpoints.as_str()], &flags[..]].concat());
         assert_says(&errors(&refused), reason);
     }
 
     // After a change of keys, the new one is enough for the newest state.
-    let recorder = place.recording(&source, &[&next.0]).await;
+    let recorder = destination.recording(&source, &[&next.0]).await;
     recorder.stores(&source, "c").await;
     recorder.stop().await;
     assert_says(
-        &place.restore_file(&[&next.1]).expect("restored"),
+        &destination.restore_file(&[&next.1]).expect("restored"),
         "Saved 3 keys",
     );
 }
 
 #[tokio::test]
 async fn snapshots_and_chunks_are_compressed() {
-    let (place, source) = (Place::new(), Server::keystead().await);
+    let (destination, source) = (Destination::new(), Server::keystead().await);
     let large = put("large", &"text ".repeat(200_000));
     large.clone().send(source.channel()).await.expect("a put");
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     large.send(source.channel()).await.expect("a put");
     recorder.stop().await;
-    assert_eq!(place.spans(), [(2, 3)]);
-    assert!(place.list()["size_bytes"].as_u64() < Some(200_000));
-    place.verify();
+    assert_eq!(destination.spans(), [(2, 3)]);
+    assert!(destination.list()["size_bytes"].as_u64() < Some(200_000));
+    destination.verify();
 }

@@ -5,7 +5,7 @@ use std::slice;
 
 use keystead_tests::{Kind, Server, eventually, free_address, keystead, output_of};
 
-use super::{Place, assert_says, keys, member_flags, write};
+use super::{Destination, assert_says, keys, member_flags, write};
 
 const KINDS: [Kind; 2] = [Kind::Keystead, Kind::Etcd];
 
@@ -42,19 +42,19 @@ async fn an_agent_follows_a_planned_promotion_or_says_that_it_cannot() {
             continue;
         };
         let standby = standby_of(&source).await;
-        let (place, left) = (Place::new(), Place::new());
-        let following = place.record_at(&both(&standby, &source), &[]).await;
+        let (destination, left) = (Destination::new(), Destination::new());
+        let following = destination.record_at(&both(&standby, &source), &[]).await;
         let staying = left.recording(&source, &[]).await;
         following.stores(&source, "before").await;
         command(&standby, "standby promote", "primary").await;
         following.stores(&standby, "new").await;
         following.reports("lag_seconds", |it| it < 2.0).await;
-        let restored = place.restore_file(&[]).expect("restored");
+        let restored = destination.restore_file(&[]).expect("restored");
         assert!(
             restored.contains("Saved 3 keys") && !restored.contains("Warning"),
             "{restored}"
         );
-        place.verify();
+        destination.verify();
 
         staying
             .process
@@ -68,8 +68,8 @@ async fn an_agent_follows_a_planned_promotion_or_says_that_it_cannot() {
 async fn an_agent_follows_a_forced_promotion_and_does_not_go_back() {
     let mut source = Server::keystead().await;
     let mut standby = standby_of(&source).await;
-    let (place, endpoints) = (Place::new(), both(&source, &standby));
-    let recorder = place.record_at(&endpoints, &[]).await;
+    let (destination, endpoints) = (Destination::new(), both(&source, &standby));
+    let recorder = destination.record_at(&endpoints, &[]).await;
     recorder.reports("revision", |it| it >= 2.0).await;
     source.kill();
     command(&standby, "standby promote --force", "primary").await;
@@ -80,11 +80,13 @@ async fn an_agent_follows_a_forced_promotion_and_does_not_go_back() {
     source.restart().await;
     write(&source, "stale").await;
     drop(recorder);
-    let recorder = place.record_at(&endpoints, &["--command-timeout=2s"]).await;
+    let recorder = destination
+        .record_at(&endpoints, &["--command-timeout=2s"])
+        .await;
     recorder.process.logs("was superseded by timeline").await;
     recorder.reports("lag_seconds", |it| it > 2.0).await;
     assert_eq!(recorder.metric("revision").await, last as f64);
-    assert_eq!(keys(&mut place.restored(&[]).await).await, "new old");
+    assert_eq!(keys(&mut destination.restored(&[]).await).await, "new old");
 }
 
 #[tokio::test]
@@ -116,24 +118,27 @@ async fn restore_twice(kind: Kind) {
     let Some(source) = Server::start(kind, &[], &[]).await else {
         return;
     };
-    let place = Place::new();
+    let destination = Destination::new();
     write(&source, "old").await;
-    place.recording(&source, &[]).await.stop().await;
+    destination.recording(&source, &[]).await.stop().await;
     let file = source.directory().join("restored.db").display().to_string();
-    let saved = place.run("restore", &["--snapshot-file", &file]);
+    let saved = destination.run("restore", &["--snapshot-file", &file]);
     assert!(saved.status.success(), "{saved:?}");
-    for (way, from) in [("backup", &place.url), ("snapshot", &file)] {
+    for (way, from) in [("backup", &destination.url), ("snapshot", &file)] {
         let mut member = Server::prepare(Kind::Keystead, &[], &[]).expect("it is built");
         let flags = member_flags(&member).join(" ");
         command(&source, &format!("{way} restore {from} {flags}"), "").await;
         member.restart().await;
         write(&member, way).await;
-        let recorder = place.record(slice::from_ref(&member), &[]).await;
+        let recorder = destination.record(slice::from_ref(&member), &[]).await;
         recorder.process.logs("stored a snapshot").await;
         recorder.stop().await;
     }
     // With several histories, this would need --chain.
-    assert_eq!(keys(&mut place.restored(&[]).await).await, "old snapshot");
+    assert_eq!(
+        keys(&mut destination.restored(&[]).await).await,
+        "old snapshot"
+    );
 }
 
 #[tokio::test]
@@ -158,16 +163,21 @@ async fn keep_apart(kind: Kind) {
         }
         clusters.push(server);
     }
-    let place = Place::new();
-    let first = place.recording(&clusters[0], &[]).await;
-    let mut second = place.record(&clusters[1..], &[]).await;
+    let destination = Destination::new();
+    let first = destination.recording(&clusters[0], &[]).await;
+    let mut second = destination.record(&clusters[1..], &[]).await;
     assert!(!second.process.ended().await.success());
     assert_says(&second.process.log(), "another backup agent writes to");
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 1 keys");
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 1 keys",
+    );
 
     // Without the first recorder, the second cluster may be the first one's replacement.
     first.stop().await;
-    place.recording(&clusters[1], &[]).await.stop().await;
-    let refused = place.restore_file(&[]).expect_err("either may be wanted");
+    destination.recording(&clusters[1], &[]).await.stop().await;
+    let refused = destination
+        .restore_file(&[])
+        .expect_err("either may be wanted");
     assert_says(&refused, "the backup has several histories");
 }

@@ -9,7 +9,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::bucket::{Bucket, CHUNK_BYTES};
-use super::{Place, assert_says, errors, write};
+use super::{Destination, assert_says, errors, write};
 use crate::conformance::requests::put;
 
 const SILENCE: &str = "AWS_TIMEOUT=3s";
@@ -28,24 +28,27 @@ async fn a_transfer_may_outlast_the_idle_timeout() {
         large.send(source.channel()).await.expect("a put");
     }
     bucket.state().pause = Duration::from_secs(5) / ((7 << 20) / CHUNK_BYTES) as u32;
-    let mut place = bucket.place();
-    place.environment.push(SILENCE.to_owned());
-    place.recording(&source, &[]).await.stop().await;
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 1 keys");
+    let mut destination = bucket.destination();
+    destination.environment.push(SILENCE.to_owned());
+    destination.recording(&source, &[]).await.stop().await;
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 1 keys",
+    );
 }
 
 #[tokio::test]
 async fn a_request_without_an_answer_is_repeated_even_in_a_locked_bucket() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
-    let mut place = bucket.place();
-    place.environment.push(SILENCE.to_owned());
+    let mut destination = bucket.destination();
+    destination.environment.push(SILENCE.to_owned());
     bucket.state().is_locked = true;
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     recorder.stores(&source, "a").await;
     recorder.stop().await;
 
     // The write is carried out, so the bucket refuses its repetition.
-    let recorder = place
+    let recorder = destination
         .recording(&source, &["--snapshot-interval=500ms"])
         .await;
     recorder.stores(&source, "b").await;
@@ -59,16 +62,19 @@ async fn a_request_without_an_answer_is_repeated_even_in_a_locked_bucket() {
     recorder.stop().await;
 
     bucket.state().stalls = Some("GET");
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 2 keys");
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 2 keys",
+    );
     assert_eq!(bucket.state().stalls, None);
-    place.verify();
+    destination.verify();
 }
 
 #[tokio::test]
 async fn the_retention_frees_a_full_storage() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
-    let place = bucket.place();
-    let recorder = place
+    let destination = bucket.destination();
+    let recorder = destination
         .recording(&source, &["--snapshot-interval=200ms"])
         .await;
     let has_several =
@@ -77,7 +83,7 @@ async fn the_retention_frees_a_full_storage() {
     drop(recorder);
     bucket.state().is_full = true;
     write(&source, "a").await;
-    let recorder = place.recording(&source, &["--retention=1s"]).await;
+    let recorder = destination.recording(&source, &["--retention=1s"]).await;
     recorder.stores(&source, "b").await;
     let is_marked = async || {
         bucket
@@ -89,7 +95,10 @@ async fn the_retention_frees_a_full_storage() {
     };
     eventually("the marker", is_marked).await;
     recorder.stop().await;
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 2 keys");
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 2 keys",
+    );
 }
 
 #[test]
@@ -120,13 +129,13 @@ fn an_error_reports_its_cause_and_only_tls_needs_ca_certificates() {
         (&tls, authority.ca.as_str(), "has no backup"),
         (&tls, issued.key.as_str(), "AWS_CA_BUNDLE cannot be used"),
     ] {
-        let mut place = Place::in_s3("bucket", endpoint, "secret");
+        let mut destination = Destination::in_s3("bucket", endpoint, "secret");
         // The system has no authorities.
-        place.environment.extend([
+        destination.environment.extend([
             "SSL_CERT_FILE=/dev/null".to_owned(),
-            format!("SSL_CERT_DIR={}", place.dir.path().display()),
+            format!("SSL_CERT_DIR={}", destination.dir.path().display()),
             format!("AWS_CA_BUNDLE={bundle}"),
         ]);
-        assert_says(&errors(&place.run("list", &[])), expected);
+        assert_says(&errors(&destination.run("list", &[])), expected);
     }
 }

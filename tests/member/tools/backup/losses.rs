@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 
 use keystead_tests::{Server, eventually};
 
-use super::{Place, assert_says};
+use super::{Destination, assert_says};
 use crate::nameserver::process::get;
 
 const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
@@ -14,33 +14,35 @@ const STORAGE_ERRORS: &str = "errors_total{side=\"storage\"}";
 async fn an_agent_reports_and_replaces_what_vanishes() {
     // The parts of the paths that vanish: one chunk, the snapshots, and everything.
     for part in ["-rev2-", "/snapshots/", ""] {
-        let (place, source) = (Place::new(), Server::keystead().await);
-        let recorder = place.recording(&source, &[]).await;
+        let (destination, source) = (Destination::new(), Server::keystead().await);
+        let recorder = destination.recording(&source, &[]).await;
         for key in ["a", "b"] {
             recorder.stores(&source, key).await;
         }
-        place
+        destination
             .files(part)
             .iter()
             .for_each(|file| drop(fs::remove_file(file)));
         recorder.reports(STORAGE_ERRORS, |it| it > 0.0).await;
         recorder.reports("lag_seconds", |it| it < 2.0).await;
-        assert_says(&place.restore_file(&[]).expect(part), "Saved 2 keys");
+        assert_says(&destination.restore_file(&[]).expect(part), "Saved 2 keys");
     }
 }
 
 #[tokio::test]
 async fn missing_objects_are_reported_even_without_a_primary() {
-    let (place, mut source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     let revision = recorder.stores(&source, "a").await as f64;
     recorder.stop().await;
     source.kill();
-    let recorder = place.record_at(&source.address().to_string(), &[]).await;
+    let recorder = destination
+        .record_at(&source.address().to_string(), &[])
+        .await;
     recorder.reports("revision", |it| it == revision).await;
 
-    let snapshot = place.files("_parts1.1").remove(0);
-    let away = place.dir.path().join("away");
+    let snapshot = destination.files("_parts1.1").remove(0);
+    let away = destination.dir.path().join("away");
     fs::rename(&snapshot, &away).expect("moved");
     recorder.reports("lag_seconds", f64::is_infinite).await;
     assert_eq!(recorder.metric("revision").await, 0.0);
@@ -52,38 +54,40 @@ async fn missing_objects_are_reported_even_without_a_primary() {
 
 #[tokio::test]
 async fn an_agent_that_starts_without_its_cluster_shows_the_lag_of_what_is_stored() {
-    let (place, mut source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     let revision = recorder.stores(&source, "a").await;
     source.kill();
     recorder.reports("lag_seconds", |it| it > 3.0).await;
     drop(recorder);
     let endpoints = source.address().to_string();
-    let recorder = place.record_at(&endpoints, &[]).await;
+    let recorder = destination.record_at(&endpoints, &[]).await;
     recorder
         .reports("revision", |it| it == revision as f64)
         .await;
     assert!((3.0..f64::INFINITY).contains(&recorder.metric("lag_seconds").await));
 
-    let empty = Place::new();
+    let empty = Destination::new();
     let recorder = empty.record_at(&endpoints, &[]).await;
     assert_eq!(recorder.metric("lag_seconds").await, f64::INFINITY);
 }
 
 #[tokio::test]
 async fn an_agent_is_ready_only_after_it_has_stored_a_restorable_state() {
-    let (place, mut source) = (Place::new(), Server::keystead().await);
-    let agent = place.recording(&source, &[]).await;
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    let agent = destination.recording(&source, &[]).await;
     let is_ready = async || (get(agent.http, "/readyz").await.0 == 200).then_some(());
     eventually("its readiness", is_ready).await;
     agent.stop().await;
     source.kill();
 
-    for (place, cause) in [
-        (place, "stored nothing"),
-        (Place::new(), "no restorable state"),
+    for (destination, cause) in [
+        (destination, "stored nothing"),
+        (Destination::new(), "no restorable state"),
     ] {
-        let agent = place.record_at(&source.address().to_string(), &[]).await;
+        let agent = destination
+            .record_at(&source.address().to_string(), &[])
+            .await;
         eventually(cause, async || {
             let (status, text) = get(agent.http, "/readyz").await;
             assert_eq!(status, 503);
@@ -95,10 +99,16 @@ async fn an_agent_is_ready_only_after_it_has_stored_a_restorable_state() {
 
 #[tokio::test]
 async fn the_files_of_a_killed_recorder_are_removed() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    place.recording(&source, &[]).await.stop().await;
-    let copy = place.dir.path().join("keystead-scratch-killed/snapshot");
-    let draft = place.files("_parts1.1").remove(0).with_extension("2#1");
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    destination.recording(&source, &[]).await.stop().await;
+    let copy = destination
+        .dir
+        .path()
+        .join("keystead-scratch-killed/snapshot");
+    let draft = destination
+        .files("_parts1.1")
+        .remove(0)
+        .with_extension("2#1");
     fs::create_dir(copy.with_file_name("")).expect("created");
     for file in [&copy, &draft] {
         let earlier = SystemTime::now() - Duration::from_secs(3600);
@@ -106,7 +116,7 @@ async fn the_files_of_a_killed_recorder_are_removed() {
             .and_then(|it| it.set_modified(earlier))
             .expect("written");
     }
-    let _recorder = place
+    let _recorder = destination
         .recording(&source, &["--snapshot-interval=200ms"])
         .await;
     let is_clean = async || (!copy.exists() && !draft.exists()).then_some(());

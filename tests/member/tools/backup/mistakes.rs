@@ -4,34 +4,34 @@ use std::process::Command;
 
 use keystead_tests::{Server, free_address, keystead, output_of};
 
-use super::{Place, assert_says, errors};
+use super::{Destination, assert_says, errors};
 
 #[tokio::test]
 async fn the_backup_of_another_cluster_is_left_alone() {
-    let (mut place, source) = (Place::new(), Server::keystead().await);
-    place.recording(&source, &[]).await.stop().await;
-    let (files, other) = (place.files(""), Server::keystead().await);
-    let refused = place.run("run", &[&format!("--endpoints={}", other.address())]);
+    let (mut destination, source) = (Destination::new(), Server::keystead().await);
+    destination.recording(&source, &[]).await.stop().await;
+    let (files, other) = (destination.files(""), Server::keystead().await);
+    let refused = destination.run("run", &[&format!("--endpoints={}", other.address())]);
     assert_says(
         &errors(&refused),
         "give each cluster its own directory or prefix",
     );
-    assert_eq!(place.files(""), files);
+    assert_eq!(destination.files(""), files);
 
-    let refused = place.restore_to(&other, &[]);
+    let refused = destination.restore_to(&other, &[]);
     assert_says(&errors(&refused), "is not empty");
-    let refused = place
+    let refused = destination
         .restore_file(&["--data-dir=x"])
         .expect_err("two outputs");
     assert_says(&refused, "cannot be used with");
-    std::fs::write(format!("{}/Icon\r", place.url), "").expect("an unrelated file");
-    place.url = format!("file://{}", place.url);
-    assert_eq!(place.spans(), [(1, 1)]);
+    std::fs::write(format!("{}/Icon\r", destination.url), "").expect("an unrelated file");
+    destination.url = format!("file://{}", destination.url);
+    assert_eq!(destination.spans(), [(1, 1)]);
 }
 
 #[tokio::test]
 async fn only_root_may_record_and_refused_writes_stay_refused() {
-    let (place, source) = (Place::new(), Server::keystead().await);
+    let (destination, source) = (Destination::new(), Server::keystead().await);
     let endpoints = format!("--endpoints={}", source.address());
     let run = |endpoints: &str, line: &str| {
         output_of(
@@ -50,14 +50,14 @@ async fn only_root_may_record_and_refused_writes_stay_refused() {
     ] {
         assert!(run(&endpoints, line).status.success(), "{line}");
     }
-    let refused = place.run("run", &[&endpoints, "--user=ann:pw"]);
+    let refused = destination.run("run", &[&endpoints, "--user=ann:pw"]);
     assert_says(&errors(&refused), "permission denied");
 
-    let recorder = place.recording(&source, &["--user=root:pw"]).await;
+    let recorder = destination.recording(&source, &["--user=root:pw"]).await;
     assert!(!run(&endpoints, "--user=ann:pw put b 1").status.success());
     assert!(run(&endpoints, "--user=ann:pw put a 1").status.success());
     recorder.reports("revision", |it| it >= 2.0).await;
-    let mut restored = place.restored(&[]).await;
+    let mut restored = destination.restored(&[]).await;
     let endpoints = format!("--endpoints={}", restored.server().address());
     let all = run(&endpoints, "--user=root:pw get a z");
     assert_eq!(String::from_utf8_lossy(&all.stdout), "a\n1\n");
@@ -66,7 +66,7 @@ async fn only_root_may_record_and_refused_writes_stay_refused() {
 
 #[test]
 fn a_location_without_a_backup_is_refused() {
-    let mut place = Place::new();
+    let mut destination = Destination::new();
     // Nothing listens at these addresses, and no command may get as far as to call them.
     let nowhere = format!("http://{}", free_address());
     let variables = [
@@ -76,16 +76,21 @@ fn a_location_without_a_backup_is_refused() {
         "AZURE_MSI_ENDPOINT",
         "GOOGLE_BASE_URL",
     ];
-    place
+    destination
         .environment
         .extend(variables.map(|name| format!("{name}={nowhere}")));
     let hosts =
         ["GCE_METADATA_HOST", "GCE_METADATA_IP"].map(|name| format!("{name}={}", free_address()));
-    place.environment.extend(hosts);
-    place.environment.push("AWS_ACCESS_KEY_ID=".to_owned());
+    destination.environment.extend(hosts);
+    destination
+        .environment
+        .push("AWS_ACCESS_KEY_ID=".to_owned());
     for (url, reason) in [
-        (place.url.clone(), "cannot be used: No such file"),
-        (place.dir.path().display().to_string(), "has no backup"),
+        (destination.url.clone(), "cannot be used: No such file"),
+        (
+            destination.dir.path().display().to_string(),
+            "has no backup",
+        ),
         (
             "ftp://127.0.0.1/backup".to_owned(),
             "is not a valid backup location",
@@ -110,8 +115,8 @@ fn a_location_without_a_backup_is_refused() {
             "there are no credentials for S3",
         ),
     ] {
-        place.url = url;
-        let refused = place.run("list", &[]);
+        destination.url = url;
+        let refused = destination.run("list", &[]);
         assert!(!refused.status.success(), "{refused:?}");
         assert_says(&errors(&refused), reason);
     }

@@ -31,8 +31,8 @@ use tempfile::TempDir;
 
 use crate::conformance::requests::{everything, put};
 
-/// The place of a backup, and the only variables that its commands get.
-struct Place {
+/// The destination of a backup, and the only variables that its commands get.
+struct Destination {
     url: String,
     environment: Vec<String>,
     dir: TempDir,
@@ -44,11 +44,11 @@ struct Recorder {
     http: SocketAddr,
 }
 
-impl Place {
+impl Destination {
     /// A directory that does not exist yet.
-    fn new() -> Place {
+    fn new() -> Destination {
         let dir = tempfile::tempdir().expect("a directory");
-        Place {
+        Destination {
             url: dir.path().join("backup").display().to_string(),
             // Killed commands leave their temporary files.
             environment: vec![format!("TMPDIR={}", dir.path().display())],
@@ -57,16 +57,16 @@ impl Place {
     }
 
     /// A prefix in a bucket of a local server.
-    fn in_s3(bucket: &str, endpoint: &str, secret: &str) -> Place {
-        let mut place = Place::new();
-        place.url = format!("s3://{bucket}/some/prefix");
-        place.environment.extend([
+    fn in_s3(bucket: &str, endpoint: &str, secret: &str) -> Destination {
+        let mut destination = Destination::new();
+        destination.url = format!("s3://{bucket}/some/prefix");
+        destination.environment.extend([
             format!("AWS_ENDPOINT_URL={endpoint}"),
             format!("AWS_METADATA_ENDPOINT=http://{}", free_address()),
             "AWS_ACCESS_KEY_ID=key".to_owned(),
             format!("AWS_SECRET_ACCESS_KEY={secret}"),
         ]);
-        place
+        destination
     }
 
     /// The arguments of `env` for a command.

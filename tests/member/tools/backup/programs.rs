@@ -11,7 +11,7 @@ use keystead_proto::etcdserverpb::{
 };
 use keystead_tests::{Random, Server, Session, eventually, seed, times};
 
-use super::{Place, assert_says, write};
+use super::{Destination, assert_says, write};
 use crate::conformance::programs::Program;
 use crate::conformance::requests::{compact, everything};
 
@@ -24,8 +24,8 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
     for seed in first..first + times("KEYSTEAD_PROGRAMS", 1, 20) {
         println!("program of KEYSTEAD_SEED={seed}");
         let (mut random, mut program) = (Random::new(seed), Program::new(seed));
-        let (place, mut s) = (Place::new(), Session::new(Server::keystead().await));
-        let mut recorder = place.recording(s.server(), &FLAGS).await;
+        let (destination, mut s) = (Destination::new(), Session::new(Server::keystead().await));
+        let mut recorder = destination.recording(s.server(), &FLAGS).await;
         let mut states = BTreeMap::from([state(&mut s).await]);
         for step in 1..times("KEYSTEAD_STEPS", 150, 600) {
             match random.one_in(6) {
@@ -40,15 +40,17 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
             states.extend([state(&mut s).await]);
             if step % 35 == 0 {
                 drop(recorder);
-                recorder = place.record(slice::from_ref(s.server()), &FLAGS).await;
+                recorder = destination
+                    .record(slice::from_ref(s.server()), &FLAGS)
+                    .await;
             }
         }
         recorder.stores(s.server(), "last").await;
         states.extend([state(&mut s).await]);
         drop(recorder);
 
-        place.verify();
-        let spans = place.spans();
+        destination.verify();
+        let spans = destination.spans();
         let has = |revision: &i64| {
             spans
                 .iter()
@@ -58,7 +60,9 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
         assert_eq!(revisions.len(), states.len(), "gaps in {spans:?}");
         let picked = (0..times("KEYSTEAD_RESTORES", 4, 30)).map(|_| *random.pick(&revisions));
         for revision in picked.chain(revisions.last().copied()) {
-            let mut restored = place.restored(&[&format!("--revision={revision}")]).await;
+            let mut restored = destination
+                .restored(&[&format!("--revision={revision}")])
+                .await;
             assert_eq!(
                 state(&mut restored).await,
                 (revision, states[&revision].clone())
@@ -67,7 +71,7 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
     }
 }
 
-/// An etcd's leases and compactions have no exact place among its revisions, so only the last state has them for certain.
+/// An etcd's leases and compactions have no exact destination among its revisions, so only the last state has them for certain.
 #[tokio::test]
 async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
     let Some(etcd) = Server::etcd().await else {
@@ -75,8 +79,8 @@ async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
     };
     let seed = seed();
     let (mut random, mut program) = (Random::new(seed), Program::new(seed));
-    let (place, mut s) = (Place::new(), Session::new(etcd));
-    let recorder = place.recording(s.server(), &FLAGS).await;
+    let (destination, mut s) = (Destination::new(), Session::new(etcd));
+    let recorder = destination.recording(s.server(), &FLAGS).await;
     let mut states = BTreeMap::new();
     for step in 1..times("KEYSTEAD_STEPS", 80, 600) {
         program.step(&mut s).await;
@@ -91,11 +95,12 @@ async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
     // A compaction at revision 1 removes nothing, and cannot be seen.
     s.call(compact(2)).await.ok();
     let expected = state(&mut s).await;
-    let has_all = async || (state(&mut place.restored(&[]).await).await == expected).then_some(());
+    let has_all =
+        async || (state(&mut destination.restored(&[]).await).await == expected).then_some(());
     eventually("the leases, the compaction and the users", has_all).await;
     recorder.stop().await;
 
-    let spans = place.spans();
+    let spans = destination.spans();
     let has = |revision: &i64| {
         spans
             .iter()
@@ -104,7 +109,9 @@ async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
     let revisions = Vec::from_iter(states.keys().copied().filter(has));
     for _ in 0..times("KEYSTEAD_RESTORES", 3, 30) {
         let revision = random.pick(&revisions);
-        let mut restored = place.restored(&[&format!("--revision={revision}")]).await;
+        let mut restored = destination
+            .restored(&[&format!("--revision={revision}")])
+            .await;
         let all = restored.call(everything()).await.expect("the keys");
         assert_eq!(all.header.expect("a header").revision, *revision);
         assert_eq!(all.kvs, states[revision]);
@@ -114,15 +121,15 @@ async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {
         write(s.server(), key).await;
     }
     s.call(compact(last + 3)).await.expect("a compaction");
-    place.recording(s.server(), &[]).await.stop().await;
-    place.verify();
-    let listed = place.run("list", &[]);
+    destination.recording(s.server(), &[]).await.stop().await;
+    destination.verify();
+    let listed = destination.run("list", &[]);
     let gap = format!("between revision {last} at");
     assert_says(
         &String::from_utf8_lossy(&listed.stdout),
         &format!("gap: {gap}"),
     );
-    let refused = place.restore_file(&[&format!("--revision={}", last + 1)]);
+    let refused = destination.restore_file(&[&format!("--revision={}", last + 1)]);
     assert_says(&refused.expect_err("it is in the gap"), &gap);
 }
 

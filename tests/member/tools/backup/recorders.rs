@@ -5,36 +5,38 @@ use std::os::unix::fs::PermissionsExt;
 
 use keystead_tests::{Cluster, Kind, Server, eventually};
 
-use super::{Place, assert_says, keys, write};
+use super::{Destination, assert_says, keys, write};
 
 #[tokio::test]
 async fn two_agents_share_a_chain_and_either_may_die() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let first = place.recording(&source, &[]).await;
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let first = destination.recording(&source, &[]).await;
     first.stores(&source, "a").await;
-    let second = place.recording(&source, &["--write-interval=170ms"]).await;
+    let second = destination
+        .recording(&source, &["--write-interval=170ms"])
+        .await;
     let revision = first.stores(&source, "b").await;
     second.reports("revision", |it| it >= revision as f64).await;
     drop(first);
     let last = second.stores(&source, "c").await;
     drop(second);
-    assert_eq!(place.spans(), [(1, last)]);
-    place.verify();
+    assert_eq!(destination.spans(), [(1, last)]);
+    destination.verify();
 
     // Each has written a chunk with `b`, unless both did in the same millisecond.
-    let with_b = place.files(&format!("-rev{revision}-")).into_iter();
+    let with_b = destination.files(&format!("-rev{revision}-")).into_iter();
     let with_b = Vec::from_iter(with_b.filter(|it| it.to_string_lossy().contains("-rev2-")));
     if let [chunk, _, ..] = &with_b[..] {
         fs::write(chunk, "damaged").expect("written");
     }
-    assert_eq!(keys(&mut place.restored(&[]).await).await, "a b c");
+    assert_eq!(keys(&mut destination.restored(&[]).await).await, "a b c");
 }
 
 #[tokio::test]
 async fn a_chain_continues_across_a_change_of_leader() {
     let cluster = Cluster::start(Kind::Keystead, 3, &[]).await;
-    let (place, mut cluster) = (Place::new(), cluster.expect("it is built"));
-    let recorder = place.record(cluster.members(), &[]).await;
+    let (destination, mut cluster) = (Destination::new(), cluster.expect("it is built"));
+    let recorder = destination.record(cluster.members(), &[]).await;
     recorder.reports("revision", |it| it >= 1.0).await;
     for (member, key) in ["a", "b", "c"].into_iter().enumerate() {
         cluster.member(member).kill();
@@ -45,25 +47,25 @@ async fn a_chain_continues_across_a_change_of_leader() {
     }
     let last = recorder.stores(&cluster.members()[0], "c").await;
     drop(recorder);
-    assert_eq!(place.spans(), [(1, last)]);
-    assert_eq!(keys(&mut place.restored(&[]).await).await, "a b c");
+    assert_eq!(destination.spans(), [(1, last)]);
+    assert_eq!(keys(&mut destination.restored(&[]).await).await, "a b c");
 }
 
 #[tokio::test]
 async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
-    let mode = fs::metadata(&place.url)
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
+    let mode = fs::metadata(&destination.url)
         .expect("it was created")
         .permissions()
         .mode();
     assert_eq!(mode & 0o777, 0o700);
     let stored = recorder.stores(&source, "a").await;
-    // A write that has begun would create the directory again, but not in the place of a file.
-    let away = place.dir.path().join("away");
-    fs::rename(&place.url, &away).expect("moved");
-    while fs::write(&place.url, "").is_err() {
-        fs::remove_dir_all(&place.url).ok();
+    // A write that has begun would create the directory again, but not in the destination of a file.
+    let away = destination.dir.path().join("away");
+    fs::rename(&destination.url, &away).expect("moved");
+    while fs::write(&destination.url, "").is_err() {
+        fs::remove_dir_all(&destination.url).ok();
     }
     let last = write(&source, "b").await;
     recorder
@@ -71,65 +73,72 @@ async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
         .await;
     recorder.reports("lag_seconds", |it| it > 2.0).await;
     assert_eq!(recorder.metric("revision").await, stored as f64);
-    fs::remove_file(&place.url).expect("removed");
-    fs::rename(&away, &place.url).expect("moved back");
+    fs::remove_file(&destination.url).expect("removed");
+    fs::rename(&away, &destination.url).expect("moved back");
     recorder.reports("revision", |it| it == last as f64).await;
     recorder.reports("lag_seconds", |it| it < 2.0).await;
     drop(recorder);
-    assert_eq!(place.spans(), [(1, last)]);
+    assert_eq!(destination.spans(), [(1, last)]);
 }
 
 #[tokio::test]
 async fn an_idle_cluster_makes_no_chunks_and_sigterm_stores_the_last_one() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
-    let before = place.files("/heads/");
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
+    let before = destination.files("/heads/");
     let is_renewed = async || {
-        let heads = place.files("/heads/");
+        let heads = destination.files("/heads/");
         (heads.len() == 1 && heads != before).then_some(())
     };
     eventually("a later head", is_renewed).await;
     recorder.reports("lag_seconds", |it| it < 2.0).await;
     drop(recorder);
     // A new member logs its attributes and the cluster's version at some time.
-    assert!(place.files("/changes/").len() <= 2);
+    assert!(destination.files("/changes/").len() <= 2);
 
-    let recorder = place.recording(&source, &["--write-interval=1h"]).await;
+    let recorder = destination
+        .recording(&source, &["--write-interval=1h"])
+        .await;
     for key in ["a", "b", "c"] {
         write(&source, key).await;
     }
     recorder.stop().await;
-    assert_says(&place.restore_file(&[]).expect("restored"), "Saved 3 keys");
+    assert_says(
+        &destination.restore_file(&[]).expect("restored"),
+        "Saved 3 keys",
+    );
 }
 
 #[tokio::test]
 async fn the_retention_of_two_agents_removes_only_what_is_old() {
-    let (place, source) = (Place::new(), Server::keystead().await);
+    let (destination, source) = (Destination::new(), Server::keystead().await);
     let flags = ["--retention=1s", "--snapshot-interval=300ms"];
-    let first = place.recording(&source, &flags).await;
-    let second = place.recording(&source, &flags).await;
+    let first = destination.recording(&source, &flags).await;
+    let second = destination.recording(&source, &flags).await;
     first.stores(&source, "a").await;
     let revision = second.stores(&source, "b").await;
     let is_trimmed = async || {
         first.stores(&source, "c").await;
-        let has_old = place.spans().iter().any(|(from, _)| *from < revision);
+        let has_old = destination.spans().iter().any(|(from, _)| *from < revision);
         (!has_old).then_some(())
     };
     eventually("the retention", is_trimmed).await;
     first.stop().await;
     second.stop().await;
     // A pass that the stop has interrupted is completed by the next recorder.
-    let third = place.recording(&source, &["--retention=1s"]).await;
-    let is_removed = async || place.files("-rev1-").is_empty().then_some(());
+    let third = destination.recording(&source, &["--retention=1s"]).await;
+    let is_removed = async || destination.files("-rev1-").is_empty().then_some(());
     eventually("the removal", is_removed).await;
     third.stop().await;
 
-    place.verify();
-    let refused = place
+    destination.verify();
+    let refused = destination
         .restore_file(&["--revision=1"])
         .expect_err("it is removed");
     assert_says(&refused, "the backup begins with revision");
-    let (oldest, _) = place.spans()[0];
-    let mut restored = place.restored(&[&format!("--revision={oldest}")]).await;
+    let (oldest, _) = destination.spans()[0];
+    let mut restored = destination
+        .restored(&[&format!("--revision={oldest}")])
+        .await;
     assert!(keys(&mut restored).await.starts_with("a b"));
 }

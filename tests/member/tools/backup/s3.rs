@@ -10,7 +10,7 @@ use keystead_tests::{Process, Server, Unary, eventually, free_address, http, is_
 use rustix::process::Signal;
 use tempfile::TempDir;
 
-use super::{Place, assert_says, errors, keys, write};
+use super::{Destination, assert_says, errors, keys, write};
 use crate::conformance::requests::put;
 
 const IDENTITIES: &str = r#"{"identities": [{
@@ -36,17 +36,17 @@ async fn a_backup_in_s3_outlasts_a_stalled_server() {
         ("backups", "wrong", "SignatureDoesNotMatch"),
         ("missing", "secret", "NoSuchBucket"),
     ] {
-        let refused = s3.place(bucket, secret).run("run", &[&endpoints]);
+        let refused = s3.destination(bucket, secret).run("run", &[&endpoints]);
         assert_says(&errors(&refused), code);
     }
 
-    let place = s3.place("backups", "secret");
-    let recorder = place.recording(&source, &[]).await;
+    let destination = s3.destination("backups", "secret");
+    let recorder = destination.recording(&source, &[]).await;
     let first = recorder.stores(&source, "a").await;
     drop(recorder);
     write(&source, "b").await;
     let flags = ["--snapshot-interval=2s"];
-    let recorder = place.record(slice::from_ref(&source), &flags).await;
+    let recorder = destination.record(slice::from_ref(&source), &flags).await;
     recorder.stores(&source, "c").await;
     server.signal(Signal::STOP);
     write(&source, "d").await;
@@ -55,17 +55,19 @@ async fn a_backup_in_s3_outlasts_a_stalled_server() {
     let last = recorder.stores(&source, "e").await;
     recorder.stop().await;
 
-    assert_eq!(place.spans(), [(first - 1, last)]);
-    place.verify();
-    let mut restored = place.restored(&[&format!("--revision={}", last - 1)]).await;
+    assert_eq!(destination.spans(), [(first - 1, last)]);
+    destination.verify();
+    let mut restored = destination
+        .restored(&[&format!("--revision={}", last - 1)])
+        .await;
     assert_eq!(keys(&mut restored).await, "a b c d large");
 
     let flags = ["--snapshot-interval=2s", "--retention=1s"];
-    let recorder = place.recording(&source, &flags).await;
-    let is_trimmed = async || (place.spans() == [(last, last)]).then_some(());
+    let recorder = destination.recording(&source, &flags).await;
+    let is_trimmed = async || (destination.spans() == [(last, last)]).then_some(());
     eventually("the retention", is_trimmed).await;
     recorder.stop().await;
-    place.verify();
+    destination.verify();
 }
 
 /// The program, its data and its ports, which are all on 127.0.0.1.
@@ -113,8 +115,8 @@ impl Seaweed {
         process
     }
 
-    fn place(&self, bucket: &str, secret: &str) -> Place {
-        Place::in_s3(bucket, &format!("http://{}", self.s3), secret)
+    fn destination(&self, bucket: &str, secret: &str) -> Destination {
+        Destination::in_s3(bucket, &format!("http://{}", self.s3), secret)
     }
 }
 

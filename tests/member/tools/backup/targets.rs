@@ -5,29 +5,29 @@ use std::process::Command;
 use keystead_proto::etcdserverpb::{AuthRoleAddRequest, AuthRoleListRequest, LeaseLeasesRequest};
 use keystead_tests::{Cluster, Kind, Server, Session, oracle, output_of};
 
-use super::{Place, assert_says, errors, keys, write};
+use super::{Destination, assert_says, errors, keys, write};
 use crate::conformance::requests::{compact, delete_range, grant};
 
 #[tokio::test]
 async fn a_mistaken_deletion_is_undone_by_revision_and_by_time() {
-    let (place, mut s) = (Place::new(), Session::new(Server::keystead().await));
-    let recorder = place.recording(s.server(), &[]).await;
+    let (destination, mut s) = (Destination::new(), Session::new(Server::keystead().await));
+    let recorder = destination.recording(s.server(), &[]).await;
     write(s.server(), "a").await;
     let before = write(s.server(), "b").await;
     s.call(grant(7, 5000)).await.expect("a lease");
     let name = "late".to_owned();
     s.call(AuthRoleAddRequest { name }).await.expect("a role");
     recorder.stop().await;
-    let time = place.list()["spans"][0]["last"]["time"].clone();
+    let time = destination.list()["spans"][0]["last"]["time"].clone();
     let time = format!("--time={}", time.as_str().expect("a time"));
 
-    let recorder = place.recording(s.server(), &[]).await;
+    let recorder = destination.recording(s.server(), &[]).await;
     s.call(delete_range("a", "z")).await.expect("a deletion");
     s.call(compact(before + 1)).await.expect("a compaction");
     recorder.stores(s.server(), "c").await;
     recorder.stop().await;
     for target in [format!("--revision={before}"), time] {
-        let mut restored = place.restored(&[&target]).await;
+        let mut restored = destination.restored(&[&target]).await;
         assert_eq!(keys(&mut restored).await, "a b");
         let leases = restored.call(LeaseLeasesRequest {}).await.expect("a list");
         let roles = restored.call(AuthRoleListRequest {}).await.expect("a list");
@@ -48,14 +48,17 @@ async fn a_mistaken_deletion_is_undone_by_revision_and_by_time() {
         ("--time=1d ago", "the backup begins with revision 1"),
         ("--chain=00000000", "the backup has no chain 00000000"),
     ] {
-        assert_says(&place.restore_file(&[target]).expect_err(target), reason);
+        assert_says(
+            &destination.restore_file(&[target]).expect_err(target),
+            reason,
+        );
     }
 }
 
 #[tokio::test]
 async fn the_history_of_a_restored_source_is_kept_apart() {
-    let (place, mut source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     for key in ["a", "old1", "old2"] {
         recorder.stores(&source, key).await;
     }
@@ -63,42 +66,53 @@ async fn the_history_of_a_restored_source_is_kept_apart() {
     source.kill();
     source.wipe();
     assert!(
-        place
+        destination
             .restore_to(&source, &["--revision=2"])
             .status
             .success()
     );
     source.restart().await;
     write(&source, "new1").await;
-    let recorder = place.recording(&source, &[]).await;
+    let recorder = destination.recording(&source, &[]).await;
     recorder.stores(&source, "new2").await;
     recorder.stop().await;
 
-    place.verify();
-    assert_eq!(place.spans(), [(1, 4), (3, 4)]);
-    assert_eq!(keys(&mut place.restored(&[]).await).await, "a new1 new2");
-    let refused = place
+    destination.verify();
+    assert_eq!(destination.spans(), [(1, 4), (3, 4)]);
+    assert_eq!(
+        keys(&mut destination.restored(&[]).await).await,
+        "a new1 new2"
+    );
+    let refused = destination
         .restore_file(&["--revision=4"])
         .expect_err("both have it");
     assert_says(&refused, "choose one with --chain");
-    let old = place.list()["spans"][0]["chain"].clone();
+    let old = destination.list()["spans"][0]["chain"].clone();
     let old = ["--revision=4", "--chain", old.as_str().expect("an id")];
-    assert_eq!(keys(&mut place.restored(&old).await).await, "a old1 old2");
+    assert_eq!(
+        keys(&mut destination.restored(&old).await).await,
+        "a old1 old2"
+    );
 }
 
 /// Both restored members have the same log, so only their revisions differ.
 #[tokio::test]
 async fn a_source_that_is_restored_twice_gets_two_chains() {
-    let (place, mut source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     recorder.stores(&source, "a").await;
     recorder.stores(&source, "b").await;
     drop(recorder);
-    let second = Place::new();
+    let second = Destination::new();
     for revision in ["--revision=2", "--revision=3"] {
         source.kill();
         source.wipe();
-        assert!(place.restore_to(&source, &[revision]).status.success());
+        assert!(
+            destination
+                .restore_to(&source, &[revision])
+                .status
+                .success()
+        );
         source.restart().await;
         second.recording(&source, &[]).await.stop().await;
     }
@@ -122,36 +136,36 @@ async fn a_source_that_is_restored_twice_gets_two_chains() {
 #[tokio::test]
 async fn revisions_rise_when_one_state_is_restored_again() {
     const FIRST: i64 = 17_673_662_450_000;
-    let (place, mut source) = (Place::new(), Server::keystead().await);
+    let (destination, mut source) = (Destination::new(), Server::keystead().await);
     write(&source, "a").await;
-    place.recording(&source, &[]).await.stop().await;
+    destination.recording(&source, &[]).await.stop().await;
     for revision in [FIRST, FIRST + 10_000] {
         let flags = ["--revision=2", &format!("--bump-to-revision={revision}")];
         source.kill();
         source.wipe();
-        assert!(place.restore_to(&source, &flags).status.success());
+        assert!(destination.restore_to(&source, &flags).status.success());
         source.restart().await;
-        let recorder = place.recording(&source, &[]).await;
+        let recorder = destination.recording(&source, &[]).await;
         assert_eq!(recorder.stores(&source, "b").await, revision + 1);
         recorder.stop().await;
 
         source.kill();
         source.wipe();
-        let refused = errors(&place.restore_to(&source, &flags));
+        let refused = errors(&destination.restore_to(&source, &flags));
         assert_says(&refused, &format!("has reached revision {}", revision + 1));
         let flags = ["--revision=2", "--bump-revision=1000", "--mark-compacted"];
         assert_says(
-            &errors(&place.restore_to(&source, &flags)),
+            &errors(&destination.restore_to(&source, &flags)),
             "fencing tokens will go back",
         );
     }
-    place.verify();
+    destination.verify();
 }
 
 #[tokio::test]
 async fn a_cluster_and_an_etcd_start_from_a_backup() {
-    let (place, source) = (Place::new(), Server::keystead().await);
-    let recorder = place.recording(&source, &[]).await;
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let recorder = destination.recording(&source, &[]).await;
     recorder.stores(&source, "a").await;
     recorder.stores(&source, "b").await;
     drop(recorder);
@@ -159,12 +173,12 @@ async fn a_cluster_and_an_etcd_start_from_a_backup() {
     let cluster = Cluster::prepare(Kind::Keystead, 2, &[]).await;
     let mut cluster = cluster.expect("it is built");
     for target in [&[][..], &["--time=0s ago"]] {
-        let refused = place.restore_to(cluster.member(0), target);
+        let refused = destination.restore_to(cluster.member(0), target);
         assert_says(&errors(&refused), "all members need the same state");
     }
     for member in 0..2 {
         let flags = ["--revision=2", "--bump-revision=1000", "--mark-compacted"];
-        let restored = place.restore_to(cluster.member(member), &flags);
+        let restored = destination.restore_to(cluster.member(member), &flags);
         assert!(restored.status.success(), "{restored:?}");
         cluster.member(member).launch();
     }
@@ -176,9 +190,14 @@ async fn a_cluster_and_an_etcd_start_from_a_backup() {
     else {
         return;
     };
-    let file = place.dir.path().join("for-etcd.db").display().to_string();
+    let file = destination
+        .dir
+        .path()
+        .join("for-etcd.db")
+        .display()
+        .to_string();
     assert!(
-        place
+        destination
             .run("restore", &["--snapshot-file", &file])
             .status
             .success()

@@ -30,10 +30,10 @@ pub(super) struct Start {
     pub primary: Primary,
     /// The highest run time in the backup.
     pub run_time: RunTime,
-    pub place: Place,
+    pub place: StartingPoint,
 }
 
-pub(super) struct Place {
+pub(super) struct StartingPoint {
     pub dir: ChainDir,
     pub label: Label,
     pub head: Head,
@@ -159,7 +159,7 @@ async fn follow(
     chain: &Chain,
     head: Option<Head>,
     is_first: bool,
-) -> Result<Option<Place>, Error> {
+) -> Result<Option<StartingPoint>, Error> {
     let (dir, has_same_recipients) = (chain.dir, has_same_recipients(backup, chain));
     let gap = match resume(primary, chain, head).await {
         // A backup agent that has just started first reads what it has missed, and then ends a chain whose times are in
@@ -193,7 +193,11 @@ fn has_same_recipients(backup: &Backup, chain: &Chain) -> bool {
     chain.label.recipients == backup.options.recipients.checksum()
 }
 
-async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<Place, FeedError> {
+async fn resume(
+    primary: &Primary,
+    chain: &Chain,
+    head: Option<Head>,
+) -> Result<StartingPoint, FeedError> {
     // Without a digest, a restored source that has passed the position would be taken for the original.
     let head = head.filter(|it| it.cursor.digest != 0);
     let head = head.ok_or_else(|| GapReason::Log("its end is not known".to_owned()))?;
@@ -208,7 +212,7 @@ async fn resume(primary: &Primary, chain: &Chain, head: Option<Head>) -> Result<
     if timeline.is_some_and(|it| Some(it) != batch.timeline.as_ref()) {
         return Err(GapReason::Restored.into());
     }
-    Ok(Place {
+    Ok(StartingPoint {
         dir: chain.dir,
         label: Label {
             generation: chain.label.generation.max(UPGRADED_GENERATION),
@@ -227,7 +231,7 @@ async fn begin(
     primary: &Primary,
     all: &[Chain],
     after: Option<(&Chain, EarlierHistory)>,
-) -> Result<Option<Place>, Error> {
+) -> Result<Option<StartingPoint>, Error> {
     let opened = Instant::now();
     let (file, feed) = SnapshotFile::take(&primary.source).await?;
     let cluster = file.snapshot.cluster_id;
@@ -260,7 +264,7 @@ async fn begin(
     let chain = ChainId(fastrand::u32(..));
     tracing::info!(%chain, revision = file.snapshot.revision, "began a chain");
     backup.metrics.chains.add(1);
-    Ok(Some(Place {
+    Ok(Some(StartingPoint {
         dir: ChainDir { cluster, chain },
         label,
         head: file.head(),
