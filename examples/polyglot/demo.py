@@ -23,7 +23,7 @@ def demonstrate(stage: Stage, client: keystead.Client, drain_secs: int) -> None:
     resolver = client.resolve(SERVICE, exact=True)
 
     def served_by(*expected: str) -> None:
-        """Waits until the registry has just these services, and each has answered ten more requests."""
+        """Waits until the registry has just these services, and each has responded to ten more requests."""
         until(f"{expected} are registered", lambda: {names[it.address] for it in resolver.endpoints()} == {*expected})
         before = load.outcomes()
         until(f"{expected} have answered", lambda: all(load.outcomes()[name] >= before[name] + 10 for name in expected))

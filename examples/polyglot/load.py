@@ -37,7 +37,7 @@ class Load:
             caller.join()
 
     def outcomes(self) -> Counter[str]:
-        """Counts the attempts so far: by the name of the service that answered, as `SLOW` or as `LOST`."""
+        """Counts the attempts so far: by the name of the service that responded, as `SLOW` or as `LOST`."""
         return Counter(self._outcomes.copy())
 
     def _call(self) -> None:

@@ -43,7 +43,7 @@ with keystead.Client(from_env=True, namespace="examples/registry/") as client:
         while state.name != "registered":
             state = database.changed(state)
         print("registered since its check passed")
-        database.drain("100ms")  # a service answers its last requests meanwhile
+        database.drain("100ms")  # a service serves its last requests meanwhile
 
     while known:
         known = api.changed(known)

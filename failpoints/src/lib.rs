@@ -35,7 +35,7 @@ declare! {
     /// Recovery accepts an incomplete batch at the end of the log.
     TakeTornTail,
     /// openraft learns that an entry is durable when the entry is only queued.
-    AnswerEarly,
+    AcknowledgeEarly,
     /// The applied id is committed in its own transaction, before the rows that belong to it.
     SeparateAppliedId,
     /// The log is purged up to the applied entry, although the store has not flushed it yet.
@@ -58,7 +58,7 @@ declare! {
     HashRemovedRows,
     /// A follower revokes leases by its own clock.
     RevokeAsFollower,
-    /// A new leader uses its old deadlines, which lack the renewals that other leaders answered.
+    /// A new leader uses its old deadlines, which lack the renewals that other leaders responded to.
     KeepOldDeadlines,
     /// A renewal does not clear an older checkpoint of the lease, from which the next leader would start.
     LeaveCheckpoint,
@@ -78,7 +78,7 @@ declare! {
     RemoveInOwnOrder,
     /// A watch that starts at a revision also delivers the revision before.
     RepeatOnResume,
-    /// An answer to an append acknowledges everything that was sent to the follower.
+    /// A response to an append acknowledges everything that was sent to the follower.
     AcknowledgeSent,
     /// A leader retains its log without limit for a follower that is connected.
     RetainLogForFollower,
@@ -118,7 +118,7 @@ declare! {
     ResumeFromCreated,
     /// The client delivers the first fragments of a revision before the rest has arrived.
     SplitRevision,
-    /// The client counts a lease's TTL from when the answer to a renewal arrived, not from when the renewal was sent.
+    /// The client counts a lease's TTL from when the response to a renewal arrived, not from when the renewal was sent.
     DeadlineFromReceipt,
     /// A guarded transaction adds the ownership compare to the user's own compares.
     MergeOwnerCompare,
@@ -130,7 +130,7 @@ declare! {
     IgnoreRelease,
     /// A guard that is dropped, or an acquisition that is cancelled, keeps its key.
     KeepAbandonedKey,
-    /// An acquisition with a time limit reports a lock as busy when the cluster does not answer.
+    /// An acquisition with a time limit reports a lock as busy when the cluster does not respond.
     OutageAsBusy,
     /// A `dequeue` that is cancelled after the removal does not return its item.
     LoseCancelledItem,

@@ -150,9 +150,9 @@ impl GrpcStatus {
     }
 
     /// The state machine's response does not match the request. This is a bug in Keystead.
-    pub fn mismatched(answer: &keystead_state::Reply) -> Self {
+    pub fn mismatched(response: &keystead_state::Reply) -> Self {
         tracing::error!(
-            ?answer,
+            ?response,
             "the state machine's response does not match the request"
         );
         Self::of(
@@ -344,7 +344,7 @@ impl From<Refusal> for GrpcStatus {
             // in the log.
             Refusal::Storage(_) => Self::new(Code::Unknown, format!("etcdserver: {refusal}")),
             // Clients know "message larger than max" from gRPC's own limit.
-            Refusal::AnswerTooLarge { .. } | Refusal::AnswerDropped { .. } => {
+            Refusal::ResponseTooLarge { .. } | Refusal::ResponseDropped { .. } => {
                 Self::new(Code::ResourceExhausted, format!("etcdserver: {refusal}"))
             }
             Refusal::NotUnderstood(_) => {

@@ -45,7 +45,7 @@ mod top;
 mod traces;
 pub mod watch;
 
-pub use cluster::leader_request::answer_about_leases;
+pub use cluster::leader_request::respond_about_leases;
 pub use cluster::member_attributes::OtherMembersData;
 pub use cluster::renewals::Renewals;
 pub use config::{Config, REPORTED_VERSION};

@@ -21,7 +21,7 @@ pub(crate) const GRPC: (&str, &str) = ("content-type", "application/grpc");
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The body, the status code and the status text of a call.
-pub(crate) type Answered = (Bytes, i32, String);
+pub(crate) type CallResult = (Bytes, i32, String);
 
 /// A connection. Clones share it.
 #[derive(Clone)]
@@ -29,7 +29,7 @@ pub(crate) struct Client(pub(crate) SendRequest<Bytes>);
 
 impl Client {
     pub(crate) async fn connect(address: SocketAddr) -> Self {
-        // With h2's default budget for small frames, 200 answers at once would end the connection.
+        // With h2's default budget for small frames, 200 responses at once would end the connection.
         Self::connect_with(
             address,
             Builder::new()
@@ -69,16 +69,18 @@ impl Client {
             .expect("the request is sent")
     }
 
-    /// Sends a request with its whole body and reads the answer.
-    pub(crate) async fn send(&self, request: Request<()>, body: Bytes) -> Answered {
+    /// Sends a request with its whole body and reads the response.
+    pub(crate) async fn send(&self, request: Request<()>, body: Bytes) -> CallResult {
         let (response, mut stream) = self.open(request).await;
         stream.send_data(body, true).expect("the body is sent");
-        let answered = async { read(response.await.expect("a response")).await };
-        timeout(TIMEOUT, answered).await.expect("answered in time")
+        let responded = async { read(response.await.expect("a response")).await };
+        timeout(TIMEOUT, responded)
+            .await
+            .expect("completed in time")
     }
 
     /// Makes a gRPC call. `body` includes gRPC's prefix.
-    pub(crate) async fn call(&self, path: &str, body: Bytes) -> Answered {
+    pub(crate) async fn call(&self, path: &str, body: Bytes) -> CallResult {
         self.send(request(path, &[GRPC]), body).await
     }
 
@@ -88,12 +90,12 @@ impl Client {
         path: &str,
         message: &impl Message,
     ) -> Result<A, (i32, String)> {
-        let mut answers = self.streamed(path, message).await?;
-        assert_eq!(answers.len(), 1, "{path} answers with one message");
-        Ok(answers.remove(0))
+        let mut responses = self.streamed(path, message).await?;
+        assert_eq!(responses.len(), 1, "{path} answers with one message");
+        Ok(responses.remove(0))
     }
 
-    /// Makes a call with one request and any number of answers.
+    /// Makes a call with one request and any number of responses.
     pub(crate) async fn streamed<A: Message + Default>(
         &self,
         path: &str,
@@ -103,13 +105,13 @@ impl Client {
         if code != 0 {
             return Err((code, text));
         }
-        let mut answers = Vec::new();
+        let mut responses = Vec::new();
         while !body.is_empty() {
             let length = u32::from_be_bytes(body[1..5].try_into().expect("four bytes")) as usize;
             let frame = body.split_to(5 + length);
-            answers.push(A::decode(&frame[5..]).expect("a message"));
+            responses.push(A::decode(&frame[5..]).expect("a message"));
         }
-        Ok(answers)
+        Ok(responses)
     }
 }
 
@@ -131,7 +133,7 @@ pub(crate) fn framed(payload: &[u8]) -> Bytes {
     frame.freeze()
 }
 
-pub(crate) async fn read(response: Response<RecvStream>) -> Answered {
+pub(crate) async fn read(response: Response<RecvStream>) -> CallResult {
     let (head, mut body) = response.into_parts();
     let mut whole = BytesMut::new();
     while let Some(chunk) = body.data().await {

@@ -168,7 +168,7 @@ class Measurement:
                 cleanup.callback(member.kill)
                 member.launch()
             for member in members:
-                first_answer(member)
+                first_response(member)
             self.call(members[0], "etcdctl", "put", KEY, "v" * VALUE_BYTES)
             yield members
 
@@ -180,16 +180,16 @@ class Measurement:
         return Figure(title, number_after("Requests/sec", report), more_is_better=True)
 
     def write_pause_ms(self, members: list[Member]) -> float:
-        """Kills the leader, and later restarts it. Returns the time from the signal until a follower answers a put."""
+        """Kills the leader, and later restarts it. Returns the time from the signal until a follower responds to a put."""
         time.sleep(SETTLE_SECS)
         leader = self.leader(members)
         follower = next(member for member in members if member is not leader)
         begin = time.monotonic()
         leader.kill()
-        first_answer(follower, "put", PUT_TIMEOUT_SECS)
+        first_response(follower, "put", PUT_TIMEOUT_SECS)
         elapsed = time.monotonic() - begin
         leader.launch()
-        first_answer(leader)
+        first_response(leader)
         return elapsed * 1e3
 
     def leader(self, members: list[Member]) -> Member:
@@ -258,14 +258,14 @@ def restart_secs(member: Member) -> float:
     member.kill()
     begin = time.monotonic()
     member.launch()
-    answer = first_answer(member)
+    response = first_response(member)
     elapsed = time.monotonic() - begin
-    if "kvs" not in json.loads(answer):
+    if "kvs" not in json.loads(response):
         sys.exit(f"{member.name} has lost its data")
     return elapsed
 
 
-def first_answer(member: Member, call: str = "range", timeout_secs: float = STEP_TIMEOUT_SECS) -> bytes:
+def first_response(member: Member, call: str = "range", timeout_secs: float = STEP_TIMEOUT_SECS) -> bytes:
     """Repeats a call for `KEY` until it succeeds. It uses HTTP, because etcdctl reconnects only after a second."""
     request = json.dumps({"key": base64.b64encode(KEY.encode()).decode()})
     deadline = time.monotonic() + STEP_TIMEOUT_SECS

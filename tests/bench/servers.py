@@ -44,7 +44,7 @@ class Server(Member):
     """A member that keystead-bench drives."""
 
     def start(self) -> float:
-        """Starts the member. Returns the seconds until it answers a linearizable read."""
+        """Starts the member. Returns the seconds until it responds to a linearizable read."""
         begin = time.monotonic()
         self.launch()
         self.wait_until_ready()

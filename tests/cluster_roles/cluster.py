@@ -101,13 +101,13 @@ class Cluster:
         return json.loads(body) if code == 200 else None
 
     def read(self) -> State | None:
-        answer = self.call("kv/range", **prefixed(PREFIX), serializable=True)
-        return None if answer is None else state_of(answer)
+        response = self.call("kv/range", **prefixed(PREFIX), serializable=True)
+        return None if response is None else state_of(response)
 
     def write(self, write: Write, parent: Write) -> bool:
         """Returns whether the write was acknowledged."""
-        answer = self.call("kv/txn", **transaction(write, parent))
-        return bool(answer and answer.get("succeeded"))
+        response = self.call("kv/txn", **transaction(write, parent))
+        return bool(response and response.get("succeeded"))
 
     def grant(self) -> int:
         """Returns a new lease, or 0."""

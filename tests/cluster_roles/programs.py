@@ -105,7 +105,7 @@ def run(command: list[str]) -> subprocess.CompletedProcess[str]:
 
 
 def http(port: int, path: str, body: str | None = None) -> tuple[int, str]:
-    """Returns the status and the body, or the status 0 if there was no answer."""
+    """Returns the status and the body, or the status 0 if there was no response."""
     with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_SECS)) as connection:
         try:
             connection.request("POST" if body else "GET", path, body)

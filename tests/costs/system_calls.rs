@@ -47,7 +47,7 @@ impl SystemCalls {
         arguments.extend(["setpriv", "--pdeathsig", "KILL"]);
         arguments.extend(member.iter().map(String::as_str));
         let strace = Process::start("strace", &arguments);
-        server.answer_or_end().await.expect("the member starts");
+        server.response_or_end().await.expect("the member starts");
         Some(Self {
             _strace: strace,
             server,

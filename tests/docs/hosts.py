@@ -125,7 +125,7 @@ class Site:
         self._cleanup.callback(program.kill)
 
     def get(self, url: str, address: str = OWN_ADDRESS, body: bytes | None = None) -> str:
-        """Returns the answer to an HTTP request, or the error."""
+        """Returns the response to an HTTP request, or the error."""
         fetch = f'import urllib.request as r; print(r.urlopen("{url}", {body!r}).read().decode())'
         return self.run(f"python - <<'END'\n{fetch}\nEND", address)
 

@@ -67,11 +67,11 @@ class Round:
         # An attempt may fail while its client still recovers from the round before.
         for _ in range(5):
             attempt = holder.take(0)
-            if self._answered(attempt) and attempt.began < NEVER:
+            if self._responded(attempt) and attempt.began < NEVER:
                 return attempt
         raise TimeoutError(f"{holder.name} did not get the free lock")
 
-    def _answered(self, attempt: Attempt) -> bool:
+    def _responded(self, attempt: Attempt) -> bool:
         return within(TIMEOUT_SECS, lambda: min(attempt.began, attempt.done) < NEVER)
 
     def _repair(self) -> list[Attempt]:
@@ -91,7 +91,7 @@ class Round:
         return attempts
 
     def _last(self, secs: float) -> None:
-        """Lets the round go on for this long, unless the rival gets its answer."""
+        """Lets the round go on for this long, unless the rival gets its response."""
         self._until = max(self._until, time.monotonic() + secs)
 
     def _outage(self) -> Link:

@@ -13,7 +13,7 @@ BUSY = "busy means that another client holds the lock"
 PAUSE_SECS = 0.2
 # A holder notices a deletion or a release in about a second. The rest is for a loaded machine.
 NOTICE_SECS = 5.0
-# The oldest knowledge on which "busy" may rest: an answer may take three seconds.
+# The oldest knowledge on which "busy" may rest: a response may take three seconds.
 KNOWLEDGE_SECS = 3.5
 
 

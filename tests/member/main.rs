@@ -7,7 +7,7 @@
 //! - `cluster`: clusters as operators use them.
 //! - `cold`: a store that is not in the system's cache.
 //! - `command_line`: what the commands of `keystead` read from the standard input and from variables.
-//! - `conformance`: the same requests to etcd and Keystead, with equal answers.
+//! - `conformance`: the same requests to etcd and Keystead, with equal responses.
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
 //! - `history`: the times and authors of revisions, undo, export and import.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::timeout;
 
-/// The time limit of an answer.
+/// The time limit of a response.
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The preface, and empty settings.
 const HELLO: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
@@ -52,10 +52,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FrameClient<S> {
         }
     }
 
-    /// Calls Range with the encoded fields `authority` and `more`. Returns whether it was answered with a message.
+    /// Calls Range with the encoded fields `authority` and `more`. Returns whether it was completed with a message.
     ///
     /// # Panics
-    /// If the server neither answers nor refuses in time.
+    /// If the server neither responds nor refuses in time.
     pub async fn range(&mut self, authority: &[u8], more: &[u8]) -> bool {
         let block = [
             b"\x83\x86",
@@ -72,9 +72,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FrameClient<S> {
             self.queue(kind, flags, chunk);
         }
         self.queue(DATA, END_STREAM, RANGE);
-        let answered = timeout(TIMEOUT, self.exchange()).await;
+        let responded = timeout(TIMEOUT, self.exchange()).await;
         self.stream += 2;
-        answered.expect("an answer in time").unwrap_or(false)
+        responded.expect("a response in time").unwrap_or(false)
     }
 
     /// Shows that the server accepts `authority` and keeps it in HPACK's table with its own size.

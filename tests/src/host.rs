@@ -44,7 +44,7 @@ impl Host {
             .expect("unshare is part of every system");
         let mut lines = BufReader::new(holder.stdout.take().expect("a pipe")).lines();
         let line = timeout(TIMEOUT, lines.next_line()).await;
-        if line.expect("an answer in time").expect("text").is_none() {
+        if line.expect("a response in time").expect("text").is_none() {
             skip("a host of its own needs network namespaces, IPv6, ip, nsenter and curl");
             return None;
         }

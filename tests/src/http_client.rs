@@ -1,4 +1,4 @@
-//! An HTTP/1.1 client for tests. It shows answers in a form in which those of two servers can be compared.
+//! An HTTP/1.1 client for tests. It shows responses in a form in which those of two servers can be compared.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// The time limit of an answer.
+/// The time limit of a response.
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The headers that are compared with etcd's.
 const HEADERS: [&str; 9] = [
@@ -47,15 +47,15 @@ const VOLATILE: [&str; 15] = [
     "peerURLs",
 ];
 
-/// An answer whose body has not been read yet.
-pub struct HttpAnswer(Response<Incoming>);
+/// A response whose body has not been read yet.
+pub struct HttpResponse(Response<Incoming>);
 
 /// Sends one request on a new connection.
 ///
 /// # Panics
-/// If the server does not answer.
-pub async fn http(server: SocketAddr, request: http::request::Builder, body: &str) -> HttpAnswer {
-    let answer = async {
+/// If the server does not respond.
+pub async fn http(server: SocketAddr, request: http::request::Builder, body: &str) -> HttpResponse {
+    let response = async {
         let socket = TcpStream::connect(server).await.expect("the port listens");
         let (mut requests, connection) = handshake(TokioIo::new(socket)).await.expect("a client");
         tokio::spawn(connection.with_upgrades());
@@ -66,14 +66,14 @@ pub async fn http(server: SocketAddr, request: http::request::Builder, body: &st
             let host = server.to_string().parse().expect("an address is a host");
             request.headers_mut().insert("host", host);
         }
-        requests.send_request(request).await.expect("an answer")
+        requests.send_request(request).await.expect("a response")
     };
-    let answer = timeout(TIMEOUT, answer).await;
-    HttpAnswer(answer.expect("an answer in time"))
+    let response = timeout(TIMEOUT, response).await;
+    HttpResponse(response.expect("a response in time"))
 }
 
 /// Sends a POST request with JSON.
-pub async fn post(server: SocketAddr, path: &str, body: &str) -> HttpAnswer {
+pub async fn post(server: SocketAddr, path: &str, body: &str) -> HttpResponse {
     http(server, Request::post(path), body).await
 }
 
@@ -91,7 +91,7 @@ pub async fn metric(server: SocketAddr, series: &str) -> f64 {
     found.unwrap_or_else(|| panic!("{series} is missing from {text}"))
 }
 
-impl HttpAnswer {
+impl HttpResponse {
     /// The status and the compared headers.
     pub fn head(&self) -> String {
         let headers: Vec<_> = HEADERS
@@ -114,7 +114,7 @@ impl HttpAnswer {
         Some(String::from_utf8(data.into()).expect("text"))
     }
 
-    /// The connection after an answer with status 101.
+    /// The connection after a response with status 101.
     pub async fn upgraded(self) -> Upgraded {
         let upgraded = timeout(TIMEOUT, hyper::upgrade::on(self.0)).await;
         upgraded.expect("an upgrade in time").expect("an upgrade")

@@ -8,7 +8,7 @@ use tonic::transport::Channel;
 
 use crate::unary::with_token;
 
-/// Renews a lease once, on a new stream. Returns the TTL of the answer in seconds, 0 if the lease does not exist.
+/// Renews a lease once, on a new stream. Returns the TTL of the response in seconds, 0 if the lease does not exist.
 pub async fn keep_alive(channel: Channel, lease: i64) -> Result<i64, Status> {
     keep_alive_as(channel, None, lease).await
 }
@@ -21,12 +21,12 @@ pub async fn keep_alive_as(
 ) -> Result<i64, Status> {
     let once = futures::stream::iter([LeaseKeepAliveRequest { id: lease }]);
     let once = once.chain(futures::stream::pending());
-    let mut answers = LeaseClient::new(channel)
+    let mut responses = LeaseClient::new(channel)
         .lease_keep_alive(with_token(once, token))
         .await?
         .into_inner();
-    let answer = answers.message().await?;
-    answer
+    let response = responses.message().await?;
+    response
         .map(|it| it.ttl)
         .ok_or_else(|| Status::unavailable("the stream ended"))
 }

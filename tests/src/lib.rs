@@ -18,7 +18,7 @@ pub use certificates::{Authority, Issued};
 pub use file_activity::{FileActivity, oldest_segment};
 pub use frame_client::{FrameClient, header_field};
 pub use host::Host;
-pub use http_client::{HttpAnswer, http, mask_json, metric, post};
+pub use http_client::{HttpResponse, http, mask_json, metric, post};
 pub use keep_alive::{keep_alive, keep_alive_as};
 pub use keystead_harness::{SmallDisk, is_long, oracle, seed, skip, skip_unless_long, times};
 pub use keystead_testbed::*;

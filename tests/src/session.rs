@@ -1,4 +1,4 @@
-//! Runs a script against one server and records every request and answer as a line of a transcript. Values that differ
+//! Runs a script against one server and records every request and respond as a line of a transcript. Values that differ
 //! between any two servers are masked. A script passes if its transcripts on etcd and Keystead are equal.
 
 use std::fmt::Debug;
@@ -59,16 +59,16 @@ impl Session {
         self.token.as_deref()
     }
 
-    /// Calls an RPC and records the answer, or the code and text of the error.
-    pub async fn call<R: Unary>(&mut self, request: R) -> Result<R::Answer, Status> {
+    /// Calls an RPC and records the response, or the code and text of the error.
+    pub async fn call<R: Unary>(&mut self, request: R) -> Result<R::Response, Status> {
         let call = brief(&request);
-        let answer = request.send_as(self.channel(), self.token.as_deref());
-        let answer = within(&call, answer).await;
-        match answer {
-            Ok(mut answer) => {
-                R::mask(&mut answer);
-                self.note(format!("{call}\n    => {}", brief(&answer)));
-                Ok(answer)
+        let response = request.send_as(self.channel(), self.token.as_deref());
+        let response = within(&call, response).await;
+        match response {
+            Ok(mut response) => {
+                R::mask(&mut response);
+                self.note(format!("{call}\n    => {}", brief(&response)));
+                Ok(response)
             }
             Err(status) => {
                 self.refusal(&call, &status);
@@ -100,7 +100,7 @@ impl Session {
 
 /// An error as the transcript shows it: code and text.
 fn refusal(status: &Status) -> String {
-    // A broken connection can interrupt any part of an answer, so only the fact that it broke is recorded.
+    // A broken connection can interrupt any part of a response, so only the fact that it broke is recorded.
     let text = if status.code() == Code::Unknown && status.message().contains("transport") {
         "the connection broke"
     } else {
@@ -179,7 +179,7 @@ async fn transcript(server: Server, script: &impl AsyncFn(&mut Session)) -> Vec<
     session.transcript
 }
 
-/// Compares the answers of two servers.
+/// Compares the responses of two servers.
 ///
 /// # Panics
 /// If they differ. The message has the first difference and the lines before it.

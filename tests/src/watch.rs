@@ -20,28 +20,28 @@ use crate::unary::{header, with_token};
 /// A watch stream, which can carry several watchers.
 pub struct WatchStream {
     requests: UnboundedSender<WatchRequest>,
-    answers: Answers,
+    responses: Responses,
 }
 
 /// etcd sends the response headers only with its first message, so opening the stream finishes only after a request.
-enum Answers {
+enum Responses {
     Opening(JoinHandle<Result<Streaming<WatchResponse>, Status>>),
     Open(Box<Streaming<WatchResponse>>),
     Refused(Status),
 }
 
-impl Answers {
+impl Responses {
     async fn message(&mut self) -> Result<Option<WatchResponse>, Status> {
-        if let Answers::Opening(task) = self {
+        if let Responses::Opening(task) = self {
             *self = match task.await.expect("opening a stream does not panic") {
-                Ok(stream) => Answers::Open(Box::new(stream)),
-                Err(status) => Answers::Refused(status),
+                Ok(stream) => Responses::Open(Box::new(stream)),
+                Err(status) => Responses::Refused(status),
             };
         }
         match self {
-            Answers::Open(stream) => stream.message().await,
-            Answers::Refused(status) => Err(status.clone()),
-            Answers::Opening(_) => unreachable!("it was opened above"),
+            Responses::Open(stream) => stream.message().await,
+            Responses::Refused(status) => Err(status.clone()),
+            Responses::Opening(_) => unreachable!("it was opened above"),
         }
     }
 }
@@ -65,7 +65,7 @@ impl WatchStream {
         });
         WatchStream {
             requests,
-            answers: Answers::Opening(opening),
+            responses: Responses::Opening(opening),
         }
     }
 
@@ -96,7 +96,7 @@ impl WatchStream {
 
     /// Receives the next message and records it completely.
     pub async fn next(&mut self, session: &mut Session) -> Option<WatchResponse> {
-        match within("a watch message", self.answers.message()).await {
+        match within("a watch message", self.responses.message()).await {
             Ok(Some(mut message)) => {
                 header(&mut message.header);
                 session.note(format!("    watch => {message:?}"));
@@ -118,7 +118,7 @@ impl WatchStream {
     pub async fn events(&mut self, session: &mut Session, count: usize) -> Vec<Event> {
         let mut events: Vec<Event> = Vec::new();
         while events.len() < count {
-            let message = match within("watch events", self.answers.message()).await {
+            let message = match within("watch events", self.responses.message()).await {
                 Ok(Some(message)) => message,
                 other => {
                     session.note(format!(
@@ -167,15 +167,15 @@ impl WatchStream {
 
     /// Records whether any message arrives within `time`.
     pub async fn silence(&mut self, session: &mut Session, time: Duration) {
-        match tokio::time::timeout(time, self.answers.message()).await {
+        match tokio::time::timeout(time, self.responses.message()).await {
             Err(_) => session.note("    watch => silence"),
-            Ok(answer) => session.note(format!("    watch => not silent: {answer:?}")),
+            Ok(response) => session.note(format!("    watch => not silent: {response:?}")),
         }
     }
 
     /// Receives the next message without recording it, for tests that check it themselves.
     pub async fn message(&mut self) -> Result<Option<WatchResponse>, Status> {
-        within("a watch message", self.answers.message()).await
+        within("a watch message", self.responses.message()).await
     }
 }
 

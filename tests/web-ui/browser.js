@@ -152,7 +152,7 @@ export async function confirm(page, name) {
 }
 
 /**
- * Waits until a form has its answer. The page and the servers give up on a call when the machine stalls, so this tries
+ * Waits until a form has its response. The page and the servers give up on a call when the machine stalls, so this tries
  * again whenever a dialog offers that.
  * @param {Page} page
  */

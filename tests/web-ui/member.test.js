@@ -1,4 +1,4 @@
-// What a member answers below /ui/.
+// What a member serves below /ui/.
 
 import assert from "node:assert/strict";
 import { readFileSync, readdirSync } from "node:fs";

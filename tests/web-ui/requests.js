@@ -23,9 +23,9 @@ export const HANDSHAKE = {
  */
 export function send(...args) {
   return eventually(async () => {
-    const answer = await sendOnce(...args);
-    assert.ok(![408, 499, 503, 504].includes(answer.status ?? 0), answer.body);
-    return answer;
+    const response = await sendOnce(...args);
+    assert.ok(![408, 499, 503, 504].includes(response.status ?? 0), response.body);
+    return response;
   });
 }
 
@@ -38,11 +38,11 @@ export function send(...args) {
 export async function sendOnce(link, path, { json, headers } = {}) {
   const options = { method: json ? "POST" : "GET", headers, agent: false, signal: AbortSignal.timeout(TIMEOUT_MS) };
   const sent = request(new URL(path, link), options);
-  sent.on("upgrade", (answer, socket) => {
+  sent.on("upgrade", (response, socket) => {
     socket.destroy();
-    sent.emit("response", answer);
+    sent.emit("response", response);
   });
-  const [answer] = /** @type {[IncomingMessage]} */ (await once(sent.end(JSON.stringify(json)), "response"));
-  const body = answer.statusCode === 101 ? "" : await text(answer);
-  return { status: answer.statusCode, headers: answer.headers, body, json: () => JSON.parse(body) };
+  const [response] = /** @type {[IncomingMessage]} */ (await once(sent.end(JSON.stringify(json)), "response"));
+  const body = response.statusCode === 101 ? "" : await text(response);
+  return { status: response.statusCode, headers: response.headers, body, json: () => JSON.parse(body) };
 }

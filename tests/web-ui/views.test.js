@@ -265,10 +265,10 @@ scenario("two people edit one key", {}, async (visit) => {
   await quick.keyboard.press("Escape");
   await quick.keyboard.press("Escape");
   await shows(quick.getByRole("dialog"), "Discard them?");
-  // The first write is applied, but its answer is lost.
-  let answersToLose = 1;
+  // The first write is applied, but its response is lost.
+  let responsesToLose = 1;
   await quick.route("**/kv/txn", async (route) => {
-    if (!route.request().postData()?.includes("request_put") || answersToLose-- <= 0) return route.continue();
+    if (!route.request().postData()?.includes("request_put") || responsesToLose-- <= 0) return route.continue();
     await route.fetch({ timeout: 0 });
     await route.fulfill({ status: 504 });
   });

@@ -10,7 +10,7 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
-use crate::records::{Record, answers, ks_texts, records};
+use crate::records::{Record, ks_texts, records, responses};
 
 /// Whether authentication is on.
 #[repr(C)]
@@ -131,7 +131,7 @@ impl Record for facade::Roles {
     }
 }
 
-answers!(
+responses!(
     facade::AuthStatus,
     facade::Role,
     facade::User,

@@ -11,13 +11,13 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, answers, answers_with_handle, ks_kv, records};
+use crate::records::{Output, Record, ks_kv, records, responses, returns_handle};
 use crate::watch::{ks_event, ks_lag};
 
 /// A copy of a key range in memory. Freeing it ends it.
 pub struct ks_cache(());
 handle!(ks_cache => facade::Cache, "cache", |cache| cache.close());
-answers_with_handle!(facade::Cache => ks_cache);
+returns_handle!(facade::Cache => ks_cache);
 
 /// Creates a cache. Result: a `ks_cache`, which has all keys. A cache of more than `max_bytes` fails; 0 stands for the default.
 #[unsafe(no_mangle)]
@@ -219,11 +219,11 @@ impl Record for Vec<CacheNotice> {
     }
 }
 
-answers!(Vec<CacheNotice>);
+responses!(Vec<CacheNotice>);
 
-impl Answer for facade::Reservation<CacheNotice> {
-    fn answer(self) -> facade::Result<*mut c_void> {
-        self.batch()?.answer()
+impl Output for facade::Reservation<CacheNotice> {
+    fn into_pointer(self) -> facade::Result<*mut c_void> {
+        self.batch()?.into_pointer()
     }
 }
 

@@ -17,7 +17,7 @@ use crate::exit::Permit;
 use crate::handles::{self, handle};
 use crate::panics::caught;
 use crate::queue::ks_queue;
-use crate::records::Answer;
+use crate::records::Output;
 use crate::running::{Completed, Running};
 
 /// A request that was prepared but not sent. Run it once, with `ks_wait`, `ks_start` or `ks_submit`. Its handle ends with the call, and is not
@@ -107,7 +107,7 @@ trait Prepared: Send {
     ) -> Result<Op>;
 }
 
-impl<T: Answer> Prepared for facade::Call<T> {
+impl<T: Output> Prepared for facade::Call<T> {
     fn wait(self: Box<Self>, limit: Option<Duration>, delivery: &Delivery) -> Result<*mut c_void> {
         let op = Op::default();
         delivery.started(op.clone());
@@ -135,12 +135,12 @@ impl<T: Answer> Prepared for facade::Call<T> {
     }
 }
 
-fn settle<T: Answer>(result: Result<T>) -> Settle {
-    Box::new(|| result.and_then(Answer::answer))
+fn settle<T: Output>(result: Result<T>) -> Settle {
+    Box::new(|| result.and_then(Output::into_pointer))
 }
 
 /// Makes the handle of a call. A wrong argument makes a call that fails, so that an application looks for errors in one place.
-pub(crate) fn prepare<T: Answer>(call: impl FnOnce() -> Result<facade::Call<T>>) -> *mut ks_call {
+pub(crate) fn prepare<T: Output>(call: impl FnOnce() -> Result<facade::Call<T>>) -> *mut ks_call {
     add(
         caught(call).unwrap_or_else(facade::Call::failed),
         Effect::MayWrite,
@@ -148,7 +148,7 @@ pub(crate) fn prepare<T: Answer>(call: impl FnOnce() -> Result<facade::Call<T>>)
 }
 
 /// Like [`prepare`], for a call that changes nothing in the store.
-pub(crate) fn prepare_read<T: Answer>(
+pub(crate) fn prepare_read<T: Output>(
     call: impl FnOnce() -> Result<facade::Call<T>>,
 ) -> *mut ks_call {
     add(
@@ -158,7 +158,7 @@ pub(crate) fn prepare_read<T: Answer>(
 }
 
 /// Like [`prepare`], for a call that takes a lock.
-pub(crate) fn prepare_demand<T: Answer>(
+pub(crate) fn prepare_demand<T: Output>(
     call: impl FnOnce() -> Result<(facade::Call<T>, Demand)>,
 ) -> *mut ks_call {
     match caught(call) {
@@ -167,7 +167,7 @@ pub(crate) fn prepare_demand<T: Answer>(
     }
 }
 
-fn add<T: Answer>(call: facade::Call<T>, effect: Effect) -> *mut ks_call {
+fn add<T: Output>(call: facade::Call<T>, effect: Effect) -> *mut ks_call {
     handles::add(Call(Arc::new(Shared {
         prepared: Mutex::new(Some(Box::new(call))),
         delivery: Delivery::default(),
@@ -178,7 +178,7 @@ fn add<T: Answer>(call: facade::Call<T>, effect: Effect) -> *mut ks_call {
 }
 
 /// Runs a call whose result is not needed.
-pub(crate) fn in_background<T: Answer>(call: facade::Call<T>) {
+pub(crate) fn in_background<T: Output>(call: facade::Call<T>) {
     // It fails only if the runtime has ended, which ends everything.
     let _ = call.start(|_| {});
 }

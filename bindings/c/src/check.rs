@@ -139,7 +139,7 @@ fn serve(slot: &Slot, runner: &CheckRunner, permit: Permit) {
     while let Ok(Some(_)) = runner.next().wait_unless_cancelled(None, Op::default()) {
         permit.run(|| {
             if let Some(function) = &*slot.lock() {
-                runner.answer(function.call());
+                runner.respond(function.call());
             }
         });
     }

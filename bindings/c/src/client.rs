@@ -10,12 +10,12 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::result;
-use crate::records::{Record as _, answers_with_handle, ks_texts};
+use crate::records::{Record as _, ks_texts, returns_handle};
 
 /// A client of one cluster. Every thread may use it. Freeing it closes its connections once nothing else uses them.
 pub struct ks_client(());
 handle!(ks_client => facade::Client, "client");
-answers_with_handle!(facade::Client => ks_client);
+returns_handle!(facade::Client => ks_client);
 
 /// The options of a new client. What is NULL or 0 has its default.
 #[repr(C)]

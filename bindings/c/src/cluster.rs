@@ -9,7 +9,7 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
-use crate::records::{Record, answers, records};
+use crate::records::{Record, records, responses};
 
 /// A member of the cluster.
 #[repr(C)]
@@ -76,7 +76,7 @@ impl Record for facade::AddedMember {
     }
 }
 
-answers!(facade::Members, facade::AddedMember);
+responses!(facade::Members, facade::AddedMember);
 
 // From here on, bindings/generate writes the code.
 

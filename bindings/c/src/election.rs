@@ -12,7 +12,7 @@ use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::lock::{ks_guard, ks_lock_options, prepare_taking};
 use crate::memory::Arena;
-use crate::records::{Answer, Record, answers, ks_kv};
+use crate::records::{Output, Record, ks_kv, responses};
 
 /// Campaigns in an election and waits until this candidate leads. `value` is what observers see. `options` may be NULL. Result: a `ks_guard`,
 /// whose fencing token is the term. `ks_unlock` resigns. Go's `concurrency.Election` uses the same elections.
@@ -99,11 +99,11 @@ impl Record for LeaderEvent {
     }
 }
 
-answers!(LeaderEvent);
+responses!(LeaderEvent);
 
-impl Answer for facade::Reservation<LeaderEvent> {
-    fn answer(self) -> facade::Result<*mut c_void> {
-        self.first()?.answer()
+impl Output for facade::Reservation<LeaderEvent> {
+    fn into_pointer(self) -> facade::Result<*mut c_void> {
+        self.first()?.into_pointer()
     }
 }
 

@@ -10,13 +10,13 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
 use crate::memory::Arena;
-use crate::records::{Record, answers, answers_with_handle, ks_process, records, unix_time};
+use crate::records::{Record, ks_process, records, responses, returns_handle, unix_time};
 use crate::session::{ks_state, state_of};
 
 /// A run of a job, which this process has to itself. If it is freed before `ks_job_finish`, or the process exits, the job counts as died.
 pub struct ks_job_run(());
 handle!(ks_job_run => facade::JobRun, "run of a job", facade::JobRun::close);
-answers_with_handle!(facade::JobRun => ks_job_run);
+returns_handle!(facade::JobRun => ks_job_run);
 
 /// The state of a run.
 #[repr(C)]
@@ -92,7 +92,7 @@ impl Record for Vec<facade::JobStatus> {
     }
 }
 
-answers!(Vec<facade::JobStatus>);
+responses!(Vec<facade::JobStatus>);
 
 /// A job with its schedule and its skipped times.
 #[repr(C)]
@@ -138,7 +138,7 @@ impl Record for Detailed {
     }
 }
 
-answers!(Detailed);
+responses!(Detailed);
 
 /// Like `ks_job_list`, with the schedules and the skipped times. Result: a `ks_job_details`.
 #[unsafe(no_mangle)]

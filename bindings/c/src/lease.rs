@@ -7,7 +7,7 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
-use crate::records::{Record, answers, ks_header, records};
+use crate::records::{Record, ks_header, records, responses};
 
 /// A lease that was granted.
 #[repr(C)]
@@ -84,7 +84,7 @@ impl Record for Vec<i64> {
     }
 }
 
-answers!(facade::Granted, facade::TimeToLive, Vec<i64>);
+responses!(facade::Granted, facade::TimeToLive, Vec<i64>);
 
 // From here on, bindings/generate writes the code.
 

@@ -12,7 +12,7 @@ use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::kv::{ks_put_options, put};
 use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, answers, answers_with_handle, ks_process, records};
+use crate::records::{Output, Record, ks_process, records, responses, returns_handle};
 use crate::session::{ks_loss, ks_session, ks_state, state_of};
 use crate::txn::{ks_txn, transaction};
 
@@ -23,7 +23,7 @@ handle!(ks_guard => facade::Guard, "guard", |guard| {
         in_background(guard.release());
     }
 });
-answers_with_handle!(facade::Guard => ks_guard);
+returns_handle!(facade::Guard => ks_guard);
 
 /// How a lock is taken. What is 0 has its default.
 #[repr(C)]
@@ -87,7 +87,7 @@ pub(crate) unsafe fn wanted(
 ///
 /// # Safety
 /// The pointers are valid.
-pub(crate) unsafe fn prepare_taking<T: Answer>(
+pub(crate) unsafe fn prepare_taking<T: Output>(
     client: *mut ks_client,
     name: ks_bytes,
     options: *const ks_lock_options,
@@ -201,7 +201,7 @@ impl Record for Vec<facade::LockQueue> {
     }
 }
 
-answers!(Vec<facade::LockQueue>);
+responses!(Vec<facade::LockQueue>);
 
 /// Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
 #[unsafe(no_mangle)]

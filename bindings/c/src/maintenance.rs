@@ -10,7 +10,7 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
-use crate::records::{Record, answers, ks_header, records};
+use crate::records::{Record, ks_header, records, responses};
 
 /// The status of a member.
 #[repr(C)]
@@ -184,7 +184,7 @@ impl Record for facade::SavedSnapshot {
     }
 }
 
-answers!(
+responses!(
     facade::Status,
     facade::Hash,
     facade::Alarms,

@@ -11,32 +11,32 @@ use crate::arguments::{ks_bytes, ms};
 use crate::memory::{Arena, result};
 
 /// The result of a call.
-pub(crate) trait Answer: Send + 'static {
+pub(crate) trait Output: Send + 'static {
     /// The pointer that the application gets, or the error that a reservation holds.
-    fn answer(self) -> Result<*mut c_void>;
+    fn into_pointer(self) -> Result<*mut c_void>;
 }
 
-impl Answer for () {
-    fn answer(self) -> Result<*mut c_void> {
+impl Output for () {
+    fn into_pointer(self) -> Result<*mut c_void> {
         Ok(std::ptr::null_mut())
     }
 }
 
-impl<T: Answer> Answer for Option<T> {
-    fn answer(self) -> Result<*mut c_void> {
-        self.map_or(Ok(std::ptr::null_mut()), Answer::answer)
+impl<T: Output> Output for Option<T> {
+    fn into_pointer(self) -> Result<*mut c_void> {
+        self.map_or(Ok(std::ptr::null_mut()), Output::into_pointer)
     }
 }
 
-impl Answer for facade::Reservation<Vec<facade::KeyValue>> {
-    fn answer(self) -> Result<*mut c_void> {
-        self.first()?.answer()
+impl Output for facade::Reservation<Vec<facade::KeyValue>> {
+    fn into_pointer(self) -> Result<*mut c_void> {
+        self.first()?.into_pointer()
     }
 }
 
-impl Answer for facade::Delivery {
-    fn answer(self) -> Result<*mut c_void> {
-        self.accept().answer()
+impl Output for facade::Delivery {
+    fn into_pointer(self) -> Result<*mut c_void> {
+        self.accept().into_pointer()
     }
 }
 
@@ -49,29 +49,29 @@ pub(crate) trait Record {
 }
 
 /// Makes the records of these types results of calls.
-macro_rules! answers {
+macro_rules! responses {
     ($($type:ty),+ $(,)?) => {$(
-        impl $crate::records::Answer for $type {
-            fn answer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
+        impl $crate::records::Output for $type {
+            fn into_pointer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
                 use $crate::records::Record as _;
                 Ok($crate::memory::result(|arena| self.record(arena)).cast())
             }
         }
     )+};
 }
-pub(crate) use answers;
+pub(crate) use responses;
 
 /// Makes these objects results of calls, with their handles.
-macro_rules! answers_with_handle {
+macro_rules! returns_handle {
     ($($type:ty => $handle:ty),+ $(,)?) => {$(
-        impl $crate::records::Answer for $type {
-            fn answer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
+        impl $crate::records::Output for $type {
+            fn into_pointer(self) -> keystead_facade::Result<*mut std::ffi::c_void> {
                 Ok($crate::handles::add::<$handle>(self.into()).cast())
             }
         }
     )+};
 }
-pub(crate) use answers_with_handle;
+pub(crate) use returns_handle;
 
 /// An array of records.
 pub(crate) fn records<R: Record>(arena: &Arena, all: &[R]) -> *const R::C {
@@ -365,7 +365,7 @@ impl Record for Bytes {
     }
 }
 
-answers! {
+responses! {
     facade::Header, facade::KeyValue, Vec<facade::KeyValue>, facade::RangeResult, facade::PutResult, facade::DeleteResult,
     facade::TxnResult, facade::OnceResult, Vec<String>, Bytes,
 }
@@ -439,33 +439,33 @@ impl Record for Arc<[facade::Endpoint]> {
     }
 }
 
-answers!(facade::Endpoint, Arc<[facade::Endpoint]>);
+responses!(facade::Endpoint, Arc<[facade::Endpoint]>);
 
 /// A number is returned as a pointer to an `int64_t`: a revision, a time in milliseconds, or 1 for yes and 0 for no.
 fn number(number: i64) -> *mut c_void {
     result(|_| number).cast()
 }
 
-impl Answer for i64 {
-    fn answer(self) -> Result<*mut c_void> {
+impl Output for i64 {
+    fn into_pointer(self) -> Result<*mut c_void> {
         Ok(number(self))
     }
 }
 
-impl Answer for bool {
-    fn answer(self) -> Result<*mut c_void> {
+impl Output for bool {
+    fn into_pointer(self) -> Result<*mut c_void> {
         Ok(number(self.into()))
     }
 }
 
-impl Answer for Duration {
-    fn answer(self) -> Result<*mut c_void> {
+impl Output for Duration {
+    fn into_pointer(self) -> Result<*mut c_void> {
         Ok(number(ms(self)))
     }
 }
 
-impl Answer for facade::Loss {
-    fn answer(self) -> Result<*mut c_void> {
+impl Output for facade::Loss {
+    fn into_pointer(self) -> Result<*mut c_void> {
         Ok(number(self as i64))
     }
 }

@@ -12,7 +12,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Record, answers, answers_with_handle};
+use crate::records::{Record, responses, returns_handle};
 use crate::services::ks_check_failure;
 
 /// A registered endpoint. It is registered again by itself after its session was lost. Freeing it removes it from the registry, and waits
@@ -22,7 +22,7 @@ handle!(ks_registration => Registered, "registration", |registered| {
     in_background(registered.registration.withdraw());
     registered.thread.iter().for_each(CheckThread::stop);
 });
-answers_with_handle!(Registered => ks_registration);
+returns_handle!(Registered => ks_registration);
 
 /// A registration, with the thread of its check if that is a function.
 #[derive(Clone)]
@@ -137,7 +137,7 @@ impl Record for ks_registration_status {
     }
 }
 
-answers!(ks_registration_status);
+responses!(ks_registration_status);
 
 /// Whether an endpoint is registered, and why not. Later versions may add states.
 #[repr(C)]

@@ -11,12 +11,12 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::result;
-use crate::records::{Record as _, answers_with_handle, ks_service_endpoint, ks_service_endpoints};
+use crate::records::{Record as _, ks_service_endpoint, ks_service_endpoints, returns_handle};
 
 /// The current endpoints of a service. Freeing it stops it.
 pub struct ks_resolver(());
 handle!(ks_resolver => facade::Resolver, "resolver", |resolver| resolver.close());
-answers_with_handle!(facade::Resolver => ks_resolver);
+returns_handle!(facade::Resolver => ks_resolver);
 
 /// Follows the healthy endpoints of a service and of the services below it. Result: a `ks_resolver`, which knows them.
 #[unsafe(no_mangle)]

@@ -9,7 +9,7 @@ use crate::call::{ks_call, prepare_read};
 use crate::client::ks_client;
 use crate::handles;
 use crate::memory::Arena;
-use crate::records::{Record, answers, ks_process, ks_service_endpoint, records, unix_time};
+use crate::records::{Record, ks_process, ks_service_endpoint, records, responses, unix_time};
 
 /// Why an endpoint is failing.
 #[repr(C)]
@@ -107,7 +107,7 @@ impl Record for Vec<facade::Service> {
     }
 }
 
-answers!(Vec<facade::Service>);
+responses!(Vec<facade::Service>);
 
 // From here on, bindings/generate writes the code.
 

@@ -7,7 +7,7 @@ use crate::arguments::{NO_LEASE, ks_bytes, ms};
 use crate::call::{in_background, ks_call, prepare, prepare_read};
 use crate::client::ks_client;
 use crate::handles::{self, handle};
-use crate::records::answers_with_handle;
+use crate::records::returns_handle;
 
 /// A lease that the client keeps alive until the session is closed or freed.
 pub struct ks_session(());
@@ -16,7 +16,7 @@ handle!(ks_session => facade::Session, "session", |session| {
         in_background(session.close());
     }
 });
-answers_with_handle!(facade::Session => ks_session);
+returns_handle!(facade::Session => ks_session);
 
 /// The state of a session, a lock or a leadership, according to the local clock.
 #[repr(C)]

@@ -11,7 +11,7 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::Arena;
-use crate::records::{Record, answers, answers_with_handle};
+use crate::records::{Record, responses, returns_handle};
 
 /// The runs of a function, repeated until one commits:
 ///
@@ -29,7 +29,7 @@ handle!(ks_stm => facade::Stm, "stm");
 /// One run, which ends with its commit or when it is freed.
 pub struct ks_stm_run(());
 handle!(ks_stm_run => facade::StmRun, "run");
-answers_with_handle!(facade::StmRun => ks_stm_run);
+returns_handle!(facade::StmRun => ks_stm_run);
 
 /// What a run is protected from.
 #[repr(C)]
@@ -100,7 +100,7 @@ impl Record for Vec<(Bytes, Bytes)> {
     }
 }
 
-answers!(Vec<(Bytes, Bytes)>);
+responses!(Vec<(Bytes, Bytes)>);
 
 /// Writes a key with the commit. `lease` is 0 for none. Returns false, with an error, if the run has ended or an argument is wrong.
 #[unsafe(no_mangle)]

@@ -11,12 +11,12 @@ use crate::client::ks_client;
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::{Arena, result};
-use crate::records::{Answer, Record, answers, answers_with_handle, ks_kv, records};
+use crate::records::{Output, Record, ks_kv, records, responses, returns_handle};
 
 /// A running watch. It survives lost connections and misses nothing: what it cannot deliver, it reports. Freeing it ends it.
 pub struct ks_watcher(());
 handle!(ks_watcher => facade::Watcher, "watcher", |watcher| watcher.cancel());
-answers_with_handle!(facade::Watcher => ks_watcher);
+returns_handle!(facade::Watcher => ks_watcher);
 
 /// What a watch does when the history that it needs was compacted, or the cluster was restored.
 #[repr(C)]
@@ -342,11 +342,11 @@ impl Record for Vec<Notice> {
     }
 }
 
-answers!(Vec<Notice>);
+responses!(Vec<Notice>);
 
-impl Answer for facade::Reservation<Notice> {
-    fn answer(self) -> facade::Result<*mut c_void> {
-        self.batch()?.answer()
+impl Output for facade::Reservation<Notice> {
+    fn into_pointer(self) -> facade::Result<*mut c_void> {
+        self.batch()?.into_pointer()
     }
 }
 

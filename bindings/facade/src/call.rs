@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_thread_waits_for_its_answer() {
+    fn a_thread_waits_for_its_response() {
         let call = Call::new(async {
             tokio::time::sleep(Duration::from_millis(50)).await;
             Ok(true)
@@ -251,7 +251,7 @@ mod tests {
                 Ok(())
             });
             let mut asked = 0;
-            let answer = request.wait(Some(Duration::from_secs(60)), || {
+            let response = request.wait(Some(Duration::from_secs(60)), || {
                 asked += 1;
                 if asked == 2 {
                     end.notify_one();
@@ -259,9 +259,9 @@ mod tests {
                 interrupts
             });
             if interrupts {
-                assert_eq!((kind(answer), asked), (ErrorKind::Interrupted, 1));
+                assert_eq!((kind(response), asked), (ErrorKind::Interrupted, 1));
             } else {
-                assert!(matches!(answer, Ok(())));
+                assert!(matches!(response, Ok(())));
             }
         }
     }
@@ -279,8 +279,8 @@ mod tests {
                 true => request_of_this_thread(work),
                 false => Call::new(work),
             };
-            let answer = call.wait_unless_cancelled(Some(Duration::from_secs(60)), op);
-            assert_eq!(kind(answer), ErrorKind::Interrupted);
+            let response = call.wait_unless_cancelled(Some(Duration::from_secs(60)), op);
+            assert_eq!(kind(response), ErrorKind::Interrupted);
         }
     }
 
@@ -296,14 +296,14 @@ mod tests {
             }
         };
         let mut child = -1;
-        let answer = call(Box::pin(waits)).wait(None, || {
+        let response = call(Box::pin(waits)).wait(None, || {
             // SAFETY: the child only reads its memory and exits.
             child = unsafe { libc::fork() };
             child != 0
         });
         if child == 0 {
             let left_alone = Arc::strong_count(&held) == 2;
-            let forked = answer.is_err_and(|error| error.kind == ErrorKind::Forked);
+            let forked = response.is_err_and(|error| error.kind == ErrorKind::Forked);
             // SAFETY: `_exit` runs no exit handlers of the parent.
             unsafe { libc::_exit(i32::from(!left_alone) + 2 * i32::from(!forked)) };
         }
@@ -316,7 +316,7 @@ mod tests {
             told, 0,
             "1: the child dropped the call, 2: the child did not get Forked"
         );
-        assert_eq!(kind(answer), ErrorKind::Interrupted);
+        assert_eq!(kind(response), ErrorKind::Interrupted);
     }
 
     #[test]
@@ -366,7 +366,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_awaits_its_answer_and_cancels_the_call_when_it_is_dropped() {
+    fn a_task_awaits_its_response_and_cancels_the_call_when_it_is_dropped() {
         let runtime = tokio::runtime::Builder::new_current_thread().build();
         let runtime = runtime.expect("a runtime");
         let awaited = Call::new(async { Ok(7) }).into_future();

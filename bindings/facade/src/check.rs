@@ -88,9 +88,9 @@ impl Check {
 type Reply = oneshot::Sender<Result<(), String>>;
 
 async fn ask(due: mpsc::Sender<Reply>) -> Result<(), String> {
-    let (reply, answer) = oneshot::channel();
+    let (reply, response) = oneshot::channel();
     due.send(reply).await.map_err(|_| ABANDONED)?;
-    answer.await.map_err(|_| ABANDONED)?
+    response.await.map_err(|_| ABANDONED)?
 }
 
 impl CheckOptions {
@@ -133,7 +133,7 @@ fn threshold(runs: Option<i64>, name: &str) -> Result<Option<u32>, Refused> {
     checked.transpose()
 }
 
-/// The language's side of [`Check::function`]. One loop waits for `next`, runs the function and calls `answer`. So a function that hangs
+/// The language's side of [`Check::function`]. One loop waits for `next`, runs the function and calls `response`. So a function that hangs
 /// is not started again, while the runs that become due meanwhile fail by their timeout.
 #[derive(Clone)]
 pub struct CheckRunner(Arc<ProcessLocal<Runs>>);
@@ -141,7 +141,7 @@ pub struct CheckRunner(Arc<ProcessLocal<Runs>>);
 struct Runs {
     timeout: Duration,
     due: tokio::sync::Mutex<mpsc::Receiver<Reply>>,
-    /// The run that `next` returned last, until it is answered.
+    /// The run that `next` returned last, until it gets a response.
     current: Mutex<Option<Reply>>,
 }
 
@@ -164,7 +164,7 @@ impl CheckRunner {
     }
 
     /// Reports the result of the run that `next` returned last, with the reason if it has failed. A response after the timeout is ignored. Never waits.
-    pub fn answer(&self, result: Result<(), String>) {
+    pub fn respond(&self, result: Result<(), String>) {
         if let Some(reply) = self.0.get().and_then(|runs| runs.current.lock().take()) {
             let _ = reply.send(result);
         }

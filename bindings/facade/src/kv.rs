@@ -19,7 +19,7 @@ impl Client {
 
     /// Reads a range of keys, all at one revision.
     pub fn range(&self, range: Range) -> Call<RangeResult> {
-        // Always on the I/O thread, which reads a large answer in less than half the time that a thread of Python needs.
+        // Always on the I/O thread, which reads a large response in less than half the time that a thread of Python needs.
         self.call(|client| async move { client.range(range).await })
     }
 

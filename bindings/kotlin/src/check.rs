@@ -7,7 +7,7 @@ use keystead_facade::{Check, CheckOptions, CheckRunner, Error, Result};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
 /// Both ends of a check that is a function.
 #[derive(Clone)]
@@ -17,7 +17,7 @@ struct FunctionCheck {
     runner: CheckRunner,
 }
 
-impl Answer for FunctionCheck {
+impl Output for FunctionCheck {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
     }
@@ -31,10 +31,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             Method::now(FunctionCheck { check, runner })
         }
         "Check.next" => args.object::<FunctionCheck>()?.runner.next().into(),
-        "Check.answer" => {
+        "Check.respond" => {
             let function: FunctionCheck = args.object()?;
             let reason = args.optional(Arguments::text)?;
-            function.runner.answer(reason.map_or(Ok(()), Err));
+            function.runner.respond(reason.map_or(Ok(()), Err));
             Method::done()
         }
         _ => return Ok(None),

@@ -4,9 +4,9 @@ use keystead_facade::{Client, Connect, Result, call_options, logs, runtime};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
-impl Answer for Client {
+impl Output for Client {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         self.endpoints().to_vec().write(reply);

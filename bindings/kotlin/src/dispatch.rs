@@ -22,8 +22,8 @@ pub(crate) fn prepare(name: &str, request: &mut Arguments<'_>) -> Box<dyn Submit
 /// Runs the method that a request names and writes its response.
 pub(crate) fn run(request: &mut Arguments<'_>, reply: &mut Reply<'_>) -> Result<()> {
     caught(|| match find(request.str()?, request)? {
-        Method::Now(answer) => {
-            answer(reply);
+        Method::Now(response) => {
+            response(reply);
             Ok(())
         }
         Method::Call(_) => Err(Error::invalid("this method must be submitted")),

@@ -5,10 +5,10 @@ use keystead_facade::{Guard, Result};
 use crate::arguments::Arguments;
 use crate::kv::put;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 use crate::txn::txn;
 
-impl Answer for Guard {
+impl Output for Guard {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.long(self.fencing_token());

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use keystead_facade::{Call, Completions, Error, Op, Result};
 
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
 /// What a method returns.
 pub(crate) enum Method {
@@ -16,8 +16,8 @@ pub(crate) enum Method {
 }
 
 impl Method {
-    pub(crate) fn now(answer: impl Answer) -> Method {
-        Method::Now(Box::new(move |reply| answer.write(reply)))
+    pub(crate) fn now(response: impl Output) -> Method {
+        Method::Now(Box::new(move |reply| response.write(reply)))
     }
 
     /// The response of a method that has already done everything.
@@ -26,7 +26,7 @@ impl Method {
     }
 }
 
-impl<T: Answer> From<Call<T>> for Method {
+impl<T: Output> From<Call<T>> for Method {
     fn from(call: Call<T>) -> Method {
         Method::Call(Box::new(call))
     }
@@ -37,7 +37,7 @@ pub(crate) trait Submit {
     fn submit(self: Box<Self>, replies: &Arc<Completions<Settled>>, token: i64) -> Result<Op>;
 }
 
-impl<T: Answer> Submit for Call<T> {
+impl<T: Output> Submit for Call<T> {
     fn submit(self: Box<Self>, replies: &Arc<Completions<Settled>>, token: i64) -> Result<Op> {
         (*self).submit(replies, move |result| Settled {
             token,

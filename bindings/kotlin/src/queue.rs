@@ -5,10 +5,10 @@ use keystead_facade::{Delivery, Result, arguments};
 use crate::arguments::Arguments;
 use crate::method::Method;
 use crate::named;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
 /// Closing the handle before `Queue.accept` returns the item to its queue.
-impl Answer for Delivery {
+impl Output for Delivery {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.bytes(self.item());

@@ -12,12 +12,12 @@ use keystead_facade::{
     User, Users,
 };
 
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
 /// Writes the fields of a record in their order.
-macro_rules! answers {
+macro_rules! responses {
     ($($record:ty { $($field:ident),+ })+) => {
-        $(impl Answer for $record {
+        $(impl Output for $record {
             fn write(&self, reply: &mut Reply<'_>) {
                 $(self.$field.write(reply);)+
             }
@@ -25,7 +25,7 @@ macro_rules! answers {
     };
 }
 
-answers! {
+responses! {
     Header { cluster_id, member_id, revision, raft_term }
     KeyValue { key, value, create_revision, mod_revision, version, lease }
     RangeResult { header, kvs, more, count }
@@ -62,10 +62,10 @@ answers! {
     }
 }
 
-/// Answers with the handle of an object, and nothing else.
+/// Completes with the handle of an object, and nothing else.
 macro_rules! handles {
     ($($object:ident)+) => {
-        $(impl Answer for keystead_facade::$object {
+        $(impl Output for keystead_facade::$object {
             fn write(&self, reply: &mut Reply<'_>) {
                 reply.object(self.clone());
             }
@@ -75,51 +75,51 @@ macro_rules! handles {
 
 handles!(Cache CacheSubscription JobRun LeaderObserver Resolver Scanner Stm StmRun Update Watcher);
 
-impl Answer for u64 {
+impl Output for u64 {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long(self.cast_signed());
     }
 }
 
-impl Answer for u32 {
+impl Output for u32 {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long((*self).into());
     }
 }
 
-impl Answer for i32 {
+impl Output for i32 {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long((*self).into());
     }
 }
 
 /// In whole seconds since 1970.
-impl Answer for SystemTime {
+impl Output for SystemTime {
     fn write(&self, reply: &mut Reply<'_>) {
         let since = self.duration_since(UNIX_EPOCH).unwrap_or_default();
         since.as_secs().write(reply);
     }
 }
 
-impl Answer for usize {
+impl Output for usize {
     fn write(&self, reply: &mut Reply<'_>) {
         (*self as u64).write(reply);
     }
 }
 
-impl Answer for keystead_facade::AlarmKind {
+impl Output for keystead_facade::AlarmKind {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.variant(*self);
     }
 }
 
-impl Answer for Loss {
+impl Output for Loss {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.variant(*self);
     }
 }
 
-impl Answer for Event {
+impl Output for Event {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.flag(self.kind == EventKind::Delete);
         self.kv.write(reply);
@@ -127,7 +127,7 @@ impl Answer for Event {
     }
 }
 
-impl Answer for OpResult {
+impl Output for OpResult {
     fn write(&self, reply: &mut Reply<'_>) {
         match self {
             OpResult::Range(result) => tagged(reply, "range", result),
@@ -139,12 +139,12 @@ impl Answer for OpResult {
 }
 
 /// Writes the name of a variant before its content.
-fn tagged(reply: &mut Reply<'_>, tag: &str, content: &impl Answer) {
+fn tagged(reply: &mut Reply<'_>, tag: &str, content: &impl Output) {
     reply.bytes(tag.as_bytes());
     content.write(reply);
 }
 
-impl Answer for Notice {
+impl Output for Notice {
     fn write(&self, reply: &mut Reply<'_>) {
         match self {
             Notice::Events {
@@ -190,13 +190,13 @@ impl Answer for Notice {
     }
 }
 
-impl Answer for ResetCause {
+impl Output for ResetCause {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(reset_cause(*self).as_bytes());
     }
 }
 
-impl Answer for CacheNotice {
+impl Output for CacheNotice {
     fn write(&self, reply: &mut Reply<'_>) {
         match self {
             CacheNotice::State(view) => tagged(reply, "state", view),
@@ -209,7 +209,7 @@ impl Answer for CacheNotice {
     }
 }
 
-impl Answer for LeaderEvent {
+impl Output for LeaderEvent {
     fn write(&self, reply: &mut Reply<'_>) {
         match self {
             LeaderEvent::Leader(kv) => tagged(reply, "leader", kv),
@@ -219,7 +219,7 @@ impl Answer for LeaderEvent {
     }
 }
 
-impl Answer for JobState {
+impl Output for JobState {
     fn write(&self, reply: &mut Reply<'_>) {
         match self {
             JobState::Running => reply.bytes(b"running"),
@@ -230,14 +230,14 @@ impl Answer for JobState {
 }
 
 /// The cause of the loss, or nothing while it is not lost.
-impl Answer for SessionState {
+impl Output for SessionState {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.flag(*self == SessionState::Suspect);
         self.loss().write(reply);
     }
 }
 
-impl Answer for RegistrationState {
+impl Output for RegistrationState {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(registration_state(*self).as_bytes());
         match self {
@@ -251,14 +251,14 @@ impl Answer for RegistrationState {
     }
 }
 
-impl Answer for Endpoint {
+impl Output for Endpoint {
     fn write(&self, reply: &mut Reply<'_>) {
         self.address.write(reply);
         self.metadata.write(reply);
     }
 }
 
-impl Answer for RegistryEntry {
+impl Output for RegistryEntry {
     fn write(&self, reply: &mut Reply<'_>) {
         self.raw_endpoint().write(reply);
         self.failure.write(reply);
@@ -266,7 +266,7 @@ impl Answer for RegistryEntry {
     }
 }
 
-impl Answer for Permission {
+impl Output for Permission {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(self.access.enum_name().as_bytes());
         self.keys.key.write(reply);

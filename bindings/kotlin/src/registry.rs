@@ -8,16 +8,16 @@ use keystead_facade::{
 use crate::arguments::Arguments;
 use crate::check;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
-impl Answer for Registration {
+impl Output for Registration {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.bytes(self.key());
     }
 }
 
-impl Answer for ResolverUpdate {
+impl Output for ResolverUpdate {
     fn write(&self, reply: &mut Reply<'_>) {
         self.endpoints.write(reply);
         self.error.write(reply);

@@ -17,26 +17,26 @@ pub(crate) struct Reply<'a> {
 const TOKEN: usize = 4;
 const FAILED: usize = 12;
 const HANDLE: usize = 13;
-const ANSWER: usize = 21;
+const RESPONSE: usize = 21;
 
 /// A result that a reply can have.
-pub(crate) trait Answer: Send + 'static {
+pub(crate) trait Output: Send + 'static {
     fn write(&self, reply: &mut Reply<'_>);
 }
 
 impl Reply<'_> {
-    /// Adds a reply to `replies`: what `answer` writes, or the error that it returns.
+    /// Adds a reply to `replies`: what `response` writes, or the error that it returns.
     pub(crate) fn write(
         replies: &mut Vec<u8>,
         token: i64,
-        answer: impl FnOnce(&mut Reply<'_>) -> Result<()>,
+        response: impl FnOnce(&mut Reply<'_>) -> Result<()>,
     ) {
         let start = replies.len();
-        replies.resize(start + ANSWER, 0);
+        replies.resize(start + RESPONSE, 0);
         replies[start + TOKEN..start + FAILED].copy_from_slice(&token.to_le_bytes());
         let mut reply = Reply { replies, start };
-        if let Err(error) = answer(&mut reply) {
-            reply.replies.truncate(start + ANSWER);
+        if let Err(error) = response(&mut reply) {
+            reply.replies.truncate(start + RESPONSE);
             reply.replies[start + FAILED] = 1;
             error.write(&mut reply);
         }
@@ -79,71 +79,71 @@ impl Reply<'_> {
     }
 }
 
-impl Answer for () {
+impl Output for () {
     fn write(&self, _: &mut Reply<'_>) {}
 }
 
-impl Answer for bool {
+impl Output for bool {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.flag(*self);
     }
 }
 
-impl Answer for i64 {
+impl Output for i64 {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long(*self);
     }
 }
 
-impl Answer for Bytes {
+impl Output for Bytes {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(self);
     }
 }
 
-impl Answer for String {
+impl Output for String {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(self.as_bytes());
     }
 }
 
-impl Answer for Duration {
+impl Output for Duration {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.duration(*self);
     }
 }
 
-impl<T: Answer> Answer for Option<T> {
+impl<T: Output> Output for Option<T> {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.flag(self.is_some());
-        if let Some(answer) = self {
-            answer.write(reply);
+        if let Some(response) = self {
+            response.write(reply);
         }
     }
 }
 
-impl<T: Answer> Answer for Vec<T> {
+impl<T: Output> Output for Vec<T> {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.length(self.len());
-        self.iter().for_each(|answer| answer.write(reply));
+        self.iter().for_each(|response| response.write(reply));
     }
 }
 
-impl<T: Answer + Sync> Answer for Arc<[T]> {
+impl<T: Output + Sync> Output for Arc<[T]> {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.length(self.len());
-        self.iter().for_each(|answer| answer.write(reply));
+        self.iter().for_each(|response| response.write(reply));
     }
 }
 
-impl Answer for (Bytes, Bytes) {
+impl Output for (Bytes, Bytes) {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.bytes(&self.0);
         reply.bytes(&self.1);
     }
 }
 
-impl Answer for Error {
+impl Output for Error {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.long(self.kind as i64);
         reply.long(self.code.into());

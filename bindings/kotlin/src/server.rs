@@ -6,9 +6,9 @@ use keystead_facade::{Result, Server, ServerOptions};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
-impl Answer for Arc<Server> {
+impl Output for Arc<Server> {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
     }

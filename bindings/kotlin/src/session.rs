@@ -4,9 +4,9 @@ use keystead_facade::{Result, Session, SessionState};
 
 use crate::arguments::Arguments;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
-impl Answer for Session {
+impl Output for Session {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.long(self.lease());

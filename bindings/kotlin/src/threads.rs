@@ -5,9 +5,9 @@ use keystead_facade::runtime;
 
 use crate::calls;
 use crate::method::Method;
-use crate::reply::{Answer, Reply};
+use crate::reply::{Output, Reply};
 
-impl Answer for LogRecord {
+impl Output for LogRecord {
     fn write(&self, reply: &mut Reply<'_>) {
         // The names of `System.Logger.Level`.
         reply.bytes(match self.severity {

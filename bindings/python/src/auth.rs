@@ -7,7 +7,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::{answers, list};
+use crate::output::{list, responses};
 
 /// The permissions of a role as tuples: access, first key, end of the range.
 fn permissions(py: Python<'_>, permissions: Vec<Permission>) -> PyResult<Py<PyAny>> {
@@ -19,7 +19,7 @@ fn permissions(py: Python<'_>, permissions: Vec<Permission>) -> PyResult<Py<PyAn
     list(py, each.collect::<PyResult<_>>()?)
 }
 
-answers! {
+responses! {
     facade::AuthStatus => |_, it| (it.enabled, it.auth_revision);
     facade::User => |_, it| it.roles;
     facade::Users => |_, it| it.users;

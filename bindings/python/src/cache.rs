@@ -7,12 +7,12 @@ use pyo3::exceptions::PyBaseException;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
-use crate::answer::answers;
 use crate::args::{Data, count, keys, one_key};
 use crate::call::{Call, convert};
 use crate::errors::to_exception;
 use crate::notices::{events, unknown};
 use crate::objects::{Cache, CacheSubscription, Client};
+use crate::output::responses;
 use crate::records::{KeyValue, kvs};
 use crate::watch::lag;
 
@@ -113,6 +113,6 @@ fn cache_notice(py: Python<'_>, notice: CacheNotice) -> PyResult<Py<PyAny>> {
     }
 }
 
-answers! {
+responses! {
     facade::CacheNotice => |py, it| cache_notice(py, it)?;
 }

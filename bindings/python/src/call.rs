@@ -8,14 +8,14 @@ use keystead_facade::mutex::Mutex;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 
-use crate::answer::Answer;
 use crate::errors::to_exception;
+use crate::output::Output;
 
 /// A call, which can run only once.
 #[pyclass(frozen, module = "keystead._native")]
 pub(crate) struct Call(Mutex<Option<Box<dyn Prepared>>>);
 
-impl<T: Answer> From<facade::Call<T>> for Call {
+impl<T: Output> From<facade::Call<T>> for Call {
     fn from(call: facade::Call<T>) -> Call {
         Call(Mutex::new(Some(Box::new(call))))
     }
@@ -40,7 +40,7 @@ pub(crate) trait Prepared: Send {
     fn detach(self: Box<Self>) -> Call;
 }
 
-impl<T: Answer> Prepared for facade::Call<T> {
+impl<T: Output> Prepared for facade::Call<T> {
     fn wait(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let mut raised = None;
         let result = py.detach(|| {
@@ -72,9 +72,9 @@ impl<T: Answer> Prepared for facade::Call<T> {
 }
 
 /// Converts `Ok` to a Python value, and `Err` to a Python exception.
-pub(crate) fn convert<T: Answer>(py: Python<'_>, result: facade::Result<T>) -> PyResult<Py<PyAny>> {
+pub(crate) fn convert<T: Output>(py: Python<'_>, result: facade::Result<T>) -> PyResult<Py<PyAny>> {
     match result {
-        Ok(answer) => answer.to_python(py),
+        Ok(output) => output.to_python(py),
         Err(error) => Err(to_exception(py, error)),
     }
 }

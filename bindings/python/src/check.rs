@@ -74,9 +74,9 @@ impl CheckRunner {
     }
 
     /// `reason` is None if the check has passed.
-    fn answer(&self, reason: Option<Bound<'_, PyString>>) {
+    fn respond(&self, reason: Option<Bound<'_, PyString>>) {
         // The text of an exception may have lone surrogates, from a file name that is not UTF-8.
         let reason = reason.map(|reason| reason.to_string_lossy().into_owned());
-        self.0.answer(reason.map_or(Ok(()), Err));
+        self.0.respond(reason.map_or(Ok(()), Err));
     }
 }

@@ -5,7 +5,7 @@ use keystead_facade::Member;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
-use crate::answer::{answers, list};
+use crate::output::{list, responses};
 
 fn members(py: Python<'_>, members: Vec<Member>) -> PyResult<Py<PyAny>> {
     let each = members.into_iter().map(|it| member(py, it));
@@ -23,7 +23,7 @@ fn member(py: Python<'_>, member: Member) -> PyResult<Py<PyAny>> {
     (id, name, peer_urls, client_urls, is_learner).into_py_any(py)
 }
 
-answers! {
+responses! {
     facade::Members => |py, it| members(py, it.members)?;
     facade::AddedMember => |py, it| member(py, it.member)?;
 }

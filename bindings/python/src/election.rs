@@ -5,8 +5,8 @@ use keystead_facade::LeaderEvent;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
-use crate::answer::answers;
 use crate::objects::{Election, LeaderObserver};
+use crate::output::responses;
 use crate::records::KeyValue;
 
 #[pymethods]
@@ -23,7 +23,7 @@ impl LeaderObserver {
     }
 }
 
-answers! {
+responses! {
     facade::LeaderEvent => |py, it| leader(py, it)?;
 }
 

@@ -8,10 +8,10 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::{answers, list, timestamp};
 use crate::args::{Data, DurationArg, name, refused};
 use crate::call::Call;
 use crate::objects::{Client, JobRun};
+use crate::output::{list, responses, timestamp};
 use crate::session::state;
 
 /// The period, the cron expression and the time zone.
@@ -132,7 +132,7 @@ pub(crate) fn process(process: &Process) -> (&str, &str, u32, f64) {
     )
 }
 
-answers! {
+responses! {
     Vec<facade::LockQueue> => |py, it| locks(py, &it)?;
     Vec<facade::JobStatus> => |py, it| jobs(py, &it)?;
 }

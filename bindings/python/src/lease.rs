@@ -4,10 +4,10 @@ use keystead_facade as facade;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 
-use crate::answer::answers;
+use crate::output::responses;
 use crate::records::byte_strings;
 
-answers! {
+responses! {
     facade::Granted => |_, it| (it.lease, it.ttl.as_secs_f64());
     facade::TimeToLive => |py, it| time_to_live(py, &it)?;
 }

@@ -4,7 +4,6 @@
 //! Only threads of Python run this code. The facade's own threads never touch a Python object, so they never wait for the interpreter's
 //! lock and cannot use it while the interpreter exits.
 
-mod answer;
 mod args;
 mod auth;
 mod cache;
@@ -27,6 +26,7 @@ mod maintenance;
 mod named;
 mod notices;
 mod objects;
+mod output;
 mod records;
 mod registry;
 mod reservation;

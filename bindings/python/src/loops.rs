@@ -83,7 +83,7 @@ impl Loop {
                 continue;
             }
             match result(py) {
-                Ok(answer) => future.call_method1(intern!(py, "set_result"), (answer,))?,
+                Ok(output) => future.call_method1(intern!(py, "set_result"), (output,))?,
                 Err(error) => future.call_method1(intern!(py, "set_exception"), (error,))?,
             };
         }

@@ -6,7 +6,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::{answers, list};
+use crate::output::{list, responses};
 use crate::records::Header;
 
 fn status(py: Python<'_>, status: facade::Status) -> PyResult<Py<PyAny>> {
@@ -52,7 +52,7 @@ fn snapshot(py: Python<'_>, saved: facade::SavedSnapshot) -> PyResult<Py<PyAny>>
     (saved.size_bytes, digest, saved.version).into_py_any(py)
 }
 
-answers! {
+responses! {
     facade::Status => |py, it| status(py, it)?;
     facade::Hash => |_, it| hash(&it);
     facade::Alarms => |py, it| alarms(py, it)?;

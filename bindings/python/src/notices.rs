@@ -10,9 +10,9 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString, PyTuple, PyType};
 
-use crate::answer::answers;
 use crate::args::refused;
 use crate::errors::to_exception;
+use crate::output::responses;
 use crate::records::{KeyValue, kvs, leaf, record, reduce};
 
 /// One change of one key. Its Python values are created on first access, because most readers use only some of them, once.
@@ -268,6 +268,6 @@ pub(crate) fn events(py: Python<'_>, events: Vec<facade::Event>) -> PyResult<Py<
     Ok(PyList::new(py, each)?.unbind())
 }
 
-answers! {
+responses! {
     facade::Notice => |py, it| notice(py, it)?;
 }

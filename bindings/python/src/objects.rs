@@ -3,14 +3,14 @@
 use keystead_facade as facade;
 use pyo3::prelude::*;
 
-use crate::answer::answers;
+use crate::output::responses;
 
 macro_rules! objects {
     ($($name:ident)+) => {$(
         #[pyclass(frozen, module = "keystead._native")]
         pub(crate) struct $name(pub(crate) facade::$name);
 
-        answers! {
+        responses! {
             facade::$name => |_, it| $name(it);
         }
     )+};

@@ -9,8 +9,8 @@ use pyo3::exceptions::{PyRuntimeWarning, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyTuple, PyType};
 
-use crate::answer::answers;
 use crate::args::Data;
+use crate::output::responses;
 
 /// Formats a record as `Name(field=value, ..)`, like a Python dataclass.
 pub(crate) fn show(record: &Bound<'_, PyAny>, fields: &[&str]) -> PyResult<String> {
@@ -41,8 +41,8 @@ pub(crate) fn compare(
     for field in fields {
         equal = equal && record.getattr(*field)?.eq(other.getattr(*field)?)?;
     }
-    let answer = equal == matches!(operator, CompareOp::Eq);
-    Ok(answer.into_pyobject(py)?.to_owned().into_any().unbind())
+    let output = equal == matches!(operator, CompareOp::Eq);
+    Ok(output.into_pyobject(py)?.to_owned().into_any().unbind())
 }
 
 /// Implements `repr` and equality for a record.
@@ -440,7 +440,7 @@ fn byte_pairs(py: Python<'_>, pairs: &[(Bytes, Bytes)]) -> PyResult<Py<PyList>> 
     Ok(PyList::new(py, each)?.unbind())
 }
 
-answers! {
+responses! {
     Vec<(Bytes, Bytes)> => |py, it| byte_pairs(py, &it)?;
     facade::Header => |_, it| Header::from(it);
     facade::KeyValue => |_, it| KeyValue::from(it);

@@ -12,12 +12,12 @@ use pyo3::exceptions::{PyBaseException, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
-use crate::answer::{answers, list, timestamp};
 use crate::args::{Data, DurationArg, Ttl, length, name, refused, variant};
 use crate::call::Call;
 use crate::errors::to_exception;
 use crate::job::process;
 use crate::objects::{Client, Registration, Resolver};
+use crate::output::{list, responses, timestamp};
 
 #[pymethods]
 impl Client {
@@ -190,7 +190,7 @@ fn services(py: Python<'_>, services: &[Service]) -> PyResult<Py<PyAny>> {
     list(py, each.collect::<PyResult<_>>()?)
 }
 
-answers! {
+responses! {
     Vec<facade::Service> => |py, it| services(py, &it)?;
     facade::RegistrationState => |_, it| registration_state(it);
     Arc<[facade::Endpoint]> => |_, it| endpoints(&it);

@@ -5,9 +5,9 @@ use keystead_facade::mutex::Mutex;
 use pyo3::exceptions::PyRuntimeError;
 use pyo3::prelude::*;
 
-use crate::answer::{Answer, list};
 use crate::call::convert;
 use crate::errors::to_exception;
+use crate::output::{Output, list};
 
 /// The right to take notices, which can be used once.
 #[pyclass(frozen, module = "keystead._native")]
@@ -20,7 +20,7 @@ trait Reserved: Send {
     fn batch(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>>;
 }
 
-impl<T: Answer> Reserved for facade::Reservation<T> {
+impl<T: Output> Reserved for facade::Reservation<T> {
     fn first(self: Box<Self>, py: Python<'_>) -> PyResult<Py<PyAny>> {
         convert(py, (*self).first())
     }
@@ -32,7 +32,7 @@ impl<T: Answer> Reserved for facade::Reservation<T> {
     }
 }
 
-impl<T: Answer> Answer for facade::Reservation<T> {
+impl<T: Output> Output for facade::Reservation<T> {
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let reservation = Reservation(Mutex::new(Some(Box::new(self))));
         Ok(Py::new(py, reservation)?.into_any())
@@ -49,7 +49,7 @@ impl Reserved for facade::Delivery {
     }
 }
 
-impl Answer for facade::Delivery {
+impl Output for facade::Delivery {
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         let reservation = Reservation(Mutex::new(Some(Box::new(self))));
         Ok(Py::new(py, reservation)?.into_any())

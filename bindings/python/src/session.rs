@@ -5,8 +5,8 @@ use keystead_facade::enum_names::{self, EnumName as _};
 use keystead_facade::{Loss, SessionState};
 use pyo3::prelude::*;
 
-use crate::answer::answers;
 use crate::objects::Session;
+use crate::output::responses;
 
 #[pymethods]
 impl Session {
@@ -39,6 +39,6 @@ pub(crate) fn state(state: SessionState) -> (&'static str, Option<&'static str>)
     )
 }
 
-answers! {
+responses! {
     facade::Loss => |_, it| it.enum_name();
 }

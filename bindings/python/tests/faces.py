@@ -16,17 +16,17 @@ class Sync:
     def connect(self, endpoints, **options):
         return keystead.Client(endpoints, **options)
 
-    def do(self, answer):
-        return answer
+    def do(self, response):
+        return response
 
     def function(self, steps):
         """Turns a generator into a function: it yields calls and receives their results."""
 
         def run(*given):
-            running, answer = steps(*given), None
+            running, response = steps(*given), None
             with contextlib.suppress(StopIteration):
                 while True:
-                    answer = running.send(answer)
+                    response = running.send(response)
 
         return run
 
@@ -65,10 +65,10 @@ class Asyncio:
 
     def function(self, steps):
         async def run(*given):
-            running, answer = steps(*given), None
+            running, response = steps(*given), None
             with contextlib.suppress(StopIteration):
                 while True:
-                    answer = await running.send(answer)
+                    response = await running.send(response)
 
         return run
 

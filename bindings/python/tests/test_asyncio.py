@@ -152,7 +152,7 @@ def test_the_thread_that_serves_a_loop_without_readers_ends_with_the_loop(keyste
     assert not relay.is_alive()
 
 
-async def cancel_when_answered(call):
+async def cancel_when_created(call):
     """Cancels a call whose result has arrived, before its task wakes up."""
     future = call.send(None)
     while not future.done():
@@ -168,7 +168,7 @@ async def test_a_notice_that_arrives_together_with_a_cancellation_goes_to_the_ne
         await client.put("k", "1")
         streams = [watch, cache.subscribe(), client.election("e").observe()]
         for stream in streams:
-            await cancel_when_answered(stream.next())
+            await cancel_when_created(stream.next())
         change, state, leader = [await stream.next(timeout=60) for stream in streams]
         assert (change.events[0].value, state.kind, leader.kind) == (b"1", "state", "no_leader")
 
@@ -177,11 +177,11 @@ async def test_a_cancellation_takes_neither_a_page_nor_the_error_that_ends_a_wat
     client = other.aio
     first, last = [(await client.put(key, "v")).revision for key in ("k/1", "k/2")]
     scan = client.scan(prefix="k/", page=1)
-    await cancel_when_answered(anext(scan))
+    await cancel_when_created(anext(scan))
     assert [kv.key async for kv in scan] == [b"k/1", b"k/2"]
     await client.compact(last)
     async with client.watch(prefix="k/", start_revision=first, on_gap="fail") as watch:
-        await cancel_when_answered(watch.next())
+        await cancel_when_created(watch.next())
         with pytest.raises(keystead.Compacted):
             await watch.next(timeout=60)
 

@@ -1,4 +1,4 @@
-"""The asyncio client while its event loop is busy, or while the member does not answer."""
+"""The asyncio client while its event loop is busy, or while the member does not respond."""
 
 import asyncio
 import signal
@@ -185,7 +185,7 @@ def test_ctrl_c_ends_a_call_to_a_paused_member(pausable, prefix):
     process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     try:
         assert process.stdout.readline() == "ready\n"
-        # Pausing it here ensures that it no longer answers.
+        # Pausing it here ensures that it no longer responds.
         pausable.pause()
         process.stdin.write("\n")
         process.stdin.flush()

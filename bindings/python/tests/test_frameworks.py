@@ -72,7 +72,7 @@ def test_two_instances_run_each_tick_once_while_one_run_is_late_and_one_is_kille
 
 @pytest.mark.parametrize("options", [[], ["--threads=4"], ["--py-call-osafterfork"]], ids=str)
 def test_the_workers_of_uwsgi_use_what_was_opened_at_import(options, tmp_path):
-    def answer():
+    def respond():
         return ask(f"127.0.0.1:{listener.getsockname()[1]}", "GET", "/")
 
     uwsgi = [Path(sys.executable).with_name("uwsgi"), "--master", "--processes=2", f"--home={sys.prefix}", *options]
@@ -80,11 +80,11 @@ def test_the_workers_of_uwsgi_use_what_was_opened_at_import(options, tmp_path):
         client.put("config/color", "blue")
         uwsgi += ["--module=with_uwsgi", f"--http-socket=fd://{listener.fileno()}"]
         with running(uwsgi, tmp_path, server, pass_fds=[listener.fileno()]):
-            assert answer()[1:] == ["blue", []]
+            assert respond()[1:] == ["blue", []]
             client.put("config/color", "green")
             with client.register("services/api", "a:1"):
-                until(lambda: answer()[1:] == ["green", ["a:1"]], "change")
-            warning = f"{answer()[0]} the callback of a watch runs only in the parent process"
+                until(lambda: respond()[1:] == ["green", ["a:1"]], "change")
+            warning = f"{respond()[0]} the callback of a watch runs only in the parent process"
             until(lambda: warning in (tmp_path / "records").read_text(), "log record of the worker")
 
 

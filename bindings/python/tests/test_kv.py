@@ -300,10 +300,10 @@ def test_results_can_be_copied_and_pickled(face, client):
     txn = face.do(client.txn(then=[keystead.Get("k"), keystead.Put("k", "w", prev_kv=True)]))
     with pytest.raises(keystead.CompareFailed) as failed:
         face.do(client.put("k", "v", if_missing=True))
-    answers = [put, put.header, kv, event, txn, face.do(client.range("k")), face.do(client.delete("k", prev_kv=True))]
-    for answer in [*answers, failed.value.current]:
-        for again in (copy.copy(answer), copy.deepcopy(answer), pickle.loads(pickle.dumps(answer))):
-            assert again == answer and type(again) is type(answer)
+    responses = [put, put.header, kv, event, txn, face.do(client.range("k")), face.do(client.delete("k", prev_kv=True))]
+    for response in [*responses, failed.value.current]:
+        for again in (copy.copy(response), copy.deepcopy(response), pickle.loads(pickle.dumps(response))):
+            assert again == response and type(again) is type(response)
     again = pickle.loads(pickle.dumps(failed.value))
     assert (again.current, again.outcome, str(again)) == (failed.value.current, failed.value.outcome, str(failed.value))
     assert keystead.KeyValue("k", b"v", kv.create_revision, kv.mod_revision, kv.version, kv.lease) == kv

@@ -137,7 +137,7 @@ async fn renew(context: &Context, client: &Client, lease: i64) -> Result<Duratio
 
 /// Why a renewal failed.
 enum Renewal {
-    /// The server refused the renewal or did not answer.
+    /// The server refused the renewal or did not respond.
     Refused(keystead_client::Error),
     /// The renewal succeeded, but printing it failed.
     NotPrinted(CommandError),

@@ -34,7 +34,7 @@ const RESTORED: &str = "the cluster was restored from a snapshot: events printed
 
 /// The most input lines that wait to be processed.
 const MAX_QUEUED_LINES: usize = 64;
-/// How long to wait until a watch has reached the newest revision. A server may answer a progress
+/// How long to wait until a watch has reached the newest revision. A server may respond to a progress
 /// request only after the stream was silent for a while.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often to check the progress of a watch.
@@ -233,7 +233,7 @@ fn end_without_history(context: &Context, header: Header, cause: ResetCause) -> 
     };
     report(&format!("watch was canceled ({why})"));
     let changes = Changes {
-        // etcd sends revision 0 in this answer.
+        // etcd sends revision 0 in this response.
         header: Header {
             revision: 0,
             ..header

@@ -27,7 +27,7 @@ pub(super) fn lines(out: &mut Output, printer: &Printer, report: &Report) -> io:
     let Some(cluster) = &report.cluster else {
         return Ok(());
     };
-    let (status, space) = (&cluster.status.answer, cluster.space());
+    let (status, space) = (&cluster.status.response, cluster.space());
     let (id, role) = (status.header.cluster_id, cluster.status.role.name());
     let asked = cluster.name_of(status.header.member_id);
     writeln!(out, "\nCluster:  {id:x}, seen through {asked}")?;
@@ -65,7 +65,7 @@ fn finding(out: &mut Output, printer: &Printer, finding: &Finding) -> io::Result
 }
 
 fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
-    let status = member.status.as_ref().map(|status| &status.answer);
+    let status = member.status.as_ref().map(|status| &status.response);
     let state = match member.state {
         State::Connected => "up, no route from here",
         State::Silent => "no answer",
@@ -125,9 +125,9 @@ pub(super) fn json(report: &Report) -> String {
 }
 
 fn cluster_json(cluster: &Cluster) -> Value {
-    let (status, space) = (&cluster.status.answer, cluster.space());
+    let (status, space) = (&cluster.status.response, cluster.space());
     let members = cluster.members.iter().map(|member| {
-        let status = member.status.as_ref().map(|status| &status.answer);
+        let status = member.status.as_ref().map(|status| &status.response);
         json!({
             "name": member.name,
             "id": format!("{:x}", member.id),

@@ -17,7 +17,7 @@ use crate::reason;
 /// A flag for compression and the length precede each message.
 const PREFIX_BYTES: usize = 5;
 /// A valid response has seven bytes. The limit must stay below HTTP/2's window, which the probe never extends.
-const ANSWER_LIMIT_BYTES: usize = 4 << 10;
+const RESPONSE_LIMIT_BYTES: usize = 4 << 10;
 
 const NOT_GRPC: &str = "the response is not valid gRPC; the port may need another scheme";
 
@@ -31,12 +31,12 @@ pub(crate) async fn ask(
     builder.enable_push(false);
     let (sender, connection) = builder.handshake(socket).await.map_err(explain)?;
     // The connection ends with the call, and passes its errors to it.
-    let answer = tokio::join!(
+    let response = tokio::join!(
         call(sender, head(is_encrypted, headers), service),
         connection
     )
     .0?;
-    let message = answer.get(PREFIX_BYTES..).ok_or(NOT_GRPC)?;
+    let message = response.get(PREFIX_BYTES..).ok_or(NOT_GRPC)?;
     let message = HealthCheckResponse::decode(message).map_err(|_| NOT_GRPC)?;
     match message.status() {
         ServingStatus::Serving => Ok(()),
@@ -56,17 +56,17 @@ async fn call(
     if head.status != StatusCode::OK {
         return Err(format!("HTTP status {}, not gRPC", head.status.as_u16()));
     }
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     while let Some(data) = body.data().await {
-        answer.extend_from_slice(&data.map_err(explain)?);
-        if answer.len() > ANSWER_LIMIT_BYTES {
+        response.extend_from_slice(&data.map_err(explain)?);
+        if response.len() > RESPONSE_LIMIT_BYTES {
             return Err(NOT_GRPC.to_owned());
         }
     }
     // A call that fails at once has its status in the headers.
     let trailers = body.trailers().await.map_err(explain)?;
     check_status(&trailers.unwrap_or(head.headers))?;
-    Ok(answer)
+    Ok(response)
 }
 
 fn head(is_encrypted: bool, headers: &Headers) -> Request<()> {

@@ -10,7 +10,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 use crate::error::InvalidProbe;
 use crate::headers::{HOST, Headers};
-use crate::reply::Answer;
+use crate::reply::Success;
 use crate::socket::Socket;
 use crate::target::{Protocol, Target};
 use crate::{grpc, http1, http2, reason, redirect};
@@ -120,18 +120,18 @@ impl Probe {
 
     async fn follow_redirects(&self) -> Result<(), String> {
         let mut request = self.first.clone();
-        let mut answer = request.send().await?;
+        let mut response = request.send().await?;
         for _ in 0..MAX_REDIRECTS {
-            let Answer::Redirect(location) = answer else {
+            let Success::Redirect(location) = response else {
                 break;
             };
             request = Arc::new(self.redirected(&request, &location)?);
             let explain = |reason| format!("redirected to {}: {reason}", request.target.name);
-            answer = request.send().await.map_err(explain)?;
+            response = request.send().await.map_err(explain)?;
         }
-        match answer {
-            Answer::Healthy => Ok(()),
-            Answer::Redirect(_) => Err(format!("more than {MAX_REDIRECTS} redirects")),
+        match response {
+            Success::Healthy => Ok(()),
+            Success::Redirect(_) => Err(format!("more than {MAX_REDIRECTS} redirects")),
         }
     }
 
@@ -181,7 +181,7 @@ impl fmt::Debug for Probe {
 }
 
 impl Request {
-    async fn send(&self) -> Result<Answer, String> {
+    async fn send(&self) -> Result<Success, String> {
         let socket = Socket::connect(&self.target.host, self.target.port).await?;
         let Some(connector) = &self.connector else {
             return self.ask(socket, false).await;
@@ -202,13 +202,13 @@ impl Request {
         &self,
         socket: impl AsyncRead + AsyncWrite + Unpin,
         is_http2: bool,
-    ) -> Result<Answer, String> {
+    ) -> Result<Success, String> {
         let common = [
             (HOST, self.target.authority.as_str()),
             ("User-Agent", crate::USER_AGENT),
         ];
         match &self.target.protocol {
-            Protocol::Tcp => Ok(Answer::Healthy),
+            Protocol::Tcp => Ok(Success::Healthy),
             Protocol::Http {
                 path,
                 authorization,
@@ -227,7 +227,7 @@ impl Request {
             Protocol::Grpc { service } => {
                 let headers = self.headers.after(common);
                 let asked = grpc::ask(socket, self.target.is_encrypted, &headers, service).await;
-                asked.map(|()| Answer::Healthy)
+                asked.map(|()| Success::Healthy)
             }
         }
     }

@@ -22,7 +22,7 @@ pub(crate) struct Reply {
 }
 
 /// A response that is no failure.
-pub(crate) enum Answer {
+pub(crate) enum Success {
     Healthy,
     /// The value of the header `Location`.
     Redirect(Vec<u8>),
@@ -30,17 +30,17 @@ pub(crate) enum Answer {
 
 impl Reply {
     /// The reason of a failure quotes the body only if `may_quote`.
-    pub(crate) fn judge(self, may_quote: bool) -> Result<Answer, String> {
+    pub(crate) fn judge(self, may_quote: bool) -> Result<Success, String> {
         let status = self.status;
         if let Some(location) = self.location.filter(|_| status.is_redirection()) {
-            return Ok(Answer::Redirect(location));
+            return Ok(Success::Redirect(location));
         }
         if status.is_success() || status.is_redirection() {
             return match self.is_cut_off {
                 true => {
                     Err("the server closed the connection in the middle of its response".to_owned())
                 }
-                false => Ok(Answer::Healthy),
+                false => Ok(Success::Healthy),
             };
         }
         let status = match status.canonical_reason() {

@@ -58,14 +58,14 @@ async fn read_request(socket: &mut impl Socket) -> String {
     String::from_utf8(request).expect("it is text")
 }
 
-/// Sends `answer` after the client's first bytes, and stays until the client leaves.
-async fn reply(mut socket: impl Socket, answer: String) {
+/// Sends `response` after the client's first bytes, and stays until the client leaves.
+async fn reply(mut socket: impl Socket, response: String) {
     let _ = socket.read(&mut [0; 4096]).await;
-    let _ = socket.write_all(answer.as_bytes()).await;
+    let _ = socket.write_all(response.as_bytes()).await;
     let _ = socket.read_to_end(&mut Vec::new()).await;
 }
 
-/// A health service. The name of the service says how it answers.
+/// A health service. The name of the service says how it responds.
 async fn health_service(socket: impl Socket) -> Result<(), h2::Error> {
     let mut connection = h2::server::handshake(socket).await?;
     while let Some(call) = connection.accept().await {
@@ -176,15 +176,15 @@ async fn a_port_passes_while_it_listens() {
 
 #[tokio::test]
 async fn the_http_status_decides_and_the_body_explains() {
-    let answer = |status: &str, body: &str| {
+    let response = |status: &str, body: &str| {
         let length = body.len();
         format!("HTTP/1.1 {status}\r\nContent-Length: {length}\r\n\r\n{body}")
     };
     let shortened = format!("status 599: {}...", "ä".repeat(200));
-    for (answer, expected) in [
-        (answer("200 OK", "fine"), "passed"),
-        (answer("302 Found", ""), "passed"),
-        (answer("200 OK", &"x".repeat(1 << 20)), "passed"),
+    for (response, expected) in [
+        (response("200 OK", "fine"), "passed"),
+        (response("302 Found", ""), "passed"),
+        (response("200 OK", &"x".repeat(1 << 20)), "passed"),
         (format!("HTTP/1.1 103 Early Hints\r\n\r\n{OK}"), "passed"),
         // These bodies never end.
         ("HTTP/1.0 200 OK\r\n\r\n".to_owned(), "passed"),
@@ -197,11 +197,11 @@ async fn the_http_status_decides_and_the_body_explains() {
             "passed",
         ),
         (
-            answer("200 OK\r\nA : b\r\nno colon\r\nC: d\r\n e", ""),
+            response("200 OK\r\nA : b\r\nno colon\r\nC: d\r\n e", ""),
             "passed",
         ),
         (
-            answer(&format!(" 200{}", "\r\nA: b".repeat(300)), ""),
+            response(&format!(" 200{}", "\r\nA: b".repeat(300)), ""),
             "passed",
         ),
         (
@@ -209,18 +209,18 @@ async fn the_http_status_decides_and_the_body_explains() {
                 .to_owned(),
             "status 503 Service Unavailable: no db",
         ),
-        (answer("404 X", "\n<html>"), "status 404 Not Found"),
+        (response("404 X", "\n<html>"), "status 404 Not Found"),
         (
-            answer("503 X", "no\r\n\x1b database\n"),
+            response("503 X", "no\r\n\x1b database\n"),
             "status 503 Service Unavailable: no database",
         ),
-        (answer("599 X", &"ä".repeat(300)), &shortened),
+        (response("599 X", &"ä".repeat(300)), &shortened),
         (
             "HTTP/1.1 103 Early Hints\r\n\r\n".repeat(20_000),
             "the response is longer than 256 KiB",
         ),
     ] {
-        let address = server(|socket| reply(socket, answer)).await;
+        let address = server(|socket| reply(socket, response)).await;
         assert_eq!(plain(format!("http://{address}")).await, expected);
     }
 }
@@ -243,14 +243,14 @@ async fn the_password_and_the_query_reach_the_server_but_not_the_reason() {
 }
 
 #[tokio::test]
-async fn a_server_may_answer_before_the_request_but_must_finish_its_answer() {
+async fn a_server_may_respond_before_the_request_but_must_finish_its_response() {
     let cut_off = "the server closed the connection in the middle of its response";
-    for (answer, expected) in [
+    for (response, expected) in [
         (OK, "passed"),
         ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", cut_off),
     ] {
         let address = server(async move |mut socket| {
-            let _ = socket.write_all(answer.as_bytes()).await;
+            let _ = socket.write_all(response.as_bytes()).await;
             read_request(&mut socket).await
         });
         assert_eq!(plain(format!("http://{}", address.await)).await, expected);
@@ -274,8 +274,8 @@ async fn redirecting_server() -> SocketAddr {
                 None if path == "/anonymous" && sent == 0 => "200 X".to_owned(),
                 None => "503 X".to_owned(),
             };
-            let answer = format!("HTTP/1.1 {head}\r\nContent-Length: 4\r\n\r\nsick");
-            let _ = socket.write_all(answer.as_bytes()).await;
+            let response = format!("HTTP/1.1 {head}\r\nContent-Length: 4\r\n\r\nsick");
+            let _ = socket.write_all(response.as_bytes()).await;
         }
     });
     address
@@ -383,12 +383,12 @@ async fn only_a_serving_grpc_service_passes() {
 #[tokio::test]
 async fn a_server_of_another_protocol_fails() {
     let (_, file) = certified("h2");
-    for (scheme, answer, cause) in [
+    for (scheme, response, cause) in [
         ("http", "SSH-2.0-OpenSSH\r\n", "not valid HTTP/1"),
         ("grpc", OK, "not valid gRPC"),
         ("https", OK, "plain text"),
     ] {
-        let address = server(move |socket| reply(socket, answer.to_owned())).await;
+        let address = server(move |socket| reply(socket, response.to_owned())).await;
         let url = format!("{scheme}://{address}");
         let reason = match scheme {
             "https" => outcome(&url, &trusting(&file)).await,

@@ -97,8 +97,8 @@ impl Client {
     /// be.
     pub async fn add_role(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthRoleAddRequest { name: name.into() };
-        let answer = self.call(&rpc::ROLE_ADD, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::ROLE_ADD, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Deletes a role and removes it from all users.
@@ -108,8 +108,8 @@ impl Client {
     /// the rest.
     pub async fn delete_role(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthRoleDeleteRequest { role: name.into() };
-        let answer = self.call(&rpc::ROLE_DELETE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::ROLE_DELETE, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Returns a role's permissions. Users may read the roles that they have.
@@ -118,10 +118,10 @@ impl Client {
     /// `NotFound`, `PermissionDenied`.
     pub async fn role(&self, name: impl Into<String>) -> Result<Role> {
         let request = AuthRoleGetRequest { role: name.into() };
-        let answer = self.call(&rpc::ROLE_GET, &request).await?;
+        let response = self.call(&rpc::ROLE_GET, &request).await?;
         Ok(Role {
-            header: answer.header.into(),
-            permissions: answer.perm.into_iter().map(Permission::from).collect(),
+            header: response.header.into(),
+            permissions: response.perm.into_iter().map(Permission::from).collect(),
         })
     }
 
@@ -131,10 +131,10 @@ impl Client {
     /// `PermissionDenied`: the user does not have the role `root`.
     pub async fn roles(&self) -> Result<Roles> {
         let request = AuthRoleListRequest {};
-        let answer = self.call(&rpc::ROLE_LIST, &request).await?;
+        let response = self.call(&rpc::ROLE_LIST, &request).await?;
         Ok(Roles {
-            header: answer.header.into(),
-            roles: answer.roles,
+            header: response.header.into(),
+            roles: response.roles,
         })
     }
 
@@ -152,8 +152,8 @@ impl Client {
             name: role.into(),
             perm: Some(permission.into()),
         };
-        let answer = self.call(&rpc::ROLE_GRANT_PERMISSION, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::ROLE_GRANT_PERMISSION, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Revokes the permission of a role for `keys`, which must be exactly the range that was granted.
@@ -171,7 +171,7 @@ impl Client {
             key: keys.key,
             range_end: keys.end,
         };
-        let answer = self.call(&rpc::ROLE_REVOKE_PERMISSION, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::ROLE_REVOKE_PERMISSION, &request).await?;
+        Ok(response.header.into())
     }
 }

@@ -27,8 +27,8 @@ impl Client {
     /// `FailedPrecondition`: the user `root` does not exist, or does not have the role `root`.
     pub async fn enable_auth(&self) -> Result<Header> {
         let request = AuthEnableRequest {};
-        let answer = self.call(&rpc::AUTH_ENABLE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::AUTH_ENABLE, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Disables authentication, so that all clients have all permissions. Users and roles are kept. Has no effect if it
@@ -38,8 +38,8 @@ impl Client {
     /// `PermissionDenied`: the user does not have the role `root`.
     pub async fn disable_auth(&self) -> Result<Header> {
         let request = AuthDisableRequest {};
-        let answer = self.call(&rpc::AUTH_DISABLE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::AUTH_DISABLE, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Returns whether authentication is enabled. etcd supports this call since 3.5, and before 3.6 only for the role
@@ -50,11 +50,11 @@ impl Client {
     /// the user does not have the role `root`.
     pub async fn auth_status(&self) -> Result<AuthStatus> {
         let request = AuthStatusRequest {};
-        let answer = self.call(&rpc::AUTH_STATUS, &request).await?;
+        let response = self.call(&rpc::AUTH_STATUS, &request).await?;
         Ok(AuthStatus {
-            header: answer.header.into(),
-            enabled: answer.enabled,
-            auth_revision: answer.auth_revision,
+            header: response.header.into(),
+            enabled: response.enabled,
+            auth_revision: response.auth_revision,
         })
     }
 }

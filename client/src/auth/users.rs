@@ -59,8 +59,8 @@ impl Client {
             options: Some(UserAddOptions { no_password }),
             hashed_password: String::new(),
         };
-        let answer = self.call(&rpc::USER_ADD, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::USER_ADD, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Deletes a user and invalidates its tokens.
@@ -70,8 +70,8 @@ impl Client {
     /// the rest.
     pub async fn delete_user(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthUserDeleteRequest { name: name.into() };
-        let answer = self.call(&rpc::USER_DELETE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::USER_DELETE, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Returns a user's roles. Users may read their own.
@@ -80,10 +80,10 @@ impl Client {
     /// `NotFound`, `PermissionDenied`.
     pub async fn user(&self, name: impl Into<String>) -> Result<User> {
         let request = AuthUserGetRequest { name: name.into() };
-        let answer = self.call(&rpc::USER_GET, &request).await?;
+        let response = self.call(&rpc::USER_GET, &request).await?;
         Ok(User {
-            header: answer.header.into(),
-            roles: answer.roles,
+            header: response.header.into(),
+            roles: response.roles,
         })
     }
 
@@ -93,10 +93,10 @@ impl Client {
     /// `PermissionDenied`: the user does not have the role `root`.
     pub async fn users(&self) -> Result<Users> {
         let request = AuthUserListRequest {};
-        let answer = self.call(&rpc::USER_LIST, &request).await?;
+        let response = self.call(&rpc::USER_LIST, &request).await?;
         Ok(Users {
-            header: answer.header.into(),
-            users: answer.users,
+            header: response.header.into(),
+            users: response.users,
         })
     }
 
@@ -114,8 +114,8 @@ impl Client {
             password: password.into(),
             hashed_password: String::new(),
         };
-        let answer = self.call(&rpc::USER_CHANGE_PASSWORD, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::USER_CHANGE_PASSWORD, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Grants a role to a user. Has no effect if the user already has it.
@@ -131,8 +131,8 @@ impl Client {
             user: user.into(),
             role: role.into(),
         };
-        let answer = self.call(&rpc::USER_GRANT_ROLE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::USER_GRANT_ROLE, &request).await?;
+        Ok(response.header.into())
     }
 
     /// Revokes a role from a user.
@@ -150,7 +150,7 @@ impl Client {
             name: user.into(),
             role: role.into(),
         };
-        let answer = self.call(&rpc::USER_REVOKE_ROLE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::USER_REVOKE_ROLE, &request).await?;
+        Ok(response.header.into())
     }
 }

@@ -1,4 +1,4 @@
-//! Sends a unary call until it is answered or must not be repeated, and leaves the endpoints that are at fault.
+//! Sends a unary call until it gets a response or must not be repeated, and leaves the endpoints that are at fault.
 
 use std::sync::Arc;
 
@@ -86,9 +86,9 @@ impl Channel {
                 });
             }
             let failure = match ended {
-                Ok(answer) => {
-                    self.balancer.answered(&connection, head.path);
-                    return Ok(answer);
+                Ok(response) => {
+                    self.balancer.record_response(&connection, head.path);
+                    return Ok(response);
                 }
                 Err(failure) => failure,
             };

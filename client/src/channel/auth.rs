@@ -55,7 +55,7 @@ impl Auth {
         token
     }
 
-    /// Notes the connection that has answered a login.
+    /// Notes the connection that has responded to a login.
     pub(super) fn logged_in(&self, connection: &Arc<Connection>) {
         *self.issuer.lock() = Arc::downgrade(connection);
     }

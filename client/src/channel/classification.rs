@@ -27,7 +27,7 @@ pub(crate) struct Classification {
 ///
 /// `NotApplied` is used where etcd refuses a request before it is proposed, or where applying it fails. Errors after
 /// the proposal (leader changed, request timed out, server stopped) leave the outcome open: the entry may still be
-/// committed. The write that exceeds the quota is applied, although etcd answers "database space exceeded" and raises
+/// committed. The write that exceeds the quota is applied, although etcd returns "database space exceeded" and raises
 /// the alarm.
 #[rustfmt::skip]
 const STATUSES: &[(Code, &str, Classification)] = &[
@@ -67,7 +67,7 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::FailedPrecondition, "not capable",                      row(Kind::Unimplemented, NotApplied)),
     (Code::FailedPrecondition, "user name not found",              row(Kind::NotFound, NotApplied)),
     (Code::FailedPrecondition, "role name not found",              row(Kind::NotFound, NotApplied)),
-    // In etcd 3.6, members with a higher `--max-learners` than the answering one still add the learner.
+    // In etcd 3.6, members with a higher `--max-learners` than the responding one still add the learner.
     (Code::FailedPrecondition, "too many learner members",         row(Kind::FailedPrecondition, Unknown)),
     (Code::FailedPrecondition, "",                                 row(Kind::FailedPrecondition, NotApplied)),
     (Code::AlreadyExists,      "",                                 row(Kind::FailedPrecondition, NotApplied)),

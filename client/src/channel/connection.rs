@@ -33,8 +33,8 @@ pub(crate) struct Connection {
     established: Instant,
     /// The number of [`StreamSlot`]s.
     reserved: AtomicUsize,
-    answered: AtomicBool,
-    /// Sent until a call has been answered. A member remembers it for the connection.
+    responded: AtomicBool,
+    /// Sent until a call has been completed. A member remembers it for the connection.
     user_agent: Option<HeaderValue>,
 }
 
@@ -67,7 +67,7 @@ impl Connection {
             address: address.clone(),
             established: Instant::now(),
             reserved: AtomicUsize::new(0),
-            answered: AtomicBool::new(false),
+            responded: AtomicBool::new(false),
             user_agent,
         }
     }
@@ -89,15 +89,15 @@ impl Connection {
         !self.activity.has_ended()
     }
 
-    pub(super) fn record_answer(&self) {
-        if !self.has_answered() {
-            self.answered.store(true, Ordering::Relaxed);
+    pub(super) fn record_response(&self) {
+        if !self.has_responded() {
+            self.responded.store(true, Ordering::Relaxed);
         }
     }
 
     /// Whether a call has succeeded.
-    pub(super) fn has_answered(&self) -> bool {
-        self.answered.load(Ordering::Relaxed)
+    pub(super) fn has_responded(&self) -> bool {
+        self.responded.load(Ordering::Relaxed)
     }
 
     /// How many concurrent streams the server allows, including those of unary calls.
@@ -136,12 +136,12 @@ impl Connection {
         *sent = true;
         // If the stream has already ended, the response below says why.
         let _ = stream.send.send_data(message, true);
-        let answer = stream.answers.next().await?;
-        let answer = answer
+        let response = stream.responses.next().await?;
+        let response = response
             .ok_or_else(|| Failure::InvalidResponse("the response has no message".to_owned()))?;
         // The status follows the message.
-        match stream.answers.next().await? {
-            None => Ok(answer),
+        match stream.responses.next().await? {
+            None => Ok(response),
             Some(_) => Err(Failure::InvalidResponse(
                 "the response to a unary call has two messages".to_owned(),
             )),
@@ -165,8 +165,8 @@ impl Connection {
             .map_err(unsent)?;
         Ok(RawStream {
             send,
-            answers: Answers {
-                state: Answer::Waiting(response),
+            responses: Responses {
+                state: ResponseState::Waiting(response),
                 deframer: Deframer::default(),
                 _waiting: waiting,
             },
@@ -192,7 +192,7 @@ impl Connection {
             headers.insert(TOKEN, token.clone());
         }
         if let Some(user_agent) = &self.user_agent
-            && !self.has_answered()
+            && !self.has_responded()
         {
             headers.insert(USER_AGENT, user_agent.clone());
         }
@@ -215,24 +215,24 @@ impl Drop for StreamSlot {
 /// A bidirectional stream of framed messages. Dropping both halves resets it.
 pub(super) struct RawStream {
     pub send: SendStream<Bytes>,
-    pub answers: Answers,
+    pub responses: Responses,
 }
 
 /// The responses of a stream.
-pub(super) struct Answers {
-    state: Answer,
+pub(super) struct Responses {
+    state: ResponseState,
     deframer: Deframer,
     _waiting: Waiting,
 }
 
-enum Answer {
+enum ResponseState {
     Waiting(ResponseFuture),
     Flowing(RecvStream),
     /// The call ended with status OK.
     Ended,
 }
 
-impl Answers {
+impl Responses {
     /// The next message; `None` when the call ended with status OK. No message is lost when the future is dropped.
     ///
     /// # Errors
@@ -243,21 +243,21 @@ impl Answers {
                 return Ok(Some(message));
             }
             match &mut self.state {
-                Answer::Waiting(response) => {
+                ResponseState::Waiting(response) => {
                     let (head, body) = response
                         .await
                         .map_err(|error| Failure::of_stream(&error))?
                         .into_parts();
                     if let Some(status) = frame::status(&head.headers) {
-                        self.state = Answer::Ended;
+                        self.state = ResponseState::Ended;
                         status?;
                     } else if head.status != http::StatusCode::OK {
                         return Err(frame::http_status(head.status));
                     } else {
-                        self.state = Answer::Flowing(body);
+                        self.state = ResponseState::Flowing(body);
                     }
                 }
-                Answer::Flowing(body) => {
+                ResponseState::Flowing(body) => {
                     match poll_fn(|context| body.poll_data(context)).await {
                         Some(chunk) => {
                             let chunk = chunk.map_err(|error| Failure::of_stream(&error))?;
@@ -278,12 +278,12 @@ impl Answers {
                                         "the response ended without a status".to_owned(),
                                     ))
                                 })?;
-                            self.state = Answer::Ended;
+                            self.state = ResponseState::Ended;
                         }
                     }
                 }
-                Answer::Ended if self.deframer.is_empty() => return Ok(None),
-                Answer::Ended => {
+                ResponseState::Ended if self.deframer.is_empty() => return Ok(None),
+                ResponseState::Ended => {
                     return Err(Failure::InvalidResponse(
                         "the response ended within a message".to_owned(),
                     ));

@@ -180,8 +180,8 @@ async fn handshake(
     Ok(Connection::new(requests, activity, address, user_agent))
 }
 
-/// The error for a port that serves something else. Keystead closes a client's connection to the peer port, etcd answers it
-/// with HTTP/1.1, and TLS servers answer plain text with an alert or close the connection.
+/// The error for a port that serves something else. Keystead closes a client's connection to the peer port, etcd responds to it
+/// with HTTP/1.1, and TLS servers respond to plain text with an alert or close the connection.
 fn not_a_client_port(error: h2::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};
     let closed = [BrokenPipe, ConnectionAborted, ConnectionReset];

@@ -320,7 +320,7 @@ mod tests {
     #[test]
     fn a_dead_connection_is_detected_within_ten_seconds() {
         let begin = Instant::now();
-        // The server answers everything until `from`, and then nothing.
+        // The server responds to everything until `from`, and then nothing.
         for from in (0..16_000).step_by(130).map(Duration::from_millis) {
             let mut liveness = Liveness::new(begin);
             let mut reads = 0;
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn any_received_data_counts_as_an_answer_to_the_ping() {
+    fn any_received_data_counts_as_a_response_to_the_ping() {
         let begin = Instant::now();
         let mut liveness = Liveness::new(begin);
         let mut reads = 0;

@@ -34,7 +34,7 @@ impl Channel {
             let token = self.token(login).await?;
             head.token = self.token_header(token.as_ref());
             let failure = match self.attempts(&head, effect, message, last).await {
-                Ok(answer) => return Ok(answer),
+                Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
             match token {
@@ -101,12 +101,12 @@ impl Channel {
         };
         let message = frame::encode(&request)?;
         let effect = rpc::AUTHENTICATE.effect;
-        let answer = tokio::select! {
-            answer = self.attempts(&head, effect, &message, last) => answer,
-            answer = Box::pin(self.hedge_login(&head, &message)) => answer,
+        let response = tokio::select! {
+            response = self.attempts(&head, effect, &message, last) => response,
+            response = Box::pin(self.hedge_login(&head, &message)) => response,
         };
-        let answer = match answer {
-            Ok(answer) => answer,
+        let response = match response {
+            Ok(response) => response,
             Err(Failure::Status { message, .. }) if message.contains("is not enabled") => {
                 return Ok(None);
             }
@@ -124,13 +124,15 @@ impl Channel {
         if let Some(connection) = &last.connection {
             auth.logged_in(connection);
         }
-        let answer: AuthenticateResponse = frame::decode(answer)?;
+        let response: AuthenticateResponse = frame::decode(response)?;
         // The header is not marked as sensitive, so that HPACK sends its value only once per connection.
-        HeaderValue::from_str(&answer.token).map(Some).map_err(|_| {
-            Failure::InvalidResponse(
-                "the server sent a token that is not a valid header value".to_owned(),
-            )
-        })
+        HeaderValue::from_str(&response.token)
+            .map(Some)
+            .map_err(|_| {
+                Failure::InvalidResponse(
+                    "the server sent a token that is not a valid header value".to_owned(),
+                )
+            })
     }
 
     /// Repeats a slow login while a lease waits for it, because a gRPC proxy may have given it to a silent member.
@@ -143,8 +145,8 @@ impl Channel {
             };
             let mut attempt = Attempt::default();
             let login = self.attempts(head, rpc::AUTHENTICATE.effect, message, &mut attempt);
-            if let Ok(answer) = timeout(budget, login).await {
-                return answer;
+            if let Ok(response) = timeout(budget, login).await {
+                return response;
             }
         }
     }

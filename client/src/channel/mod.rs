@@ -315,24 +315,24 @@ impl Channel {
         let span = tracing::debug_span!("call", rpc = path);
         let mut last = Attempt::default();
         let deadline = begin + deadline::capped(exchange.options.deadline);
-        let answered = self.answered(exchange, deadline, accept, &mut last);
-        let answer = answered.instrument(span).await;
+        let responded = self.await_response(exchange, deadline, accept, &mut last);
+        let response = responded.instrument(span).await;
         if let Some(sink) = &self.sink {
             sink.get().call(&Call {
                 rpc: path,
                 endpoint: last.endpoint(),
                 attempts: last.number,
                 duration: begin.elapsed(),
-                failure: answer.as_ref().err().map(|error| Failed {
+                failure: response.as_ref().err().map(|error| Failed {
                     kind: error.kind,
                     outcome: error.outcome,
                 }),
             });
         }
-        answer
+        response
     }
 
-    async fn answered(
+    async fn await_response(
         &self,
         exchange: Exchange,
         deadline: Instant,
@@ -352,7 +352,7 @@ impl Channel {
         let mut login = Attempt::default();
         let attempts = self.authorized(head, effect, &request, last, &mut login);
         let failure = match timeout_at(deadline, attempts).await {
-            Ok(Ok(answer)) => match accept(answer) {
+            Ok(Ok(response)) => match accept(response) {
                 Ok(()) => return Ok(()),
                 Err(failure) => failure,
             },

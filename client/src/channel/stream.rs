@@ -11,7 +11,7 @@ use prost::Message;
 use super::auth::{Auth, Token};
 use super::balancer::{Balancer, Fault};
 use super::classification::Classification;
-use super::connection::{Answers, RawStream, StreamSlot};
+use super::connection::{RawStream, Responses, StreamSlot};
 use super::failure::Failure;
 use super::frame;
 use super::rpc::Effect;
@@ -40,7 +40,7 @@ impl<Q: Message> Sender<Q> {
 
 /// The receiving half.
 pub(crate) struct Receiver<A> {
-    answers: Answers,
+    responses: Responses,
     effect: Effect,
     origin: Origin,
     messages: PhantomData<fn() -> A>,
@@ -54,12 +54,12 @@ impl<A: Message + Default> Receiver<A> {
     /// Why the stream ended. No messages follow. If the endpoint is at fault it has been ejected, so a new stream uses
     /// another one.
     pub(crate) async fn next(&mut self) -> Result<Option<A>> {
-        let answer = match self.answers.next().await {
+        let response = match self.responses.next().await {
             Ok(None) => return Ok(None),
             Ok(Some(message)) => frame::decode(message),
             Err(failure) => Err(failure),
         };
-        match answer {
+        match response {
             Ok(message) => {
                 let Origin {
                     balancer,
@@ -67,7 +67,7 @@ impl<A: Message + Default> Receiver<A> {
                     path,
                     ..
                 } = &self.origin;
-                balancer.answered(&slot.connection, path);
+                balancer.record_response(&slot.connection, path);
                 Ok(Some(message))
             }
             Err(failure) => Err(self.origin.error(failure, self.effect)),
@@ -167,7 +167,7 @@ pub(super) fn halves<Q, A>(
         messages: PhantomData,
     };
     let receiver = Receiver {
-        answers: raw.answers,
+        responses: raw.responses,
         effect,
         origin,
         messages: PhantomData,

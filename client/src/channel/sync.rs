@@ -74,10 +74,10 @@ impl Drop for MemberSync {
 /// See [`Channel::call`].
 pub(super) async fn sync(channel: &Channel, options: &CallOptions) -> Result<()> {
     let request = MemberListRequest { linearizable: true };
-    let answer = channel.call(&rpc::MEMBER_LIST, &request, options);
+    let response = channel.call(&rpc::MEMBER_LIST, &request, options);
     channel
         .balancer
-        .set_members(client_addresses(Box::pin(answer).await?));
+        .set_members(client_addresses(Box::pin(response).await?));
     Ok(())
 }
 

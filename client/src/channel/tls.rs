@@ -74,7 +74,7 @@ impl Encryption {
     }
 }
 
-/// The error for a failed TLS handshake. Ports without TLS answer it with text or close the connection.
+/// The error for a failed TLS handshake. Ports without TLS respond to it with text or close the connection.
 fn not_encrypted(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     if keystead_tls::is_plain_text(&error) {

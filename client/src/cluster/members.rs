@@ -75,8 +75,8 @@ impl Client {
     #[doc(alias = "member_list")]
     pub async fn members(&self) -> Result<Members> {
         let request = MemberListRequest { linearizable: true };
-        let answer = self.call(&rpc::MEMBER_LIST, &request).await?;
-        Ok(Members::new(answer.header, answer.members))
+        let response = self.call(&rpc::MEMBER_LIST, &request).await?;
+        Ok(Members::new(response.header, response.members))
     }
 
     /// The earlier name of [`Client::members_serializable`].
@@ -98,8 +98,8 @@ impl Client {
             linearizable: false,
         };
         let channel = self.channel();
-        let answer = channel.call(&rpc::MEMBER_LIST, &request, &options).await?;
-        Ok(Members::new(answer.header, answer.members))
+        let response = channel.call(&rpc::MEMBER_LIST, &request, &options).await?;
+        Ok(Members::new(response.header, response.members))
     }
 
     /// Adds a member, which must be started afterwards. A learner has no vote until it is promoted.
@@ -116,11 +116,11 @@ impl Client {
             peer_urls,
             is_learner,
         };
-        let answer = self.call(&rpc::MEMBER_ADD, &request).await?;
-        let Members { header, members } = Members::new(answer.header, answer.members);
+        let response = self.call(&rpc::MEMBER_ADD, &request).await?;
+        let Members { header, members } = Members::new(response.header, response.members);
         Ok(AddedMember {
             header,
-            member: answer.member.unwrap_or_default().into(),
+            member: response.member.unwrap_or_default().into(),
             members,
         })
     }
@@ -131,8 +131,8 @@ impl Client {
     /// `NotFound`: the member does not exist, or was already removed. See [`Client::add_member`] for the rest.
     pub async fn remove_member(&self, id: u64) -> Result<Members> {
         let request = MemberRemoveRequest { id };
-        let answer = self.call(&rpc::MEMBER_REMOVE, &request).await?;
-        Ok(Members::new(answer.header, answer.members))
+        let response = self.call(&rpc::MEMBER_REMOVE, &request).await?;
+        Ok(Members::new(response.header, response.members))
     }
 
     /// Changes the peer URLs of a member.
@@ -141,8 +141,8 @@ impl Client {
     /// `NotFound`. See [`Client::add_member`] for the rest.
     pub async fn update_member(&self, id: u64, peer_urls: Vec<String>) -> Result<Members> {
         let request = MemberUpdateRequest { id, peer_urls };
-        let answer = self.call(&rpc::MEMBER_UPDATE, &request).await?;
-        Ok(Members::new(answer.header, answer.members))
+        let response = self.call(&rpc::MEMBER_UPDATE, &request).await?;
+        Ok(Members::new(response.header, response.members))
     }
 
     /// Promotes a learner to a voting member.
@@ -153,7 +153,7 @@ impl Client {
     /// [`Client::add_member`] for the rest.
     pub async fn promote_member(&self, id: u64) -> Result<Members> {
         let request = MemberPromoteRequest { id };
-        let answer = self.call(&rpc::MEMBER_PROMOTE, &request).await?;
-        Ok(Members::new(answer.header, answer.members))
+        let response = self.call(&rpc::MEMBER_PROMOTE, &request).await?;
+        Ok(Members::new(response.header, response.members))
     }
 }

@@ -26,7 +26,7 @@ impl Client {
             revision: compact.revision,
             physical: compact.physical,
         };
-        let answer = self.call(&rpc::COMPACT, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::COMPACT, &request).await?;
+        Ok(response.header.into())
     }
 }

@@ -51,11 +51,11 @@ impl Delete {
 }
 
 impl DeleteResult {
-    pub(crate) fn new(answer: DeleteRangeResponse, namespace: &Namespace) -> DeleteResult {
+    pub(crate) fn new(response: DeleteRangeResponse, namespace: &Namespace) -> DeleteResult {
         DeleteResult {
-            header: answer.header.into(),
-            deleted: answer.deleted,
-            prev_kvs: namespace.strip_all(answer.prev_kvs),
+            header: response.header.into(),
+            deleted: response.deleted,
+            prev_kvs: namespace.strip_all(response.prev_kvs),
         }
     }
 }
@@ -75,9 +75,9 @@ impl Client {
     /// With the outcome `Unknown`, the keys may have been deleted or may still be.
     pub async fn delete_with(&self, delete: Delete) -> Result<DeleteResult> {
         let request = delete.into_request(self.keys());
-        let answer = self.call(&rpc::DELETE_RANGE, &request).await;
-        let answer =
-            answer.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
-        Ok(DeleteResult::new(answer, self.keys()))
+        let response = self.call(&rpc::DELETE_RANGE, &request).await;
+        let response =
+            response.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
+        Ok(DeleteResult::new(response, self.keys()))
     }
 }

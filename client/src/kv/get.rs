@@ -15,7 +15,7 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn get(&self, key: impl Into<Bytes>) -> Result<Option<KeyValue>> {
-        let answer = self.range(Range::new(KeyRange::key(key))).await?;
-        Ok(answer.kvs.into_iter().next())
+        let response = self.range(Range::new(KeyRange::key(key))).await?;
+        Ok(response.kvs.into_iter().next())
     }
 }

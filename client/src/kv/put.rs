@@ -59,10 +59,10 @@ impl Put {
 }
 
 impl PutResult {
-    pub(crate) fn new(answer: PutResponse, namespace: &Namespace) -> PutResult {
+    pub(crate) fn new(response: PutResponse, namespace: &Namespace) -> PutResult {
         PutResult {
-            header: answer.header.into(),
-            prev_kv: answer.prev_kv.map(|kv| namespace.strip_kv(kv)),
+            header: response.header.into(),
+            prev_kv: response.prev_kv.map(|kv| namespace.strip_kv(kv)),
         }
     }
 }
@@ -83,8 +83,9 @@ impl Client {
     /// value or lease must be kept. With the outcome `Unknown`, the key may have been written or may still be.
     pub async fn put_with(&self, put: Put) -> Result<PutResult> {
         let request = put.into_request(self.keys());
-        let answer = self.call(&rpc::PUT, &request).await;
-        let answer = answer.map_err(|error| self.explain(error, &request.key, &Bytes::new()))?;
-        Ok(PutResult::new(answer, self.keys()))
+        let response = self.call(&rpc::PUT, &request).await;
+        let response =
+            response.map_err(|error| self.explain(error, &request.key, &Bytes::new()))?;
+        Ok(PutResult::new(response, self.keys()))
     }
 }

@@ -149,12 +149,12 @@ impl From<SortBy> for SortTarget {
 }
 
 impl RangeResult {
-    pub(crate) fn new(answer: RangeResponse, namespace: &Namespace) -> RangeResult {
+    pub(crate) fn new(response: RangeResponse, namespace: &Namespace) -> RangeResult {
         RangeResult {
-            header: answer.header.into(),
-            kvs: namespace.strip_all(answer.kvs),
-            more: answer.more,
-            count: answer.count,
+            header: response.header.into(),
+            kvs: namespace.strip_all(response.kvs),
+            more: response.more,
+            count: response.count,
         }
     }
 }
@@ -173,9 +173,9 @@ impl Client {
             ..options
         };
         let request = range.into_request(self.keys());
-        let answer = self.channel().call(&rpc::RANGE, &request, &options).await;
-        let answer =
-            answer.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
-        Ok(RangeResult::new(answer, self.keys()))
+        let response = self.channel().call(&rpc::RANGE, &request, &options).await;
+        let response =
+            response.map_err(|error| self.explain(error, &request.key, &request.range_end))?;
+        Ok(RangeResult::new(response, self.keys()))
     }
 }

@@ -51,11 +51,11 @@ impl Client {
             ttl: ttl_secs(grant.ttl),
             id: grant.lease,
         };
-        let answer = self.call(&rpc::LEASE_GRANT, &request).await?;
+        let response = self.call(&rpc::LEASE_GRANT, &request).await?;
         Ok(Granted {
-            header: answer.header.into(),
-            lease: answer.id,
-            ttl: ttl_duration(answer.ttl),
+            header: response.header.into(),
+            lease: response.id,
+            ttl: ttl_duration(response.ttl),
         })
     }
 }

@@ -74,9 +74,9 @@ impl Client {
         sender.send(&LeaseKeepAliveRequest { id: lease });
         sender.finish();
         match receiver.next().await? {
-            Some(answer) if answer.ttl > 0 => Ok(KeptAlive {
-                header: answer.header.into(),
-                ttl: ttl_duration(answer.ttl),
+            Some(response) if response.ttl > 0 => Ok(KeptAlive {
+                header: response.header.into(),
+                ttl: ttl_duration(response.ttl),
             }),
             Some(_) => Err(Error::local(
                 Kind::LeaseNotFound,

@@ -30,12 +30,12 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn leases_with_header(&self) -> Result<Leases> {
-        let answer = self
+        let response = self
             .call(&rpc::LEASE_LEASES, &LeaseLeasesRequest {})
             .await?;
         Ok(Leases {
-            header: answer.header.into(),
-            leases: answer.leases.into_iter().map(|lease| lease.id).collect(),
+            header: response.header.into(),
+            leases: response.leases.into_iter().map(|lease| lease.id).collect(),
         })
     }
 }

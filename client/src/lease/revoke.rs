@@ -16,7 +16,7 @@ impl Client {
     #[doc(alias = "lease_revoke")]
     pub async fn revoke(&self, lease: i64) -> Result<Header> {
         let request = LeaseRevokeRequest { id: lease };
-        let answer = self.call(&rpc::LEASE_REVOKE, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::LEASE_REVOKE, &request).await?;
+        Ok(response.header.into())
     }
 }

@@ -45,16 +45,16 @@ impl Client {
 
     async fn read_time_to_live(&self, lease: i64, keys: bool) -> Result<TimeToLive> {
         let request = LeaseTimeToLiveRequest { id: lease, keys };
-        let answer = self.call(&rpc::LEASE_TIME_TO_LIVE, &request).await?;
-        let mut keys = answer.keys;
+        let response = self.call(&rpc::LEASE_TIME_TO_LIVE, &request).await?;
+        let mut keys = response.keys;
         keys.iter_mut().for_each(|key| self.keys().strip(key));
         Ok(TimeToLive {
-            header: answer.header.into(),
-            lease: answer.id,
+            header: response.header.into(),
+            lease: response.id,
             // The TTL is -1 for a lease that does not exist. It may also be negative for one that has expired but is
             // not revoked yet.
-            remaining: (answer.granted_ttl > 0).then(|| ttl_duration(answer.ttl)),
-            granted: ttl_duration(answer.granted_ttl),
+            remaining: (response.granted_ttl > 0).then(|| ttl_duration(response.ttl)),
+            granted: ttl_duration(response.granted_ttl),
             keys,
         })
     }

@@ -136,12 +136,12 @@ impl Handover {
     /// # Errors
     /// The server refused a request, or has not responded for 30 seconds. The handover continues.
     pub async fn wait(&self) -> Result<()> {
-        let mut answered = Instant::now();
+        let mut responded = Instant::now();
         loop {
             match self.is_done().await {
                 Ok(true) => return Ok(()),
-                Ok(false) => answered = Instant::now(),
-                Err(error) if is_transient(&error) && answered.elapsed() < OUTAGE_LIMIT => {}
+                Ok(false) => responded = Instant::now(),
+                Err(error) if is_transient(&error) && responded.elapsed() < OUTAGE_LIMIT => {}
                 Err(error) => return Err(error),
             }
             sleep(POLL_INTERVAL).await;

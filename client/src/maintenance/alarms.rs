@@ -56,7 +56,7 @@ impl From<AlarmKind> for AlarmType {
 }
 
 impl Alarms {
-    fn new(answer: AlarmResponse) -> Alarms {
+    fn new(response: AlarmResponse) -> Alarms {
         let alarm = |alarm: AlarmMember| {
             Some(Alarm {
                 member_id: alarm.member_id,
@@ -64,8 +64,8 @@ impl Alarms {
             })
         };
         Alarms {
-            header: answer.header.into(),
-            alarms: answer.alarms.into_iter().filter_map(alarm).collect(),
+            header: response.header.into(),
+            alarms: response.alarms.into_iter().filter_map(alarm).collect(),
         }
     }
 }
@@ -81,8 +81,8 @@ impl Client {
             member_id: 0,
             alarm: AlarmType::None.into(),
         };
-        let answer = self.call(&rpc::ALARMS, &request).await?;
-        Ok(Alarms::new(answer))
+        let response = self.call(&rpc::ALARMS, &request).await?;
+        Ok(Alarms::new(response))
     }
 
     /// Disarms an alarm. The response is empty if the alarm was not raised.
@@ -95,7 +95,7 @@ impl Client {
             member_id: alarm.member_id,
             alarm: AlarmType::from(alarm.kind).into(),
         };
-        let answer = self.call(&rpc::DISARM, &request).await?;
-        Ok(Alarms::new(answer))
+        let response = self.call(&rpc::DISARM, &request).await?;
+        Ok(Alarms::new(response))
     }
 }

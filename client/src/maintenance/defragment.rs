@@ -18,7 +18,7 @@ impl Client {
         let options = without_leader(self);
         let request = DefragmentRequest {};
         let channel = self.channel();
-        let answer = channel.call(&rpc::DEFRAGMENT, &request, &options).await?;
-        Ok(answer.header.into())
+        let response = channel.call(&rpc::DEFRAGMENT, &request, &options).await?;
+        Ok(response.header.into())
     }
 }

@@ -46,10 +46,10 @@ impl Client {
             action: action.into(),
             version: version.to_owned(),
         };
-        let answer = self.call(rpc, &request).await?;
+        let response = self.call(rpc, &request).await?;
         Ok(ClusterVersion {
-            header: answer.header.into(),
-            version: answer.version,
+            header: response.header.into(),
+            version: response.version,
         })
     }
 }

@@ -31,12 +31,12 @@ impl Client {
         let options = without_leader(self);
         let request = HashKvRequest { revision };
         let channel = self.channel();
-        let answer = channel.call(&rpc::HASH_KV, &request, &options).await?;
+        let response = channel.call(&rpc::HASH_KV, &request, &options).await?;
         Ok(Hash {
-            header: answer.header.into(),
-            hash: answer.hash,
-            compact_revision: answer.compact_revision,
-            revision: answer.hash_revision,
+            header: response.header.into(),
+            hash: response.hash,
+            compact_revision: response.compact_revision,
+            revision: response.hash_revision,
         })
     }
 }

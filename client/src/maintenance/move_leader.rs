@@ -15,7 +15,7 @@ impl Client {
     /// vote.
     pub async fn move_leader(&self, target: u64) -> Result<Header> {
         let request = MoveLeaderRequest { target_id: target };
-        let answer = self.call(&rpc::MOVE_LEADER, &request).await?;
-        Ok(answer.header.into())
+        let response = self.call(&rpc::MOVE_LEADER, &request).await?;
+        Ok(response.header.into())
     }
 }

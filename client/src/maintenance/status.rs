@@ -56,23 +56,23 @@ impl Client {
     pub async fn status(&self) -> Result<Status> {
         let options = without_leader(self);
         let channel = self.channel();
-        let answer = channel
+        let response = channel
             .call(&rpc::STATUS, &StatusRequest {}, &options)
             .await?;
         Ok(Status {
-            header: answer.header.into(),
-            version: answer.version,
-            storage_version: answer.storage_version,
-            db_size_bytes: answer.db_size,
-            db_size_in_use_bytes: answer.db_size_in_use,
-            db_size_quota_bytes: answer.db_size_quota,
-            leader: answer.leader,
-            raft_index: answer.raft_index,
-            raft_applied_index: answer.raft_applied_index,
-            raft_term: answer.raft_term,
-            is_learner: answer.is_learner,
-            errors: answer.errors,
-            downgrade: answer.downgrade_info.map(|info| Downgrade {
+            header: response.header.into(),
+            version: response.version,
+            storage_version: response.storage_version,
+            db_size_bytes: response.db_size,
+            db_size_in_use_bytes: response.db_size_in_use,
+            db_size_quota_bytes: response.db_size_quota,
+            leader: response.leader,
+            raft_index: response.raft_index,
+            raft_applied_index: response.raft_applied_index,
+            raft_term: response.raft_term,
+            is_learner: response.is_learner,
+            errors: response.errors,
+            downgrade: response.downgrade_info.map(|info| Downgrade {
                 enabled: info.enabled,
                 target_version: info.target_version,
             }),

@@ -80,13 +80,13 @@ impl Check {
             let probe = probe.clone();
             async move {
                 let probe = probe.lock_owned().await;
-                let (answer, answered) = oneshot::channel();
+                let (response, responded) = oneshot::channel();
                 // Not `spawn_blocking`: a runtime that shuts down would wait for a call that hangs.
                 let thread = std::thread::Builder::new().name("keystead-check".to_owned());
-                let started = thread.spawn(move || answer.send(probe()));
+                let started = thread.spawn(move || response.send(probe()));
                 started
                     .map_err(|error| format!("could not start a thread for the check: {error}"))?;
-                answered.await.unwrap_or_else(|_| Err(PANICKED.to_owned()))
+                responded.await.unwrap_or_else(|_| Err(PANICKED.to_owned()))
             }
         })
     }

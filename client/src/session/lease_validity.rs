@@ -316,8 +316,8 @@ mod tests {
         validity
     }
 
-    fn renew(validity: &LeaseValidity, sent: u64, answered: u64) {
-        validity.renewed(at(sent), Duration::from_secs(10), CLUSTER, at(answered));
+    fn renew(validity: &LeaseValidity, sent: u64, responded: u64) {
+        validity.renewed(at(sent), Duration::from_secs(10), CLUSTER, at(responded));
     }
 
     #[test]
@@ -347,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_out_of_order_never_shorten_the_validity() {
+    fn responses_out_of_order_never_shorten_the_validity() {
         let validity = lease();
         renew(&validity, 6_000, 6_100);
         renew(&validity, 3_000, 6_200);
@@ -358,7 +358,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_after_the_loss_has_no_effect() {
+    fn a_response_after_the_loss_has_no_effect() {
         let validity = lease();
         assert_eq!(validity.state_at(at(9_000)), Lost(Loss::Expired));
         renew(&validity, 8_000, 9_001);

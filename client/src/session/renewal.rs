@@ -195,7 +195,7 @@ impl Task {
         let now = BootInstant::now();
         match event {
             Event::Opened => now,
-            Event::Answer(answer, renewal) => self.answered(answer, renewal, now),
+            Event::Response(response, renewal) => self.on_response(response, renewal, now),
             Event::Ended(error) => {
                 if let Some(error) = &error {
                     tracing::debug!(%error, "a keepalive stream ended");
@@ -215,24 +215,28 @@ impl Task {
         }
     }
 
-    fn answered(
+    fn on_response(
         &mut self,
-        answer: LeaseKeepAliveResponse,
+        response: LeaseKeepAliveResponse,
         renewal: PendingRenewal,
         now: BootInstant,
     ) -> BootInstant {
         let never = now.after(MAX_SLEEP);
-        let Some(entry) = self.leases.get_mut(&answer.id) else {
+        let Some(entry) = self.leases.get_mut(&response.id) else {
             return never;
         };
         let PendingRenewal { sent, revision, .. } = renewal;
-        let ttl = ttl_duration(answer.ttl);
+        let ttl = ttl_duration(response.ttl);
         if ttl.is_zero() {
-            entry.validity.unknown(answer.header.into(), revision, now);
-            self.leases.remove(&answer.id);
+            entry
+                .validity
+                .unknown(response.header.into(), revision, now);
+            self.leases.remove(&response.id);
             never
         } else {
-            entry.validity.renewed(sent, ttl, answer.header.into(), now);
+            entry
+                .validity
+                .renewed(sent, ttl, response.header.into(), now);
             entry.next = entry.validity.counts_from().after(interval(ttl));
             entry.next
         }

@@ -56,7 +56,7 @@ pub(super) struct PendingRenewal {
 pub(super) enum Event {
     /// Another stream takes the renewals from now on.
     Opened,
-    Answer(LeaseKeepAliveResponse, PendingRenewal),
+    Response(LeaseKeepAliveResponse, PendingRenewal),
     /// The stream has ended or could not be opened; `None` means with status OK.
     Ended(Option<Error>),
 }
@@ -160,7 +160,7 @@ impl Link {
             },
             Current::Open(stream) => {
                 let event = ready!(stream.poll(context));
-                if matches!(event, Event::Answer(..)) && stream.pending.is_empty() {
+                if matches!(event, Event::Response(..)) && stream.pending.is_empty() {
                     self.late.clear();
                 }
                 event
@@ -182,7 +182,7 @@ impl Link {
             match self.late[index].poll(context) {
                 Poll::Pending => {}
                 Poll::Ready(Event::Ended(_)) => drop(self.late.remove(index)),
-                answer => return answer,
+                response => return response,
             }
         }
         Poll::Pending
@@ -192,12 +192,12 @@ impl Link {
 impl Stream {
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Event> {
         loop {
-            let answer = match ready!(pin!(self.receiver.next()).poll(context)) {
-                Ok(Some(answer)) => answer,
+            let response = match ready!(pin!(self.receiver.next()).poll(context)) {
+                Ok(Some(response)) => response,
                 end => return Poll::Ready(Event::Ended(end.err())),
             };
-            if let Some(renewal) = self.pending.remove(&answer.id) {
-                return Poll::Ready(Event::Answer(answer, renewal));
+            if let Some(renewal) = self.pending.remove(&response.id) {
+                return Poll::Ready(Event::Response(response, renewal));
             }
         }
     }

@@ -154,11 +154,11 @@ impl Op {
 }
 
 impl TxnResult {
-    pub(crate) fn new(answer: TxnResponse, namespace: &Namespace) -> TxnResult {
-        let results = answer.responses.into_iter();
+    pub(crate) fn new(response: TxnResponse, namespace: &Namespace) -> TxnResult {
+        let results = response.responses.into_iter();
         TxnResult {
-            header: answer.header.into(),
-            succeeded: answer.succeeded,
+            header: response.header.into(),
+            succeeded: response.succeeded,
             results: results
                 .filter_map(|result| OpResult::new(result, namespace))
                 .collect(),
@@ -168,8 +168,8 @@ impl TxnResult {
 
 impl OpResult {
     /// `None` for a kind of response that this client never requests.
-    fn new(answer: ResponseOp, namespace: &Namespace) -> Option<OpResult> {
-        Some(match answer.response? {
+    fn new(response: ResponseOp, namespace: &Namespace) -> Option<OpResult> {
+        Some(match response.response? {
             Response::ResponseRange(range) => OpResult::Range(RangeResult::new(range, namespace)),
             Response::ResponsePut(put) => OpResult::Put(PutResult::new(put, namespace)),
             Response::ResponseDeleteRange(delete) => {
@@ -198,9 +198,9 @@ impl Client {
         };
         let ran = [txn.then.len(), txn.otherwise.len()];
         let request = txn.into_request(self.keys());
-        let answer = self.call(rpc, &request).await;
-        let answer = answer.map_err(|error| self.explain_txn(error, &request))?;
-        let result = TxnResult::new(answer, self.keys());
+        let response = self.call(rpc, &request).await;
+        let response = response.map_err(|error| self.explain_txn(error, &request))?;
+        let result = TxnResult::new(response, self.keys());
         let expected = ran[usize::from(!result.succeeded)];
         if result.results.len() != expected {
             return Err(Error::invalid_response(format!(

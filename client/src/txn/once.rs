@@ -139,7 +139,7 @@ impl Once {
             // Set before sending, because this future may be dropped at any await.
             let may_have_run = std::mem::replace(&mut state.may_have_run, true);
             let error = match client.txn(slot.key.guard(&self.txn)).await {
-                Ok(answer) => match self.read(answer)? {
+                Ok(response) => match self.read(response)? {
                     SlotState::Ran(result) => {
                         state.end = Some(Ok(result.clone()));
                         return Ok(result);
@@ -175,26 +175,26 @@ impl Once {
 
     /// # Errors
     /// The response does not match the request.
-    fn read(&self, answer: TxnResult) -> Result<SlotState> {
-        let only = answer.results.into_iter().next();
+    fn read(&self, response: TxnResult) -> Result<SlotState> {
+        let only = response.results.into_iter().next();
         match only {
-            Some(OpResult::Txn(mut nested)) if answer.succeeded => {
+            Some(OpResult::Txn(mut nested)) if response.succeeded => {
                 // The last result is that of the write to the slot.
                 nested.results.pop();
                 Ok(SlotState::Ran(OnceResult {
-                    header: answer.header,
+                    header: response.header,
                     succeeded: nested.succeeded,
                     results: Some(nested.results),
                 }))
             }
-            Some(OpResult::Range(slot)) if !answer.succeeded => {
+            Some(OpResult::Range(slot)) if !response.succeeded => {
                 let Some(kv) = slot.kvs.first() else {
                     return Ok(SlotState::Gone);
                 };
                 let succeeded = kv.value.ends_with(b"+");
                 let header = Header {
                     revision: kv.mod_revision,
-                    ..answer.header
+                    ..response.header
                 };
                 Ok(SlotState::Ran(OnceResult {
                     header,

@@ -223,16 +223,16 @@ impl Stm {
             revision: revision.unwrap_or(0),
             ..Range::new(keys.clone())
         };
-        let answer = self.client.range(range).await.inspect_err(|error| {
+        let response = self.client.range(range).await.inspect_err(|error| {
             let is_gone = matches!(error.kind, Kind::Compacted | Kind::FutureRevision);
             self.run.lock().is_outdated |= is_gone && !failpoint!(FailStmOnCompaction);
         })?;
         self.run.lock().reads.push(Read {
             keys,
-            kvs: answer.kvs.clone(),
-            revision: revision.unwrap_or(answer.header.revision),
+            kvs: response.kvs.clone(),
+            revision: revision.unwrap_or(response.header.revision),
         });
-        Ok(answer.kvs)
+        Ok(response.kvs)
     }
 
     /// Returns false after a conflict.

@@ -30,7 +30,7 @@ async fn a_token_is_renewed_after_every_kind_of_rejection() {
         (3, "etcdserver: revision of auth store is old"),
         (3, "etcdserver: user name is empty"),
     ] {
-        let fake = Fake::start([Act::Answer, Act::Refuse(code, text)]).await;
+        let fake = Fake::start([Act::Response, Act::Refuse(code, text)]).await;
         client(&fake)
             .put("k", "v")
             .await
@@ -44,13 +44,13 @@ async fn a_token_is_renewed_after_every_kind_of_rejection() {
 async fn many_calls_share_one_token_and_one_renewal() {
     const CALLS: usize = 30;
     let stale = Act::Refuse(16, "etcdserver: invalid auth token");
-    let mut script = vec![Act::Answer];
+    let mut script = vec![Act::Response];
     script.extend(vec![stale; CALLS]);
     let fake = Fake::start(script).await;
     let client = client(&fake);
     let calls = (0..CALLS).map(|call| client.put(format!("{call}"), "v"));
-    for answer in join_all(calls).await {
-        answer.expect("the call succeeds with a new token");
+    for response in join_all(calls).await {
+        response.expect("the call succeeds with a new token");
     }
     let ran = fake.ran();
     assert_eq!(ran.len(), 2 + CALLS);
@@ -75,7 +75,7 @@ async fn a_call_fails_after_several_rejected_tokens() {
     let mut script = Vec::new();
     for _ in 0..20 {
         script.extend([
-            Act::Answer,
+            Act::Response,
             Act::Refuse(16, "etcdserver: invalid auth token"),
         ]);
     }
@@ -95,8 +95,8 @@ async fn a_call_fails_after_several_rejected_tokens() {
 async fn calls_have_no_token_until_authentication_is_enabled() {
     let fake = Fake::start([
         Act::Refuse(9, "etcdserver: authentication is not enabled"),
-        Act::Answer,
-        Act::Answer,
+        Act::Response,
+        Act::Response,
         Act::Refuse(3, "etcdserver: user name is empty"),
     ])
     .await;
@@ -110,7 +110,7 @@ async fn calls_have_no_token_until_authentication_is_enabled() {
 #[tokio::test]
 async fn a_rejected_stream_is_reopened_with_a_new_token() {
     let fake = Fake::start([
-        Act::Answer,
+        Act::Response,
         Act::Refuse(16, "etcdserver: invalid auth token"),
     ])
     .await;

@@ -18,7 +18,7 @@ fn client(server: &WatchServer) -> Client {
     client.with_deadline(LIMIT)
 }
 
-/// Creates a cache of all keys and answers the creation of its watch.
+/// Creates a cache of all keys and responds to the creation of its watch.
 async fn begin(server: &mut WatchServer) -> (Cache, Stream) {
     begin_with(server, CacheOptions::new(KeyRange::all())).await
 }
@@ -147,7 +147,7 @@ async fn a_linearizable_read_requests_progress_and_waits_for_it() {
 }
 
 #[tokio::test]
-async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progress_answer() {
+async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progress_response() {
     let mut server = WatchServer::start().await;
     server.set(|store| store.version = "3.5.7");
     let (cache, mut stream) = begin(&mut server).await;
@@ -155,8 +155,8 @@ async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progr
         store.revision = 12;
         store.kvs = vec![kv("a", 12)];
     });
-    let answered = async {
-        // The server answers, but does not send the event. The cache cancels the watch and opens another stream.
+    let responded = async {
+        // The server responds, but does not send the event. The cache cancels the watch and opens another stream.
         loop {
             match stream.request().await {
                 Some(RequestUnion::ProgressRequest(_)) => stream.progress(),
@@ -168,7 +168,7 @@ async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progr
         assert_eq!(cache.sync().await.expect("the cache caught up"), 12);
         assert_eq!(cached(&cache), "12: a@12");
     };
-    let ((), created) = tokio::join!(synced, answered);
+    let ((), created) = tokio::join!(synced, responded);
     assert_eq!(created.start_revision, 13);
 }
 

@@ -70,7 +70,7 @@ async fn unreachable_endpoints_are_skipped() {
 }
 
 #[tokio::test]
-async fn an_endpoint_that_accepts_connections_but_never_answers_is_skipped() {
+async fn an_endpoint_that_accepts_connections_but_never_responds_is_skipped() {
     let mute = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let mute = format!("http://{}", mute.local_addr().expect("it is bound"));
     let fake = Fake::start([]).await;
@@ -82,7 +82,7 @@ async fn an_endpoint_that_accepts_connections_but_never_answers_is_skipped() {
     client
         .put("k", "v")
         .await
-        .expect("the other endpoint answers");
+        .expect("the other endpoint responds");
 }
 
 #[tokio::test]
@@ -103,8 +103,8 @@ async fn a_waiting_call_succeeds_when_the_server_is_back() {
         tokio::time::sleep(Duration::from_millis(300)).await;
         Fake::start_at(first.address(), []).await
     };
-    let (answer, second) = tokio::join!(waits, comes_back);
-    answer.expect("it is back before the deadline");
+    let (response, second) = tokio::join!(waits, comes_back);
+    response.expect("it is back before the deadline");
     assert_eq!(second.ran(), ["k"]);
 }
 
@@ -115,7 +115,7 @@ async fn a_read_moves_from_a_hanging_endpoint_to_another() {
     while hole.requests() == 0 {
         let client = client_of([hole.url(), other.url()]);
         let begin = Instant::now();
-        client.get("k").await.expect("the other member answers");
+        client.get("k").await.expect("the other member responds");
         assert!(
             begin.elapsed() < Duration::from_secs(8),
             "{:?}",
@@ -141,7 +141,7 @@ async fn a_write_to_a_hanging_endpoint_is_unknown_and_the_next_uses_another() {
         client
             .put("k", "2")
             .await
-            .expect("the other member answers");
+            .expect("the other member responds");
     }
 }
 
@@ -159,19 +159,19 @@ async fn after_a_timeout_without_any_data_the_next_call_uses_another_endpoint() 
             .with_deadline(Duration::from_secs(10))
             .put("k", "2")
             .await
-            .expect("the other member answers");
+            .expect("the other member responds");
     }
 }
 
 #[tokio::test]
-async fn only_a_silent_connection_is_pinged_and_it_stays_open_if_pings_are_answered() {
-    let fake = Fake::start([Act::Answer, Act::Ignore]).await;
+async fn only_a_silent_connection_is_pinged_and_it_stays_open_if_pings_get_a_response() {
+    let fake = Fake::start([Act::Response, Act::Ignore]).await;
     let client = client_of([fake.url()]);
-    client.put("k", "1").await.expect("it answers");
+    client.put("k", "1").await.expect("it responds");
     assert_eq!(fake.pings(), 0);
     let slow = client.with_deadline(Duration::from_secs(5));
-    let error = slow.put("k", "2").await.expect_err("it never answers");
-    // The server answered the pings, so the connection was kept.
+    let error = slow.put("k", "2").await.expect_err("it never responds");
+    // The server responded to the pings, so the connection was kept.
     assert_eq!(
         (error.kind, fake.connections()),
         (Kind::DeadlineExceeded, 1)
@@ -181,13 +181,13 @@ async fn only_a_silent_connection_is_pinged_and_it_stays_open_if_pings_are_answe
 
 #[tokio::test]
 async fn no_call_is_lost_when_a_server_shuts_down_gracefully() {
-    let fake = Fake::start([Act::Answer, Act::GoAwayAfter]).await;
+    let fake = Fake::start([Act::Response, Act::GoAwayAfter]).await;
     let client = client_of([fake.url()]);
     for value in ["1", "2", "3", "4"] {
         client
             .put("k", value)
             .await
-            .expect("every call is answered");
+            .expect("every call gets a response");
     }
     assert_eq!((fake.ran().len(), fake.connections()), (4, 2));
 }
@@ -198,17 +198,17 @@ async fn a_dropped_call_does_not_affect_others() {
     let client = client_of([fake.url()]);
     let arrived = eventually("the request", async || (fake.requests() > 0).then_some(()));
     tokio::select! {
-        answer = client.put("a", "v") => panic!("it is ignored: {answer:?}"),
+        response = client.put("a", "v") => panic!("it is ignored: {response:?}"),
         () = arrived => {}
     }
-    client.put("b", "v").await.expect("it is answered");
+    client.put("b", "v").await.expect("it gets a response");
     assert_eq!(fake.connections(), 1);
 }
 
 #[tokio::test]
-async fn late_answers_to_thousands_of_cancelled_calls_do_not_break_the_connection() {
+async fn late_responses_to_thousands_of_cancelled_calls_do_not_break_the_connection() {
     const CALLS: usize = 3_000;
-    let fake = Fake::start(vec![Act::AnswerCancelled; CALLS]).await;
+    let fake = Fake::start(vec![Act::ResponseCancelled; CALLS]).await;
     let client = Client::lazy(fake.options()).expect("the URL is valid");
     // On a busy machine, the calls take longer than the default deadline.
     let client = client.with_deadline(Duration::from_secs(60));
@@ -238,7 +238,7 @@ async fn connecting_continues_for_other_callers_when_the_first_one_gives_up() {
     let client = client.expect("the URLs are valid");
     let first = client.with_deadline(Duration::from_millis(50));
     let (_, second) = tokio::join!(first.put("a", "v"), client.put("b", "v"));
-    second.expect("it connects to the endpoint that answers");
+    second.expect("it connects to the endpoint that responds");
 }
 
 #[tokio::test]
@@ -261,10 +261,10 @@ async fn one_text_may_name_several_endpoints_with_quotes_spaces_and_stray_commas
     let options = ConnectOptions::new([format!(" \"{url}\", '{url}/v3',, ")]);
     assert_eq!(options.endpoints, [url.clone(), format!("{url}/v3")]);
     let client = Client::lazy(options).expect("the URLs are valid");
-    client.put("k", "v").await.expect("the server answers");
+    client.put("k", "v").await.expect("the server responds");
 }
 
-/// A server that answers every connection with these bytes, without TLS or HTTP/2.
+/// A server that responds to every connection with these bytes, without TLS or HTTP/2.
 async fn other_server(greeting: &'static [u8]) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let address = listener.local_addr().expect("it is bound");

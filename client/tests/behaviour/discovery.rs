@@ -33,10 +33,10 @@ struct Dns {
 
 impl Dns {
     async fn start() -> Dns {
-        Dns::that_answers_after(Duration::ZERO).await
+        Dns::that_responds_after(Duration::ZERO).await
     }
 
-    async fn that_answers_after(delay: Duration) -> Dns {
+    async fn that_responds_after(delay: Duration) -> Dns {
         let socket = UdpSocket::bind("127.0.0.1:0").await.expect("a free port");
         let address = socket.local_addr().expect("it is bound");
         let records = Arc::new(Mutex::new(Records::new()));
@@ -44,15 +44,15 @@ impl Dns {
         let serving = tokio::spawn(async move {
             let mut packet = [0; 1500];
             while let Ok((length, from)) = socket.recv_from(&mut packet).await {
-                let answer = {
+                let response = {
                     let known = known
                         .lock()
                         .expect("no thread panicked while it held the lock");
-                    answer(&packet[..length], &known)
+                    response_to(&packet[..length], &known)
                 };
                 tokio::time::sleep(delay).await;
                 socket
-                    .send_to(&answer, from)
+                    .send_to(&response, from)
                     .await
                     .expect("the response is sent");
             }
@@ -94,7 +94,7 @@ impl Drop for Dns {
 }
 
 /// The response to a query with one question (RFC 1035, section 4; SRV records: RFC 2782).
-fn answer(query: &[u8], records: &Records) -> Vec<u8> {
+fn response_to(query: &[u8], records: &Records) -> Vec<u8> {
     let mut name = Vec::new();
     let mut at = HEAD_BYTES;
     while query[at] > 0 {
@@ -136,7 +136,7 @@ async fn put(client: &Client, key: &'static str) {
 /// The first server resolves private names, the second one public names.
 #[tokio::test]
 async fn the_first_name_server_decides_however_fast_the_second_is() {
-    let private = Dns::that_answers_after(Duration::from_millis(200)).await;
+    let private = Dns::that_responds_after(Duration::from_millis(200)).await;
     let public = Dns::start().await;
     let member = Fake::start([]).await;
     private.set("_etcd-client._tcp.cluster.test", &[&member]);
@@ -190,7 +190,7 @@ async fn an_international_host_name_stays_in_punycode() {
 #[tokio::test]
 async fn known_members_remain_in_use_when_dns_fails() {
     let dns = Dns::start().await;
-    let member = Fake::start([Act::Answer, Act::DropAfter]).await;
+    let member = Fake::start([Act::Response, Act::DropAfter]).await;
     dns.set("_etcd-client._tcp.test", &[&member]);
     let options = ConnectOptions {
         dial_timeout: Duration::from_millis(500),
@@ -255,12 +255,12 @@ async fn the_member_list_replaces_the_endpoints_unless_it_is_empty() {
     let (first, second) = (member(&urls).await, member(&urls).await);
     let client = Client::lazy(ConnectOptions::new([first.url()])).expect("the URL is valid");
     set_client_urls(&urls, &[first.url(), second.url()]);
-    let names = client.sync_endpoints().await.expect("an answer");
+    let names = client.sync_endpoints().await.expect("a response");
     assert_eq!(names, [first.url(), second.url()]);
 
     // The first member is not in the list any more, so it is not used.
     set_client_urls(&urls, &[second.url()]);
-    let names = client.sync_endpoints().await.expect("an answer");
+    let names = client.sync_endpoints().await.expect("a response");
     assert_eq!(names, [second.url()]);
     client.put("k", "v").await.expect("the second one serves");
     assert_eq!(
@@ -270,12 +270,12 @@ async fn the_member_list_replaces_the_endpoints_unless_it_is_empty() {
 
     // An empty list changes nothing.
     set_client_urls(&urls, &[]);
-    let names = client.sync_endpoints().await.expect("an answer");
+    let names = client.sync_endpoints().await.expect("a response");
     assert_eq!(names, [second.url()]);
 
     // The listed URL is unreachable, so the configured endpoint is used again.
     set_client_urls(&urls, &["http://127.0.0.1:1".to_owned()]);
-    client.sync_endpoints().await.expect("an answer");
+    client.sync_endpoints().await.expect("a response");
     let patient = client.with_deadline(TIMEOUT);
     patient.put("k", "v").await.expect("the first one serves");
     assert_eq!(first.calls("Put").len(), 1);

@@ -1,6 +1,6 @@
 //! A gRPC server that follows a script for each request: it can reset streams, shut down, close connections or hang at
 //! a defined point. It does not know any methods. It reads the key of a request (field 1 of Put, Range and DeleteRange)
-//! and answers with a header, which is a valid response to all of them.
+//! and responds with a header, which is a valid response to all of them.
 
 use std::collections::{HashSet, VecDeque};
 use std::io;
@@ -37,17 +37,17 @@ pub const ENHANCE_YOUR_CALM: u32 = 11;
 /// What the server does with a request.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Act {
-    /// Run it and answer.
-    Answer,
-    /// Run it, and answer it after the client has answered a ping.
-    AnswerPonged,
-    /// Run it, and answer it after the client has cancelled it: the answer was under way.
-    AnswerCancelled,
-    /// Run it and answer with these messages and status OK.
+    /// Run it and respond.
+    Response,
+    /// Run it, and respond to it after the client has responded to a ping.
+    ResponsePonged,
+    /// Run it, and respond to it after the client has cancelled it: the response was under way.
+    ResponseCancelled,
+    /// Run it and respond with these messages and status OK.
     Messages(Vec<Bytes>),
     /// Refuse it with this code and message, without running it.
     Refuse(i32, &'static str),
-    /// Run it, but answer with this code and message.
+    /// Run it, but respond with this code and message.
     Fail(i32, &'static str),
     /// Reset the stream when the request begins, without running it.
     ResetHead(u32),
@@ -55,19 +55,19 @@ pub enum Act {
     Reset(u32),
     /// Send GOAWAY that excludes this stream, without running it.
     GoAwayBefore,
-    /// Run it, send GOAWAY for newer streams, and answer.
+    /// Run it, send GOAWAY for newer streams, and respond.
     GoAwayAfter,
     /// Close the connection when the request begins.
     DropAtHead,
-    /// Run it and close the connection without an answer.
+    /// Run it and close the connection without a response.
     DropAfter,
-    /// Run it, answer the message, and close the connection before the status.
+    /// Run it, respond to the message, and close the connection before the status.
     DropBeforeStatus,
-    /// Run it and never answer, but keep the connection alive.
+    /// Run it and never respond, but keep the connection alive.
     Ignore,
-    /// Run it, and send nothing more on this connection, not even answers to pings.
+    /// Run it, and send nothing more on this connection, not even responses to pings.
     BlackHole,
-    /// Answer like a proxy whose backend is down.
+    /// Respond like a proxy whose backend is down.
     Http503,
 }
 
@@ -103,7 +103,7 @@ struct Shared {
 }
 
 impl Fake {
-    /// Starts a server. Requests after the end of the script are answered normally.
+    /// Starts a server. Requests after the end of the script get a response normally.
     pub async fn start(script: impl IntoIterator<Item = Act>) -> Fake {
         Fake::start_at(ANY_PORT, script).await
     }
@@ -163,7 +163,7 @@ impl Fake {
 }
 
 /// A response that is valid for Put, Range and DeleteRange.
-fn answer() -> Bytes {
+fn any_response() -> Bytes {
     framed(&PutResponse {
         header: Some(ResponseHeader {
             revision: 7,
@@ -182,10 +182,10 @@ struct Connection {
     newest: u32,
     /// GOAWAY was sent.
     gone_away: bool,
-    /// The stream to answer when the client answers a ping.
+    /// The stream to respond when the client responds to a ping.
     pinged_for: Option<u32>,
-    /// The streams to answer when the client cancels them.
-    answered_late: HashSet<u32>,
+    /// The streams to respond when the client cancels them.
+    responded_late: HashSet<u32>,
 }
 
 /// What to do after a frame.
@@ -204,7 +204,7 @@ impl Connection {
             newest: 0,
             gone_away: false,
             pinged_for: None,
-            answered_late: HashSet::new(),
+            responded_late: HashSet::new(),
         };
         let mut preface = [0; PREFACE_BYTES];
         connection.socket.read_exact(&mut preface).await?;
@@ -235,7 +235,7 @@ impl Connection {
             }
             PING => {
                 if let Some(stream) = self.pinged_for.take() {
-                    self.answer(stream, &[answer()]).await?;
+                    self.respond(stream, &[any_response()]).await?;
                 }
             }
             HEADERS => return self.began(stream).await,
@@ -249,8 +249,8 @@ impl Connection {
                     return self.ended(stream, act, &request).await;
                 }
             }
-            RST_STREAM if self.answered_late.remove(&stream) => {
-                self.answer(stream, &[answer()]).await?;
+            RST_STREAM if self.responded_late.remove(&stream) => {
+                self.respond(stream, &[any_response()]).await?;
             }
             RST_STREAM => self.open.retain(|(id, ..)| *id != stream),
             _ => {}
@@ -263,7 +263,7 @@ impl Connection {
             return Ok(Next::On);
         }
         let scripted = self.shared.script.lock().pop_front();
-        let act = scripted.unwrap_or(Act::Answer);
+        let act = scripted.unwrap_or(Act::Response);
         self.shared.acts.lock().push(act.clone());
         match act {
             Act::DropAtHead => return Ok(Next::Close),
@@ -287,13 +287,13 @@ impl Connection {
             ran.push(key(request));
         }
         match act {
-            Act::Answer => self.answer(stream, &[answer()]).await?,
-            Act::AnswerPonged => {
+            Act::Response => self.respond(stream, &[any_response()]).await?,
+            Act::ResponsePonged => {
                 self.pinged_for = Some(stream);
                 self.send(PING, 0, 0, b"are you?").await?;
             }
-            Act::AnswerCancelled => drop(self.answered_late.insert(stream)),
-            Act::Messages(messages) => self.answer(stream, &messages).await?,
+            Act::ResponseCancelled => drop(self.responded_late.insert(stream)),
+            Act::Messages(messages) => self.respond(stream, &messages).await?,
             Act::Refuse(code, text) | Act::Fail(code, text) => {
                 self.status(stream, b"\x88", code, text).await?;
             }
@@ -303,12 +303,12 @@ impl Connection {
             }
             Act::GoAwayAfter => {
                 self.go_away().await?;
-                self.answer(stream, &[answer()]).await?;
+                self.respond(stream, &[any_response()]).await?;
             }
             Act::DropAfter => return Ok(Next::Close),
             Act::DropBeforeStatus => {
                 self.send(HEADERS, END_HEADERS, stream, b"\x88").await?;
-                self.send(DATA, 0, stream, &answer()).await?;
+                self.send(DATA, 0, stream, &any_response()).await?;
                 return Ok(Next::Close);
             }
             Act::Ignore => {}
@@ -326,7 +326,7 @@ impl Connection {
         Ok(Next::On)
     }
 
-    async fn answer(&mut self, stream: u32, messages: &[Bytes]) -> io::Result<()> {
+    async fn respond(&mut self, stream: u32, messages: &[Bytes]) -> io::Result<()> {
         self.send(HEADERS, END_HEADERS, stream, b"\x88").await?;
         for message in messages {
             self.send(DATA, 0, stream, message).await?;

@@ -73,7 +73,7 @@ fn txn(succeeded: bool, revision: i64, responses: Vec<ResponseOp>) -> TxnRespons
     }
 }
 
-/// Answers the creation of a watch, followed by `then`. Other requests on the stream get no answer.
+/// Responds to the creation of a watch, followed by `then`. Other requests on the stream get no response.
 fn confirm_watch(call: &Call, then: impl IntoIterator<Item = WatchResponse>) -> Reply {
     let Some(create) = call.watch() else {
         return Reply::Silence;
@@ -119,7 +119,7 @@ fn key_created(owner: i64) -> TxnResponse {
     txn(true, 7, vec![put_result(), range_result(Some(owner))])
 }
 
-/// Grants a lease with a long TTL. `script` answers transactions by their number from 0, and watches with `usize::MAX`.
+/// Grants a lease with a long TTL. `script` responds to transactions by their number from 0, and watches with `usize::MAX`.
 async fn member(script: impl Fn(usize, &Call) -> Reply + Send + Sync + 'static) -> Member {
     let txns = AtomicUsize::new(0);
     Member::start(move |call| match call.method.as_str() {
@@ -442,7 +442,7 @@ async fn try_lock_and_lock_within_fail_while_the_lock_is_held() {
     })
     .await;
     let lock = member.client().lock("locks/x");
-    assert!(lock.try_lock().await.expect("an answer").is_none());
+    assert!(lock.try_lock().await.expect("a response").is_none());
     let error = lock.lock_within(Duration::from_millis(200)).await;
     let error = error.expect_err("another client holds the lock");
     assert_eq!(

@@ -1,5 +1,5 @@
-//! A cluster member that answers each message, also those on streams, through a function of the test. Tests of
-//! sessions, locks and elections use it, because their answers depend on the request.
+//! A cluster member that responds to each message, also those on streams, through a function of the test. Tests of
+//! sessions, locks and elections use it, because their responses depend on the request.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -48,11 +48,11 @@ impl Call {
 /// What to do with a message.
 #[derive(Clone, Debug)]
 pub enum Reply {
-    /// Answer with this message.
+    /// Respond with this message.
     Say(Bytes),
-    /// Answer with this message after a delay. The stream answers nothing else in the meantime.
+    /// Respond with this message after a delay. The stream responds to nothing else in the meantime.
     Late(Duration, Bytes),
-    /// Do not answer.
+    /// Do not respond.
     Silence,
     /// End the call with this code and message.
     Fail(i32, &'static str),
@@ -86,7 +86,7 @@ struct Shared {
 }
 
 impl Member {
-    /// Starts a member that answers through `script`.
+    /// Starts a member that responds through `script`.
     pub async fn start(script: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> Member {
         // The test and the client take turns, so the script decides the order of events.
         keystead_client::background::use_runtime_of_this_thread();
@@ -141,8 +141,8 @@ impl Member {
 pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) -> T {
     let begin = Instant::now();
     loop {
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(response) = ask().await {
+            return response;
         }
         assert!(begin.elapsed() < TIMEOUT, "waited for {what} in vain");
         tokio::time::sleep(Duration::from_millis(5)).await;

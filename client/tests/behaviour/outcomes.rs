@@ -7,15 +7,15 @@ use keystead_client::{Client, Code, Error, Kind, Outcome};
 use crate::fake::{Act, CANCEL, ENHANCE_YOUR_CALM, Fake, INTERNAL_ERROR, REFUSED_STREAM};
 use crate::time_limit::with_enough_time;
 
-/// Writes a key. The server treats the first attempt as `act` says and answers later ones normally.
+/// Writes a key. The server treats the first attempt as `act` says and responds to later ones normally.
 async fn put_meets(act: Act) -> (Result<i64, Error>, Fake) {
     let fake = Fake::start([act]).await;
     let client = Client::lazy(fake.options()).expect("the URL is valid");
-    let answer = client
+    let response = client
         .with_deadline(Duration::from_secs(5))
         .put("k", "v")
         .await;
-    (answer.map(|put| put.header.revision), fake)
+    (response.map(|put| put.header.revision), fake)
 }
 
 #[tokio::test]
@@ -31,8 +31,8 @@ async fn a_write_that_certainly_did_not_run_is_repeated() {
         Act::Refuse(8, "etcdserver: too many requests"),
         Act::Refuse(2, "raft proposal dropped"),
     ] {
-        let (answer, fake) = put_meets(act.clone()).await;
-        assert_eq!(answer, Ok(7), "{act:?}");
+        let (response, fake) = put_meets(act.clone()).await;
+        assert_eq!(response, Ok(7), "{act:?}");
         assert_eq!((fake.requests(), fake.ran().len()), (2, 1), "{act:?}");
     }
 }
@@ -93,8 +93,8 @@ async fn a_write_that_may_have_run_is_reported_and_never_repeated() {
         ),
         (Act::Fail(13, "a panic"), Kind::Internal, Code::Internal),
     ] {
-        let (answer, fake) = put_meets(act.clone()).await;
-        let error = answer.expect_err("it fails");
+        let (response, fake) = put_meets(act.clone()).await;
+        let error = response.expect_err("it fails");
         assert_eq!(
             (error.kind, error.code, error.outcome, error.retryable),
             (kind, code, Outcome::Unknown, false),
@@ -155,8 +155,8 @@ async fn a_permanent_refusal_is_returned_with_the_text_of_the_server() {
         (15, "etcdserver: corrupt cluster", Kind::Corrupt),
         (16, "etcdserver: invalid auth token", Kind::Unauthenticated),
     ] {
-        let (answer, fake) = put_meets(Act::Refuse(code, text)).await;
-        let error = answer.expect_err("it is refused");
+        let (response, fake) = put_meets(Act::Refuse(code, text)).await;
+        let error = response.expect_err("it is refused");
         assert_eq!(
             (
                 error.kind,
@@ -195,8 +195,8 @@ async fn a_promotion_that_a_follower_may_have_repeated_has_an_unknown_outcome() 
 #[tokio::test]
 async fn a_full_store_may_have_applied_the_write() {
     let text = "etcdserver: mvcc: database space exceeded";
-    let (answer, fake) = put_meets(Act::Refuse(8, text)).await;
-    let error = answer.expect_err("the store is full");
+    let (response, fake) = put_meets(Act::Refuse(8, text)).await;
+    let error = response.expect_err("the store is full");
     assert_eq!(
         (error.kind, error.outcome),
         (Kind::NoSpace, Outcome::Unknown)
@@ -220,8 +220,8 @@ async fn a_read_is_repeated_after_every_transient_failure() {
     ] {
         let fake = Fake::start([act.clone()]).await;
         let client = Client::lazy(fake.options()).expect("the URL is valid");
-        let answer = client.get("k").await;
-        assert_eq!(answer, Ok(None), "{act:?}");
+        let response = client.get("k").await;
+        assert_eq!(response, Ok(None), "{act:?}");
         assert_eq!(fake.requests(), 2, "{act:?}");
     }
 }
@@ -234,7 +234,7 @@ async fn a_write_that_times_out_after_it_was_sent_has_an_unknown_outcome() {
     let error = client
         .put("k", "v")
         .await
-        .expect_err("the server does not answer");
+        .expect_err("the server does not respond");
     assert_eq!(
         (error.kind, error.outcome, error.retryable),
         (Kind::DeadlineExceeded, Outcome::Unknown, false)
@@ -242,7 +242,7 @@ async fn a_write_that_times_out_after_it_was_sent_has_an_unknown_outcome() {
     let error = client
         .get("k")
         .await
-        .expect_err("the server does not answer");
+        .expect_err("the server does not respond");
     assert_eq!(
         (error.kind, error.outcome, error.retryable),
         (Kind::DeadlineExceeded, Outcome::NotApplied, true)

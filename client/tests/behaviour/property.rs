@@ -34,7 +34,7 @@ fn random_act(random: &mut fastrand::Rng) -> Act {
         11 => Act::Refuse(7, "etcdserver: permission denied"),
         12 => Act::Fail(14, "etcdserver: leader changed"),
         13 => Act::Fail(14, "etcdserver: request timed out"),
-        _ => Act::Answer,
+        _ => Act::Response,
     }
 }
 
@@ -78,8 +78,8 @@ async fn no_write_runs_twice_and_every_outcome_is_correct() {
             with_enough_time(DEADLINE, async move |deadline| {
                 let (endings, ran) = run(seed, deadline).await;
                 check(seed, &endings, &ran);
-                let answered = endings.into_iter().find_map(Result::ok);
-                answered.ok_or(format!("seed {seed}: no write was answered"))
+                let responded = endings.into_iter().find_map(Result::ok);
+                responded.ok_or(format!("seed {seed}: no write was answered"))
             })
         });
         futures::future::join_all(batch).await;

@@ -1,4 +1,4 @@
-//! Sessions whose renewals are answered late, wrongly or not at all.
+//! Sessions whose renewals get a response late, wrongly or not at all.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ const CLUSTER: ResponseHeader = ResponseHeader {
     raft_term: 4,
 };
 
-/// Grants and revokes leases. `keepalive` answers renewals.
+/// Grants and revokes leases. `keepalive` responds to renewals.
 async fn member(keepalive: impl Fn(&Call) -> Reply + Send + Sync + 'static) -> Member {
     let next = AtomicI64::new(100);
     Member::start(move |call| match call.method.as_str() {
@@ -87,7 +87,7 @@ async fn a_session_renews_its_lease_every_third_of_the_ttl() {
     assert!(session.remaining() <= Duration::from_millis(8_100));
 }
 
-/// Answers the first `late` grants after their TTL of a second has passed. Later leases last for a minute.
+/// Responds to the first `late` grants after their TTL of a second has passed. Later leases last for a minute.
 async fn member_with_late_grants(late: i64) -> Member {
     let grants = AtomicI64::new(0);
     Member::start(move |call| {
@@ -129,7 +129,7 @@ async fn a_session_fails_to_start_when_every_grant_is_late() {
 }
 
 #[tokio::test]
-async fn a_session_without_answers_becomes_suspect_and_then_lost() {
+async fn a_session_without_responses_becomes_suspect_and_then_lost() {
     let member = member(|_| Reply::Silence).await;
     let session = member.client().session(secs(2)).await.expect("granted");
     assert_eq!(session.state(), SessionState::Active);
@@ -280,7 +280,7 @@ async fn five_hundred_sessions_share_a_stream() {
                 return Err("a session was lost".to_owned());
             }
         }
-        // A renewal that is answered late is repeated on a new stream.
+        // A renewal that gets a response late is repeated on a new stream.
         let calls = member.calls("LeaseKeepAlive");
         if calls.len() > sessions.len() {
             return Err("a renewal was repeated".to_owned());

@@ -85,14 +85,14 @@ fn client(fake: &Fake) -> (Client, EventLog) {
 #[tokio::test]
 async fn every_attempt_and_every_call_is_reported_with_its_outcome() {
     let fake = Fake::start([
-        Act::Answer,
+        Act::Response,
         Act::Refuse(2, "etcdserver: too many requests"),
-        Act::Answer,
+        Act::Response,
         Act::Refuse(7, "etcdserver: permission denied"),
     ])
     .await;
     let (client, log) = client(&fake);
-    client.put("k", "v").await.expect("it is answered");
+    client.put("k", "v").await.expect("it gets a response");
     assert_eq!(
         log.take(),
         [
@@ -164,8 +164,8 @@ async fn many_failed_calls_on_one_connection_eject_the_endpoint_once() {
     let fake = Fake::start(script).await;
     let (client, log) = client(&fake);
     let calls = (0..100).map(|call| client.put(format!("{call}"), "v"));
-    for answer in join_all(calls).await {
-        let error = answer.expect_err("the connection broke");
+    for response in join_all(calls).await {
+        let error = response.expect_err("the connection broke");
         assert_eq!(error.outcome, Outcome::Unknown, "{error}");
     }
     client.put("k", "v").await.expect("it connects again");

@@ -51,7 +51,7 @@ fn a_connection_that_closed_between_calls_fails_no_call() {
     let address = fake.address();
     let thread = WaitingThread::new(fake.options());
     for _ in 0..20 {
-        thread.put("k").expect("it is answered");
+        thread.put("k").expect("it gets a response");
         // This closes the connections before it returns.
         drop((fake, servers));
         servers = running();
@@ -66,14 +66,14 @@ fn a_connection_that_closed_between_calls_fails_no_call() {
 fn pings_and_shutdowns_of_the_server_fail_no_call() {
     let servers = running();
     let fake = servers.block_on(Fake::start([
-        Act::AnswerPonged,
+        Act::ResponsePonged,
         Act::GoAwayAfter,
-        Act::Answer,
+        Act::Response,
         Act::GoAwayBefore,
     ]));
     let thread = WaitingThread::new(fake.options());
     for _ in 0..5 {
-        thread.put("k").expect("every call is answered");
+        thread.put("k").expect("every call gets a response");
     }
     assert_eq!((fake.ran().len(), fake.connections()), (5, 3));
 }
@@ -99,7 +99,7 @@ fn a_silent_server_is_left_for_another_endpoint() {
     let servers = running();
     let (hole, other) = servers.block_on(async {
         (
-            Fake::start([Act::Answer, Act::BlackHole]).await,
+            Fake::start([Act::Response, Act::BlackHole]).await,
             Fake::start([]).await,
         )
     });
@@ -109,7 +109,7 @@ fn a_silent_server_is_left_for_another_endpoint() {
             keepalive_timeout: Duration::from_secs(3),
             ..ConnectOptions::new([hole.url(), other.url()])
         });
-        thread.put("k").expect("it is answered");
+        thread.put("k").expect("it gets a response");
         if hole.requests() == 1 {
             let error = thread.put("k").expect_err("the server hangs");
             assert_eq!(
@@ -117,7 +117,7 @@ fn a_silent_server_is_left_for_another_endpoint() {
                 (Kind::Unavailable, Outcome::Unknown)
             );
             let before = other.ran().len();
-            thread.put("k").expect("the other endpoint answers");
+            thread.put("k").expect("the other endpoint responds");
             assert_eq!(other.ran().len(), before + 1);
         }
     }
@@ -135,7 +135,7 @@ fn a_call_that_passes_its_deadline_leaves_the_connection_for_the_next() {
         (error.kind, error.outcome),
         (Kind::DeadlineExceeded, Outcome::Unknown)
     );
-    thread.put("k").expect("it is answered");
+    thread.put("k").expect("it gets a response");
     assert_eq!(fake.connections(), 1);
 }
 
@@ -157,12 +157,12 @@ fn a_call_that_is_given_up_while_it_connects_does_not_disturb_the_next() {
     });
     // Longer than the time limit for connecting.
     std::thread::sleep(Duration::from_millis(200));
-    thread.put("k").expect("it is answered");
+    thread.put("k").expect("it gets a response");
     assert_eq!(fake.ran().len(), 1);
 }
 
 #[test]
-fn large_requests_and_answers_pass() {
+fn large_requests_and_responses_pass() {
     let servers = running();
     let server = servers.block_on(WatchServer::start());
     let key = Bytes::from(vec![b'k'; 6 << 20]);
@@ -180,7 +180,7 @@ fn large_requests_and_answers_pass() {
     };
     let client = thread.client.with_deadline(LIMIT);
     let got = thread.runtime.block_on(client.range(range));
-    assert!(got.expect("it is answered").kvs[0].value == value);
+    assert!(got.expect("it gets a response").kvs[0].value == value);
 }
 
 /// Sends every event of a connection.
@@ -203,7 +203,7 @@ fn the_connection_closes_with_its_runtime() {
     });
     runtime
         .block_on(client.put("k", "v"))
-        .expect("it is answered");
+        .expect("it gets a response");
     assert_eq!(events.try_iter().collect::<Vec<_>>(), [ConnectionEvent::Up]);
     drop(runtime);
     let after = events.try_iter().collect::<Vec<_>>();

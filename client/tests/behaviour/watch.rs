@@ -1,4 +1,4 @@
-//! Watches on streams that break, hang, fall silent or give wrong answers.
+//! Watches on streams that break, hang, fall silent or give wrong responses.
 
 use std::time::Duration;
 
@@ -331,7 +331,7 @@ async fn an_unanswered_creation_is_repeated_on_another_stream() {
         opened(&mut server).await
     };
     let (watcher, (stream, request)) = tokio::join!(client.watch(all()), play);
-    let watcher = watcher.expect("the second stream answers");
+    let watcher = watcher.expect("the second stream responds");
     stream.puts(request.watch_id, &[("a", 11)]);
     expect_notices(&watcher, ["11: +a"]).await;
 }
@@ -810,7 +810,7 @@ async fn a_stream_that_is_silent_because_nothing_changes_is_kept_and_current() {
 }
 
 #[tokio::test]
-async fn a_progress_answer_of_an_old_etcd_does_not_skip_events_that_are_still_to_come() {
+async fn a_progress_response_of_an_old_etcd_does_not_skip_events_that_are_still_to_come() {
     let mut server = WatchServer::start().await;
     server.set(|store| store.version = "3.5.7");
     let client = client_of([server.url()]);
@@ -818,7 +818,7 @@ async fn a_progress_answer_of_an_old_etcd_does_not_skip_events_that_are_still_to
     stream.progress_request().await;
     server.set(|store| store.revision = 12);
     stream.progress();
-    // The next request shows that the client has read the answer.
+    // The next request shows that the client has read the response.
     stream.progress_request().await;
     stream.disconnect();
     let (stream, request) = opened(&mut server).await;
@@ -828,7 +828,7 @@ async fn a_progress_answer_of_an_old_etcd_does_not_skip_events_that_are_still_to
 }
 
 #[tokio::test]
-async fn a_progress_answer_applies_only_to_watches_older_than_its_request() {
+async fn a_progress_response_applies_only_to_watches_older_than_its_request() {
     let mut server = WatchServer::start().await;
     let client = client_of([server.url()]);
     let watch = Watch {

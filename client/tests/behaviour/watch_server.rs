@@ -34,9 +34,9 @@ pub struct Store {
     pub kvs: Vec<KeyValue>,
     /// The number of reads so far.
     pub reads: usize,
-    /// The version in the answer to Status; without one, Status is an unknown method.
+    /// The version in the response to Status; without one, Status is an unknown method.
     pub version: &'static str,
-    /// The delay before a read is answered.
+    /// The delay before a read gets a response.
     pub delay: Duration,
     /// Reads fail, as they do without a leader.
     pub leaderless: bool,
@@ -259,7 +259,7 @@ impl Stream {
         });
     }
 
-    /// Answers a progress request.
+    /// Responds to a progress request.
     pub fn progress(&self) {
         self.send(WatchResponse {
             watch_id: -1,

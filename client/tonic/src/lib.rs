@@ -200,14 +200,14 @@ impl Shared {
         let running = keepalive.map(Keepalive::begin_call);
         let (body_slot, reclaimable) = BodySlot::new(body);
         let mut call = pin!(channel.oneshot(Request::from_parts(head, reclaimable)));
-        let answer = tokio::select! {
-            answer = &mut call => answer,
+        let response = tokio::select! {
+            response = &mut call => response,
             () = failed.notified() => match body_slot.take() {
                 None => call.await,
                 unsent => return fail(Status::unavailable(format!("the connection to {address:?} failed")), unsent),
             },
         };
-        let error = match answer {
+        let error = match response {
             Ok(response) => return Ok(response.map(|body| attach(body, running))),
             Err(error) => error,
         };

@@ -16,7 +16,7 @@ use crate::plan::{
 
 /// How long a joining member waits for the member list of the running members, as in etcd.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a member of a new cluster waits for other members to answer, as in etcd. Usually none
+/// How long a member of a new cluster waits for other members to respond, as in etcd. Usually none
 /// runs yet, which shows at once unless an address is unreachable.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -156,7 +156,7 @@ fn cannot_join(why: NoRoster) -> BootstrapError {
             for error in errors {
                 tracing::warn!(error, "failed to get cluster response");
             }
-            BootstrapError::NoAnswer
+            BootstrapError::NoResponse
         }
     }
 }

@@ -15,12 +15,12 @@ use crate::{ids, peer_urls};
 /// Why the cluster of a new member could not be determined.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BootstrapError {
-    /// The member must join a running cluster, but no member of that cluster answered.
+    /// The member must join a running cluster, but no member of that cluster responded.
     #[error(
         "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs: is a \
          cluster member running at one of the addresses in --initial-cluster?"
     )]
-    NoAnswer,
+    NoResponse,
     /// The other members are etcd's. The text is the peer URL of one.
     #[error(
         "the member at {0} is etcd, and Keystead and etcd cannot be members of one cluster. To migrate the cluster, \
@@ -294,7 +294,7 @@ pub(crate) fn fit_into(
 
 /// Determines the ids of a member that was added to a running cluster, by its peer URLs.
 ///
-/// `ask` gets the peer URLs of the other members and returns the member list of one that answers.
+/// `ask` gets the peer URLs of the other members and returns the member list of one that responds.
 /// It should prefer a list for which the given function returns true: a member that lags behind may
 /// still list the removed member that this one replaces.
 ///
@@ -496,12 +496,12 @@ mod tests {
             initial_cluster: Some(format!("default={ours},m1={theirs}")),
             ..Config::default()
         };
-        let joined = |answers: &[&Roster]| {
+        let joined = |responses: &[&Roster]| {
             join(&config, &uninterrupted(), |others, agrees| {
                 assert_eq!(others, [theirs]);
-                let matching = answers.iter().find(|roster| agrees(roster));
-                let answer = matching.or(answers.first()).copied().cloned();
-                answer.ok_or(BootstrapError::NoAnswer)
+                let matching = responses.iter().find(|roster| agrees(roster));
+                let response = matching.or(responses.first()).copied().cloned();
+                response.ok_or(BootstrapError::NoResponse)
             })
         };
         let both = roster(&[(7, theirs, "http://one:2379"), (9, ours, "")]);
@@ -509,21 +509,21 @@ mod tests {
         let elsewhere = roster(&[(7, theirs, ""), (9, "http://other:1", "")]);
         let predecessor = roster(&[(7, theirs, ""), (8, ours, "http://localhost:2379")]);
         for behind in [None, Some(&not_added), Some(&elsewhere), Some(&predecessor)] {
-            let answers = Vec::from_iter(behind.into_iter().chain([&both]));
-            let bootstrap = joined(&answers).expect("joined");
+            let responses = Vec::from_iter(behind.into_iter().chain([&both]));
+            let bootstrap = joined(&responses).expect("joined");
             assert_eq!(
                 (bootstrap.identity.cluster_id, bootstrap.identity.member_id),
                 (0xc1, 9)
             );
             assert_eq!(bootstrap.initial_members, []);
         }
-        for (answers, error) in [
+        for (responses, error) in [
             (&[][..], "could not retrieve cluster information"),
             (&[&not_added], "member count is unequal"),
             (&[&elsewhere], "unmatched member while checking PeerURLs"),
             (&[&predecessor], "member 8 has already been bootstrapped"),
         ] {
-            let refused = joined(answers).expect_err("refused").to_string();
+            let refused = joined(responses).expect_err("refused").to_string();
             assert!(refused.contains(error), "{refused}");
         }
     }

@@ -78,7 +78,7 @@ fn preallocate(file: &File, more_bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Whether a file system does not know a command of `fcntl`. Each answers in its own way.
+/// Whether a file system does not know a command of `fcntl`. Each responds in its own way.
 fn is_unsupported(error: Errno) -> bool {
     [Errno::NOTSUP, Errno::OPNOTSUPP, Errno::NOTTY, Errno::INVAL].contains(&error)
 }

@@ -68,7 +68,7 @@ pub fn trim_heaps() {
     }
 }
 
-/// `malloc_trim` leaves the end of each heap, where an answer lies that has outlived its thread. A new thread takes over a
+/// `malloc_trim` leaves the end of each heap, where a response lies that has outlived its thread. A new thread takes over a
 /// heap that has none, so `count` threads that live at the same time reach as many heaps.
 fn trim_heaps_of_ended_threads(count: usize) {
     let trim = move || {

@@ -9,7 +9,7 @@ use std::thread;
 use keystead_platform::{reuse_freed_memory, trim_heaps};
 
 const THREADS: usize = 6;
-const ANSWER_KIB: usize = 6 << 10;
+const RESPONSE_KIB: usize = 6 << 10;
 
 fn anonymous_kib() -> usize {
     let status = std::fs::read_to_string("/proc/self/status").expect("readable");
@@ -25,16 +25,16 @@ fn memory_that_outlived_its_thread_returns_to_the_system() {
     // Threads that live at the same time have a heap each.
     let all_have_read = Barrier::new(THREADS);
     let read = || {
-        let answer = black_box(vec![7_u8; ANSWER_KIB << 10]);
+        let response = black_box(vec![7_u8; RESPONSE_KIB << 10]);
         all_have_read.wait();
-        answer
+        response
     };
-    let answers = thread::scope(|scope| {
+    let responses = thread::scope(|scope| {
         let readers = [(); THREADS].map(|()| scope.spawn(read));
         readers.map(|reader| reader.join().expect("no panic"))
     });
-    drop(answers);
+    drop(responses);
     trim_heaps();
     let kept = anonymous_kib().saturating_sub(before);
-    assert!(kept < ANSWER_KIB, "{kept} KiB were kept");
+    assert!(kept < RESPONSE_KIB, "{kept} KiB were kept");
 }

@@ -21,7 +21,7 @@ impl Observer for NoObserver {
 
     fn removed(&self) {}
 
-    fn answer_request(&self, _: Bytes) -> ResponseFuture {
+    fn respond_to_request(&self, _: Bytes) -> ResponseFuture {
         Box::pin(std::future::ready(None))
     }
 
@@ -93,7 +93,7 @@ fn propose(consensus: &Consensus, record: Record) {
     let (counter, replies) = channel();
     let sink: Arc<dyn ReplySink> = Arc::new(Counter(counter));
     consensus.propose(&sink, vec![(0, record)]);
-    replies.recv().expect("it is answered");
+    replies.recv().expect("it gets a response");
 }
 
 fn put(key: &str, value: &str) -> Record {
@@ -136,10 +136,10 @@ fn main() {
             consensus.counters().log.fsyncs,
             consensus.status().last_log_index,
         );
-        let (mut proposed, mut answered, total) =
+        let (mut proposed, mut responded, total) =
             (0u64, 0, if outstanding == 1 { 5000 } else { 200_000 });
         let mut room = outstanding;
-        while answered < total {
+        while responded < total {
             let batch = (0..room).map(|n| {
                 (
                     n as u64,
@@ -148,9 +148,9 @@ fn main() {
             });
             consensus.propose(&sink, batch.collect());
             proposed += room as u64;
-            room = replies.recv().expect("an answer");
+            room = replies.recv().expect("a response");
             room += replies.try_iter().sum::<usize>();
-            answered += room;
+            responded += room;
         }
         let (took, used) = (before.0.elapsed(), cpu() - before.1);
         let (syncs, entries) = (
@@ -158,9 +158,9 @@ fn main() {
             consensus.status().last_log_index - before.3,
         );
         println!(
-            "{outstanding} outstanding: {:.0}/s, {:.2} us CPU a record, {syncs} syncs, {entries} entries for {answered}",
-            answered as f64 / took.as_secs_f64(),
-            used.as_secs_f64() * 1e6 / answered as f64,
+            "{outstanding} outstanding: {:.0}/s, {:.2} us CPU a record, {syncs} syncs, {entries} entries for {responded}",
+            responded as f64 / took.as_secs_f64(),
+            used.as_secs_f64() * 1e6 / responded as f64,
         );
     }
     tokio::runtime::Builder::new_current_thread()

@@ -10,7 +10,7 @@ use keystead_storage::wal::EntryId;
 
 /// Receives the results of proposals.
 pub trait ReplySink: Send + Sync {
-    /// Delivers results, each with the token of its proposal. Every proposal is answered exactly once. All results of one
+    /// Delivers results, each with the token of its proposal. Every proposal gets a response exactly once. All results of one
     /// log entry for this sink come in one call.
     ///
     /// Called on the core thread. If a proposal is refused immediately, it is called inside `propose` on the caller's
@@ -26,7 +26,7 @@ pub trait Observer: Send + Sync {
     /// The stored state was opened. Called on the starting thread, before any entry is applied or any member connects.
     fn opened(&self, _reader: &Reader) {}
 
-    /// A log entry was applied. Readers can already see it. The proposers are answered after this returns.
+    /// A log entry was applied. Readers can already see it. The proposers get a response after this returns.
     fn applied(&self, entry: EntryId, applied: &Applied);
 
     /// The state was replaced by another member's snapshot. The entries between the old and the new state are not reported
@@ -36,8 +36,8 @@ pub trait Observer: Send + Sync {
     /// Another member reports that this member was removed from the cluster. May be called on any thread and more than once.
     fn removed(&self);
 
-    /// Answers a request that another member sent to the leader; `None` if this member cannot answer it.
-    fn answer_request(&self, request: Bytes) -> ResponseFuture;
+    /// Responds to a request that another member sent to the leader; `None` if this member cannot respond to it.
+    fn respond_to_request(&self, request: Bytes) -> ResponseFuture;
 
     /// This member's leadership or the term changed. `leading` is true once this member leads in `term` and has applied
     /// everything from earlier terms.

@@ -56,7 +56,7 @@ mod tests;
 mod types;
 
 pub use callbacks::{Observer, ReplySink, ResponseFuture};
-pub use checks::peer_hashes::{HashAnswer, HashError, PeerHash};
+pub use checks::peer_hashes::{HashError, MemberHash, PeerHash};
 pub use config::{Config, PeerTls};
 pub use consensus::Consensus;
 pub use consensus::tail::{AppliedEntry, Tail, TailError};

@@ -236,7 +236,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
             // The permits are dropped last, so that openraft learns of this entry before the next one is proposed.
             drop(permits);
         };
-        if failpoint!(AnswerEarly) {
+        if failpoint!(AcknowledgeEarly) {
             self.log.wal.append(stored, Box::new(drop))?;
             done(Ok(()));
             return Ok(());

@@ -31,9 +31,9 @@ pub(crate) use stall::Stall;
 
 /// The smallest budget. Its pool for responses can hold the largest request of the default size.
 pub const MIN_BYTES: usize = 16 << 20;
-/// An answer up to this size never waits.
-pub(crate) const SMALL_ANSWER_BYTES: usize = 32 << 10;
-/// How often a gRPC answer is in memory while it is built: as rows and as a message.
+/// A response up to this size never waits.
+pub(crate) const SMALL_RESPONSE_BYTES: usize = 32 << 10;
+/// How often a gRPC response is in memory while it is built: as rows and as a message.
 pub(crate) const GRPC_COPIES: usize = 2;
 
 /// What a member needs beside the budget and the index: its code, recent and unflushed rows, and the log's buffers.
@@ -48,12 +48,12 @@ const GRPC_MAX_BYTES: usize = i32::MAX as usize - (1 << 20);
 /// The budget of a member. Its clones share the memory.
 #[derive(Clone, Debug)]
 pub struct Budget {
-    /// Large requests, from their first byte until they are answered.
+    /// Large requests, from their first byte until they get a response.
     pub(crate) requests: Pool,
     /// Calls that wait, with what has arrived of their requests. Nothing waits for this part.
     pub(crate) waiting: Pool,
-    /// Answers, from before they are read until the socket has taken them.
-    pub(crate) answers: Pool,
+    /// Responds, from before they are read until the socket has taken them.
+    pub(crate) responses: Pool,
     /// Events of watchers, likewise.
     pub(crate) events: Pool,
     max_message_bytes: usize,
@@ -71,7 +71,7 @@ impl Budget {
         Self {
             requests: Pool::new(bytes / 8),
             waiting: Pool::new(bytes / 8),
-            answers: Pool::new(bytes / 2),
+            responses: Pool::new(bytes / 2),
             events: Pool::new(bytes / 4),
             max_message_bytes,
         }
@@ -82,7 +82,7 @@ impl Budget {
         [
             ("requests", &self.requests),
             ("waiting", &self.waiting),
-            ("answers", &self.answers),
+            ("answers", &self.responses),
             ("events", &self.events),
         ]
     }
@@ -92,9 +92,9 @@ impl Budget {
         (self.waiting.limit_bytes() / WAITING_CALLS).clamp(4 << 10, 32 << 10)
     }
 
-    /// The largest answer, if it is in memory `copies` times while it is built.
-    pub(crate) fn largest_answer_bytes(&self, copies: usize) -> usize {
-        let bytes = (self.answers.limit_bytes() / copies).max(self.max_message_bytes);
+    /// The largest response, if it is in memory `copies` times while it is built.
+    pub(crate) fn largest_response_bytes(&self, copies: usize) -> usize {
+        let bytes = (self.responses.limit_bytes() / copies).max(self.max_message_bytes);
         bytes.min(GRPC_MAX_BYTES)
     }
 

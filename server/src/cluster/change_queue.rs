@@ -19,7 +19,7 @@ pub(crate) struct ChangeQueue(mpsc::Sender<QueuedChange>);
 /// A change that another member has forwarded.
 pub(crate) struct QueuedChange {
     pub(crate) change: MemberChange,
-    pub(crate) answer: oneshot::Sender<Changed>,
+    pub(crate) response: oneshot::Sender<Changed>,
 }
 
 /// Creates the queue.
@@ -34,12 +34,12 @@ impl ChangeQueue {
     /// # Errors
     /// The reason for the refusal, or an error after which the change may have been made.
     pub(crate) async fn submit(&self, change: MemberChange) -> Changed {
-        let (answer, answered) = oneshot::channel();
-        let queued = QueuedChange { change, answer };
+        let (response, responded) = oneshot::channel();
+        let queued = QueuedChange { change, response };
         self.0
             .try_send(queued)
             .map_err(|_| Refusal::TooManyRequests)?;
-        answered
+        responded
             .await
             .unwrap_or_else(|_| Err(Refusal::Stopped.into()))
     }

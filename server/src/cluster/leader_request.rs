@@ -20,23 +20,23 @@ use super::change_queue::{ChangeQueue, Changed};
 use crate::error::{Code, GrpcStatus};
 use crate::lease::{Lessor, Remaining, Renewal};
 
-/// Answers a request of another member. Returns None if this member does not lead or does not know
+/// Responds to a request of another member. Returns None if this member does not lead or does not know
 /// the request.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     lessor: Arc<Lessor>,
     changes: ChangeQueue,
     request: Bytes,
 ) -> Option<Bytes> {
     let what = LeaderRequest::decode(request.clone()).ok()?.what?;
     let leader_request::What::Change(change) = what else {
-        return answer_about_leases(lessor, request).await;
+        return respond_about_leases(lessor, request).await;
     };
     let what = Some(encode_result(changes.submit(read_change(change)?).await));
     Some(LeaderAnswer { what }.encode_to_vec().into())
 }
 
 /// Handles a lease request. Returns None if this member is not the leader or the request is not about leases.
-pub async fn answer_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
+pub async fn respond_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
     let what = match LeaderRequest::decode(request).ok()?.what? {
         leader_request::What::Renew(id) => match lessor.renew(id).await {
             Renewal::Alive { ttl_secs } => leader_answer::What::Renewed(ttl_secs),
@@ -122,7 +122,7 @@ pub(crate) async fn change(
 /// Asks the leader to renew a lease for its whole TTL.
 ///
 /// # Errors
-/// [`Refusal::NoLeader`] when no leader answered. The lease may have been renewed.
+/// [`Refusal::NoLeader`] when no leader responded. The lease may have been renewed.
 pub(crate) async fn renew(
     consensus: &Consensus,
     id: i64,
@@ -138,7 +138,7 @@ pub(crate) async fn renew(
 /// Asks the leader for the remaining time of a lease. Returns None if the lease does not exist.
 ///
 /// # Errors
-/// [`Refusal::NoLeader`] when no leader answered.
+/// [`Refusal::NoLeader`] when no leader responded.
 pub(crate) async fn remaining(
     consensus: &Consensus,
     id: i64,
@@ -160,10 +160,10 @@ async fn ask(
 ) -> Result<leader_answer::What, Refusal> {
     let what = Some(what);
     let request = LeaderRequest { what }.encode_to_vec();
-    let answer = consensus.ask_leader(request.into(), timeout).await?;
-    let answer = LeaderAnswer::decode(answer).ok();
-    answer
-        .and_then(|answer| answer.what)
+    let response = consensus.ask_leader(request.into(), timeout).await?;
+    let response = LeaderAnswer::decode(response).ok();
+    response
+        .and_then(|response| response.what)
         .ok_or(Refusal::NoLeader)
 }
 

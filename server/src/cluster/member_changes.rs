@@ -18,10 +18,10 @@ pub(crate) async fn apply_queued(
     member: Arc<LocalMember>,
     mut queue: mpsc::Receiver<QueuedChange>,
 ) {
-    while let Some(QueuedChange { change, answer }) = queue.recv().await {
+    while let Some(QueuedChange { change, response }) = queue.recv().await {
         let changed = member.consensus.change_members(&change).await;
         // The member that asked may have stopped waiting.
-        answer.send(changed.map_err(GrpcStatus::from)).ok();
+        response.send(changed.map_err(GrpcStatus::from)).ok();
     }
 }
 

@@ -20,23 +20,23 @@ const FIRST_PAUSE: Duration = Duration::from_millis(5);
 pub struct Renewals {
     consensus: Consensus,
     lessor: Arc<Lessor>,
-    answer_timeout: Duration,
+    response_timeout: Duration,
     limit: Duration,
 }
 
 impl Renewals {
-    /// Creates a client of the leader. `answer_timeout` limits each request to the leader, and
+    /// Creates a client of the leader. `response_timeout` limits each request to the leader, and
     /// `limit` the whole time spent on finding one.
     pub fn new(
         consensus: Consensus,
         lessor: Arc<Lessor>,
-        answer_timeout: Duration,
+        response_timeout: Duration,
         limit: Duration,
     ) -> Self {
         Self {
             consensus,
             lessor,
-            answer_timeout,
+            response_timeout,
             limit,
         }
     }
@@ -84,7 +84,8 @@ impl Renewals {
                 self.consensus.read_barrier().await?;
                 return Ok(self.lessor.remaining(id));
             }
-            let found = leader_request::remaining(&self.consensus, id, self.answer_timeout).await?;
+            let found =
+                leader_request::remaining(&self.consensus, id, self.response_timeout).await?;
             if found.is_some() || !self.knows(id) || waited >= self.limit {
                 return Ok(found);
             }
@@ -102,7 +103,7 @@ impl Renewals {
     /// Asks the leader to renew. Fails if the leader does not know the lease but this member does,
     /// so that the caller tries again.
     async fn renew_at_leader(&self, id: i64) -> Result<Renewal, Refusal> {
-        let renewal = leader_request::renew(&self.consensus, id, self.answer_timeout).await?;
+        let renewal = leader_request::renew(&self.consensus, id, self.response_timeout).await?;
         if renewal == Renewal::Gone && self.knows(id) {
             return Err(Refusal::NoLeader);
         }

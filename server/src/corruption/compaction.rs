@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use keystead_mvcc::HashKv;
-use keystead_raft::HashAnswer;
+use keystead_raft::MemberHash;
 use tokio::time::sleep;
 
 use super::{id, raise_alarm};
@@ -34,12 +34,12 @@ async fn check(member: &LocalMember, checked_up_to: &mut i64) {
         let requested = member
             .consensus
             .hashes_of_others(own.hash_revision, timeout);
-        let answers = requested.await;
-        if answers.is_empty() {
+        let responses = requested.await;
+        if responses.is_empty() {
             break;
         }
         checked += 1;
-        match compare(me, &own, &answers) {
+        match compare(me, &own, &responses) {
             Verdict::Equal => {
                 tracing::info!(
                     revision = own.hash_revision,
@@ -50,7 +50,7 @@ async fn check(member: &LocalMember, checked_up_to: &mut i64) {
             }
             Verdict::Incomplete => tracing::warn!(
                 revision = own.hash_revision,
-                ?answers,
+                ?responses,
                 "skipped revision in compaction hash check; was not able to check all peers"
             ),
             Verdict::Corrupt(culprits) => {
@@ -58,7 +58,7 @@ async fn check(member: &LocalMember, checked_up_to: &mut i64) {
                     tracing::error!(
                         member = id(culprit),
                         ?own,
-                        ?answers,
+                        ?responses,
                         "Detected compaction hash mismatch"
                     );
                     // If this fails, the next check tries again.
@@ -87,7 +87,7 @@ fn unchecked(mut hashes: Vec<HashKv>, checked_up_to: i64) -> Vec<HashKv> {
 enum Verdict {
     /// All members have the same hash.
     Equal,
-    /// All answers agree, but some members did not answer. An older compaction may be known to all
+    /// All responses agree, but some members did not respond. An older compaction may be known to all
     /// of them.
     Incomplete,
     /// The members whose hash differs from the majority's, or 0 if no hash has a majority.
@@ -95,24 +95,28 @@ enum Verdict {
 }
 
 /// Compares the hashes with etcd's rule: the hash of a quorum of all members is right.
-fn compare(me: u64, own: &HashKv, answers: &[HashAnswer]) -> Verdict {
+fn compare(me: u64, own: &HashKv, responses: &[MemberHash]) -> Verdict {
     let mut members = BTreeMap::from([(own.hash, vec![me])]);
-    for HashAnswer { member_id, answer } in answers {
-        if let Ok(peer) = answer
+    for MemberHash {
+        member_id,
+        response,
+    } in responses
+    {
+        if let Ok(peer) = response
             && peer.hash.compact_revision == own.compact_revision
         {
             members.entry(peer.hash.hash).or_default().push(*member_id);
         }
     }
     if members.len() == 1 {
-        let answered = members.values().flatten().count() - 1;
-        return if answered == answers.len() {
+        let responded = members.values().flatten().count() - 1;
+        return if responded == responses.len() {
             Verdict::Equal
         } else {
             Verdict::Incomplete
         };
     }
-    let quorum = answers.len().div_ceil(2) + 1;
+    let quorum = responses.len().div_ceil(2) + 1;
     let right = members.iter().find(|(_, ids)| ids.len() >= quorum);
     Verdict::Corrupt(match right.map(|(hash, _)| *hash) {
         Some(right) => {
@@ -139,7 +143,7 @@ mod tests {
         }
     }
 
-    fn answer(hash: u32, compact_revision: i64) -> Result<PeerHash, HashError> {
+    fn peer_hash(hash: u32, compact_revision: i64) -> Result<PeerHash, HashError> {
         Ok(PeerHash {
             hash: kv(hash, compact_revision),
             current_revision: 30,
@@ -148,10 +152,10 @@ mod tests {
 
     #[test]
     fn members_whose_hash_differs_from_the_majoritys_are_corrupt() {
-        let (equal, other) = (answer(7, COMPACTED), answer(8, COMPACTED));
-        let third = answer(9, COMPACTED);
+        let (equal, other) = (peer_hash(7, COMPACTED), peer_hash(8, COMPACTED));
+        let third = peer_hash(9, COMPACTED);
         let (later, missing) = (
-            answer(8, COMPACTED + 1),
+            peer_hash(8, COMPACTED + 1),
             Err(HashError::Unanswered("unreachable".into())),
         );
         for (given, expected) in [
@@ -162,7 +166,7 @@ mod tests {
             (vec![&equal, &other], Verdict::Corrupt(vec![3])),
             (vec![&other, &other], Verdict::Corrupt(vec![ME])),
             (vec![&other, &third], Verdict::Corrupt(vec![0])),
-            // One of three members did not answer and the other two differ, so there is no majority.
+            // One of three members did not respond and the other two differ, so there is no majority.
             (vec![&missing, &other], Verdict::Corrupt(vec![0])),
             (vec![&other], Verdict::Corrupt(vec![0])),
             (
@@ -174,15 +178,15 @@ mod tests {
                 Verdict::Corrupt(vec![0]),
             ),
         ] {
-            let answers: Vec<_> = (2..)
+            let responses: Vec<_> = (2..)
                 .zip(&given)
-                .map(|(member_id, &answer)| HashAnswer {
+                .map(|(member_id, &response)| MemberHash {
                     member_id,
-                    answer: answer.clone(),
+                    response: response.clone(),
                 })
                 .collect();
             assert_eq!(
-                compare(ME, &kv(7, COMPACTED), &answers),
+                compare(ME, &kv(7, COMPACTED), &responses),
                 expected,
                 "{given:?}"
             );

@@ -2,7 +2,7 @@
 //! own.
 
 use keystead_mvcc::HashKv;
-use keystead_raft::{HashAnswer, PeerHash};
+use keystead_raft::{MemberHash, PeerHash};
 use keystead_state::Refusal;
 use tokio::time::{MissedTickBehavior, interval_at};
 
@@ -31,10 +31,10 @@ async fn check(member: &LocalMember) -> Result<(), Refusal> {
     let consensus = &member.consensus;
     let before = consensus.hash_at(0).await?;
     let timeout = member.config.request_timeout();
-    let answers = consensus
+    let responses = consensus
         .hashes_of_others(before.hash_revision, timeout)
         .await;
-    // After this barrier, the leader has applied every revision that a correct answer can mention.
+    // After this barrier, the leader has applied every revision that a correct response can mention.
     consensus.read_barrier().await?;
     let after = consensus.hash_at(0).await?;
     let own = OwnHashes {
@@ -42,17 +42,17 @@ async fn check(member: &LocalMember) -> Result<(), Refusal> {
         before,
         after,
     };
-    if let Some((culprit, why)) = own.culprit(&answers) {
+    if let Some((culprit, why)) = own.culprit(&responses) {
         tracing::error!(
             member = id(culprit),
             ?own,
-            ?answers,
+            ?responses,
             "data corruption detected: {why}"
         );
         // If this fails, the next check tries again.
         raise_alarm(member, culprit).await.ok();
     }
-    let checked = answers.iter().filter(|it| it.answer.is_ok()).count();
+    let checked = responses.iter().filter(|it| it.response.is_ok()).count();
     tracing::info!(
         number_of_peers_checked = checked,
         "finished peer corruption check"
@@ -61,7 +61,7 @@ async fn check(member: &LocalMember) -> Result<(), Refusal> {
 }
 
 /// The leader's hashes of its own history: before it asked the other members and after it got all
-/// answers.
+/// responses.
 #[derive(Debug)]
 struct OwnHashes {
     id: u64,
@@ -73,7 +73,7 @@ impl OwnHashes {
     /// Returns a corrupt member and the reason. As in etcd, the leader's data counts as right and
     /// one member is reported at a time. Only if a majority agrees on other data is the leader
     /// itself corrupt.
-    fn culprit(&self, answers: &[HashAnswer]) -> Option<(u64, &'static str)> {
+    fn culprit(&self, responses: &[MemberHash]) -> Option<(u64, &'static str)> {
         let Self { id, before, after } = self;
         if (before.hash_revision, before.compact_revision)
             == (after.hash_revision, after.compact_revision)
@@ -81,25 +81,25 @@ impl OwnHashes {
         {
             return Some((*id, "its hash changed and its revision did not"));
         }
-        let answered = || {
-            let hash = |it: &HashAnswer| Some((it.member_id, it.answer.clone().ok()?));
-            answers.iter().filter_map(hash)
+        let responded = || {
+            let hash = |it: &MemberHash| Some((it.member_id, it.response.clone().ok()?));
+            responses.iter().filter_map(hash)
         };
-        for (peer, answer) in answered() {
-            if answer.current_revision > after.hash_revision {
+        for (peer, response) in responded() {
+            if response.current_revision > after.hash_revision {
                 let why = "revision from follower must be less than or equal to leader's";
                 return Some((peer, why));
             }
-            if answer.hash.compact_revision > after.compact_revision {
+            if response.hash.compact_revision > after.compact_revision {
                 let why = "compact revision from follower must be less than or equal to leader's";
                 return Some((peer, why));
             }
-            if !self.differs(&answer) {
+            if !self.differs(&response) {
                 continue;
             }
-            let agree = answered()
-                .filter(|(_, other)| self.differs(other) && other.hash.hash == answer.hash.hash);
-            let majority = answers.len().div_ceil(2) + 1;
+            let agree = responded()
+                .filter(|(_, other)| self.differs(other) && other.hash.hash == response.hash.hash);
+            let majority = responses.len().div_ceil(2) + 1;
             let culprit = if agree.count() >= majority { *id } else { peer };
             return Some((culprit, "same compact revision then hashes must match"));
         }
@@ -128,18 +128,18 @@ mod tests {
         }
     }
 
-    /// Answers of the members 2, 3, ..., each as (hash, compact revision, current revision).
-    fn answers(said: &[Result<(u32, i64, i64), HashError>]) -> Vec<HashAnswer> {
-        let answer = |(member_id, said): (u64, &Result<(u32, i64, i64), HashError>)| HashAnswer {
+    /// Responses of the members 2, 3, ..., each as (hash, compact revision, current revision).
+    fn hashes(said: &[Result<(u32, i64, i64), HashError>]) -> Vec<MemberHash> {
+        let response = |(member_id, said): (u64, &Result<(u32, i64, i64), HashError>)| MemberHash {
             member_id,
-            answer: said
+            response: said
                 .clone()
                 .map(|(hash, compacted, current_revision)| PeerHash {
                     hash: kv(hash, compacted, 20),
                     current_revision,
                 }),
         };
-        (2..).zip(said).map(answer).collect()
+        (2..).zip(said).map(response).collect()
     }
 
     #[test]
@@ -174,7 +174,7 @@ mod tests {
             (vec![Ok((7, 5, 26)), equal.clone()], Some(2)),
             (vec![Ok((7, 5, 25)), Ok((7, 7, 25))], Some(3)),
         ] {
-            let culprit = own.culprit(&answers(&said)).map(|(culprit, _)| culprit);
+            let culprit = own.culprit(&hashes(&said)).map(|(culprit, _)| culprit);
             assert_eq!(culprit, expected, "{said:?}");
         }
     }
@@ -186,7 +186,7 @@ mod tests {
             before: kv(7, 5, 20),
             after,
         };
-        let equal = answers(&[Ok((7, 5, 20))]);
+        let equal = hashes(&[Ok((7, 5, 20))]);
         assert_eq!(own(kv(7, 5, 20)).culprit(&equal), None);
         assert_eq!(own(kv(8, 6, 20)).culprit(&equal), None);
         assert_eq!(own(kv(8, 5, 21)).culprit(&equal), None);

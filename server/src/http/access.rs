@@ -10,19 +10,19 @@ use http::header::{
 use http::request::Parts;
 use http::{HeaderValue, Method, StatusCode};
 
-use super::{Answer, gateway, text};
+use super::{HttpResponse, gateway, text};
 use crate::config::Config;
 use crate::member::local_member::LocalMember;
 use crate::net::{HttpRequest, rejection};
 
-/// etcd's answer to users of certificates.
+/// etcd's response to users of certificates.
 const NAME_IS_IGNORED: &str = "CommonName of client sending a request against gateway will be ignored and not used as expected";
 const FOREIGN_PAGE: &str = "--cors does not allow web pages from this origin to call the member";
 /// Allows every host or origin.
 const ANY: &str = "*";
 
-/// Returns the answer to a request that is not allowed, or None if it is allowed.
-pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answer> {
+/// Returns the response to a request that is not allowed, or None if it is allowed.
+pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<HttpResponse> {
     let client = &request.client;
     if may_be_call(&request.head) && is_foreign_page(&member.config.cors, &request.head) {
         rejection::request(client.address, &FOREIGN_PAGE);
@@ -48,8 +48,8 @@ pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Answ
     })
 }
 
-/// Returns the answer to a request for a host that is not allowed, or None if the host is allowed.
-fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<Answer> {
+/// Returns the response to a request for a host that is not allowed, or None if the host is allowed.
+fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<HttpResponse> {
     let host = requested_host(head);
     if allows(&config.host_whitelist, host) {
         return None;
@@ -94,7 +94,7 @@ fn is_same_origin(one: &str, other: &str) -> bool {
     normal(one) == normal(other)
 }
 
-/// Returns the origin whose pages may read the answer.
+/// Returns the origin whose pages may read the response.
 pub(super) fn allowed_origin(cors: &[String], head: &Parts) -> Option<HeaderValue> {
     if allows(cors, ANY) {
         return Some(HeaderValue::from_static(ANY));
@@ -105,10 +105,10 @@ pub(super) fn allowed_origin(cors: &[String], head: &Parts) -> Option<HeaderValu
     is_listed.then(|| origin.clone())
 }
 
-/// Adds the headers that let the pages of `origin` read the answer.
-pub(super) fn allow_origin(answer: &mut Answer, origin: Option<HeaderValue>) {
+/// Adds the headers that let the pages of `origin` read the response.
+pub(super) fn allow_origin(response: &mut HttpResponse, origin: Option<HeaderValue>) {
     let Some(origin) = origin else { return };
-    let headers = answer.headers_mut();
+    let headers = response.headers_mut();
     headers.insert(ACCESS_CONTROL_ALLOW_ORIGIN, origin);
     headers.insert(
         ACCESS_CONTROL_ALLOW_METHODS,

@@ -6,7 +6,7 @@ use keystead_proto::internal::Role;
 use serde::Serialize;
 
 use super::readiness::read;
-use super::{Answer, PLAIN_TEXT, query, refuse_other_than_get, text};
+use super::{HttpResponse, PLAIN_TEXT, query, refuse_other_than_get, text};
 use crate::member::local_member::LocalMember;
 
 #[derive(Serialize)]
@@ -16,9 +16,9 @@ struct Health {
 }
 
 /// Serves `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
-/// the answer depends neither on the other members, nor on the cluster's role, nor on the disks'
+/// the response depends neither on the other members, nor on the cluster's role, nor on the disks'
 /// speed: liveness probes ask so, and a restart repairs none of these.
-pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
+pub(super) async fn respond(member: &LocalMember, head: &Parts) -> HttpResponse {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
     }
@@ -36,11 +36,11 @@ pub(super) async fn answer(member: &LocalMember, head: &Parts) -> Answer {
         }
         return text(StatusCode::SERVICE_UNAVAILABLE, output);
     }
-    let mut answer = Response::new(output.into());
-    answer
+    let mut response = Response::new(output.into());
+    response
         .headers_mut()
         .insert(header::CONTENT_TYPE, PLAIN_TEXT);
-    answer
+    response
 }
 
 /// Returns why the member is unhealthy, with etcd's text. None if it is healthy.

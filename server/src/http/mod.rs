@@ -20,19 +20,19 @@ use crate::member::local_member::LocalMember;
 use crate::net::{HttpRequest, ResponseBody, Traffic};
 use crate::rpc::Rpc;
 
-type Answer = Response<ResponseBody>;
+type HttpResponse = Response<ResponseBody>;
 /// Returns the gRPC method for a path of the gateway below `/v3/`.
 type FindRpc = fn(&str) -> Option<&'static Rpc>;
 
 const PLAIN_TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
 const JSON: HeaderValue = HeaderValue::from_static("application/json");
 
-/// Answers one request.
-pub(crate) async fn answer(
+/// Responds to one request.
+pub(crate) async fn respond(
     member: Arc<LocalMember>,
     request: HttpRequest,
     find_rpc: FindRpc,
-) -> Answer {
+) -> HttpResponse {
     if request.traffic == Traffic::Metrics {
         return route(&member, request, find_rpc).await;
     }
@@ -40,28 +40,28 @@ pub(crate) async fn answer(
         return refusal;
     }
     let origin = access::allowed_origin(&member.config.cors, &request.head);
-    let mut answer = if request.head.method == Method::OPTIONS {
+    let mut response = if request.head.method == Method::OPTIONS {
         Response::new("".into())
     } else {
         route(&member, request, find_rpc).await
     };
-    access::allow_origin(&mut answer, origin);
-    answer
+    access::allow_origin(&mut response, origin);
+    response
 }
 
-async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) -> Answer {
+async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) -> HttpResponse {
     let head = &request.head;
     if let Some(redirect) = redirect::to_clean_path(head) {
         return redirect;
     }
     let path = head.uri.path();
     match path {
-        "/health" => return health::answer(member, head).await,
+        "/health" => return health::respond(member, head).await,
         "/metrics" => return pages::metrics(member),
         _ => {}
     }
     if let Some(probe) = readiness::find(path) {
-        return probe.answer(member, head).await;
+        return probe.respond(member, head).await;
     }
     if request.traffic == Traffic::Metrics {
         return not_found();
@@ -70,30 +70,30 @@ async fn route(member: &LocalMember, request: HttpRequest, find_rpc: FindRpc) ->
         "/version" => pages::version(member, head),
         "/debug/vars" => pages::variables(member, head),
         path if member.config.grpc_gateway && gateway::serves(path) => {
-            gateway::answer(request, find_rpc, member.config.max_message_bytes()).await
+            gateway::respond(request, find_rpc, member.config.max_message_bytes()).await
         }
-        _ => ui::answer(member, head).unwrap_or_else(not_found),
+        _ => ui::respond(member, head).unwrap_or_else(not_found),
     }
 }
 
-/// Creates a plain-text answer with the same headers as Go's `http.Error`.
-fn text(status: StatusCode, text: impl Into<String>) -> Answer {
+/// Creates a plain-text response with the same headers as Go's `http.Error`.
+fn text(status: StatusCode, text: impl Into<String>) -> HttpResponse {
     let mut text = text.into();
     text.push('\n');
-    let mut answer = Response::new(text.into());
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+    let mut response = Response::new(text.into());
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, PLAIN_TEXT);
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
-    answer
+    response
 }
 
-fn not_found() -> Answer {
+fn not_found() -> HttpResponse {
     text(StatusCode::NOT_FOUND, "404 page not found")
 }
 
-/// Returns the answer to a request with another method than GET, or None for GET.
-fn refuse_other_than_get(method: &Method) -> Option<Answer> {
+/// Returns the response to a request with another method than GET, or None for GET.
+fn refuse_other_than_get(method: &Method) -> Option<HttpResponse> {
     if method == Method::GET {
         return None;
     }

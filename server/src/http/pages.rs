@@ -8,7 +8,7 @@ use keystead_tls::{REDACTED, redact};
 use serde::Serialize;
 use serde_json::json;
 
-use super::{Answer, refuse_other_than_get};
+use super::{HttpResponse, refuse_other_than_get};
 use crate::config::{STORAGE_VERSION, is_secret_flag};
 use crate::exporter;
 use crate::member::local_member::LocalMember;
@@ -21,7 +21,7 @@ struct Versions<'a> {
     storage: &'a str,
 }
 
-pub(super) fn version(member: &LocalMember, head: &Parts) -> Answer {
+pub(super) fn version(member: &LocalMember, head: &Parts) -> HttpResponse {
     let cluster = member.reader.cluster_version();
     let versions = Versions {
         etcdserver: &member.config.reported_version,
@@ -31,18 +31,18 @@ pub(super) fn version(member: &LocalMember, head: &Parts) -> Answer {
     document(head, "application/json", &versions)
 }
 
-/// Answers `/metrics` in Prometheus' text format.
-pub(super) fn metrics(member: &LocalMember) -> Answer {
-    let mut answer = Response::new(exporter::render(member).into());
-    answer.headers_mut().insert(
+/// Serves `/metrics` in Prometheus' text format.
+pub(super) fn metrics(member: &LocalMember) -> HttpResponse {
+    let mut response = Response::new(exporter::render(member).into());
+    response.headers_mut().insert(
         header::CONTENT_TYPE,
         HeaderValue::from_static(keystead_metrics::CONTENT_TYPE),
     );
-    answer
+    response
 }
 
-/// Answers `/debug/vars` with etcd's variables, except those about Go's memory.
-pub(super) fn variables(member: &LocalMember, head: &Parts) -> Answer {
+/// Serves `/debug/vars` with etcd's variables, except those about Go's memory.
+pub(super) fn variables(member: &LocalMember, head: &Parts) -> HttpResponse {
     let raft = member.consensus.status();
     let state = match (raft.is_leader, raft.leader, raft.is_learner) {
         (true, ..) => "StateLeader",
@@ -85,14 +85,14 @@ fn without_secrets(arguments: impl Iterator<Item = String>) -> Vec<String> {
     arguments.map(hide).collect()
 }
 
-fn document(head: &Parts, kind: &'static str, content: &impl Serialize) -> Answer {
+fn document(head: &Parts, kind: &'static str, content: &impl Serialize) -> HttpResponse {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
     }
     let content = serde_json::to_string(content).expect("texts and numbers have a JSON form");
-    let mut answer = Response::new(content.into());
-    answer
+    let mut response = Response::new(content.into());
+    response
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+    response
 }

@@ -8,7 +8,7 @@ use keystead_proto::internal::Role;
 use keystead_state::{Refusal, range};
 use tokio::time::timeout;
 
-use super::{Answer, query, refuse_other_than_get, text};
+use super::{HttpResponse, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
 use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
@@ -73,7 +73,7 @@ pub(super) fn find(path: &str) -> Option<Probe> {
 impl Probe {
     /// Runs the checks one after the other. The parameter `exclude` skips a check, and `verbose`
     /// lists the result of each.
-    pub(super) async fn answer(&self, member: &LocalMember, head: &Parts) -> Answer {
+    pub(super) async fn respond(&self, member: &LocalMember, head: &Parts) -> HttpResponse {
         if let Some(refusal) = refuse_other_than_get(&head.method) {
             return refusal;
         }

@@ -5,10 +5,10 @@ use http::header::{CONTENT_TYPE, LOCATION};
 use http::request::Parts;
 use http::{HeaderValue, Method, Response, StatusCode};
 
-use super::Answer;
+use super::HttpResponse;
 
 /// Returns the redirect, or None if the path is clean.
-pub(super) fn to_clean_path(head: &Parts) -> Option<Answer> {
+pub(super) fn to_clean_path(head: &Parts) -> Option<HttpResponse> {
     let mut clean = clean(head.uri.path())?;
     if let Some(query) = head.uri.query() {
         clean = format!("{clean}?{query}");
@@ -22,9 +22,9 @@ pub(super) fn to_clean_path(head: &Parts) -> Option<Answer> {
     } else {
         String::new()
     };
-    let mut answer = Response::new(body.into());
-    *answer.status_mut() = StatusCode::TEMPORARY_REDIRECT;
-    let headers = answer.headers_mut();
+    let mut response = Response::new(body.into());
+    *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
+    let headers = response.headers_mut();
     headers.insert(LOCATION, location);
     if is_get || head.method == Method::HEAD {
         headers.insert(
@@ -32,7 +32,7 @@ pub(super) fn to_clean_path(head: &Parts) -> Option<Answer> {
             HeaderValue::from_static("text/html; charset=utf-8"),
         );
     }
-    Some(answer)
+    Some(response)
 }
 
 /// Returns the path without empty parts, `.` and `..`, or None if it has none. `/v3` counts as a

@@ -4,17 +4,17 @@
 use http::request::Parts;
 use keystead_web_ui::{Context, Hosts};
 
-use super::Answer;
+use super::HttpResponse;
 use crate::member::local_member::LocalMember;
 use crate::net::ResponseBody;
 
 /// Returns None if the path does not belong to the web UI, or if the member does not serve it.
-pub(super) fn answer(member: &LocalMember, head: &Parts) -> Option<Answer> {
+pub(super) fn respond(member: &LocalMember, head: &Parts) -> Option<HttpResponse> {
     if !member.config.serves_ui() {
         return None;
     }
-    let answer = keystead_web_ui::respond(head.uri.path(), head, || context(member))?;
-    Some(answer.map(ResponseBody::Whole))
+    let response = keystead_web_ui::respond(head.uri.path(), head, || context(member))?;
+    Some(response.map(ResponseBody::Whole))
 }
 
 fn context(member: &LocalMember) -> Context {

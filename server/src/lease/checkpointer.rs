@@ -236,7 +236,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_is_answered_after_the_checkpoint_is_cleared() {
+    fn a_renewal_completes_after_the_checkpoint_is_cleared() {
         let member = Fixture::new(Some(INTERVAL));
         member.grant(1, 1000);
         member.sleep_secs(300);
@@ -319,8 +319,8 @@ mod tests {
         let mut cx = Context::from_waker(Waker::noop());
         assert!(renewal.as_mut().poll(&mut cx).is_pending());
         member.lessor.leader_changed(None);
-        let answer = renewal.as_mut().poll(&mut cx);
-        assert_eq!(answer, Poll::Ready(Renewal::NotLeading));
+        let response = renewal.as_mut().poll(&mut cx);
+        assert_eq!(response, Poll::Ready(Renewal::NotLeading));
         member.sleep_secs(300);
         assert_eq!(member.scan(), []);
     }
@@ -428,13 +428,13 @@ mod tests {
         (0..10_500).for_each(|id| member.grant(id, 1000));
         member.sleep_secs(300);
         for records in [BATCHES_PER_SCAN, 3, 0] {
-            now(propose_due(&member.lessor, &member.log)).expect("the log answers at once");
+            now(propose_due(&member.lessor, &member.log)).expect("the log responds at once");
             let proposed = member.log.proposed.take();
             assert_eq!(proposed.len(), records);
             assert!(proposed.iter().all(|it| it.len() <= BATCH_LEASES));
         }
         (0..10_500).for_each(|id| assert!(now(member.lessor.renew(id)).is_none()));
-        now(clear_requested(&member.lessor, &member.log)).expect("the log answers at once");
+        now(clear_requested(&member.lessor, &member.log)).expect("the log responds at once");
         assert_eq!(member.log.proposed.take().len(), 11);
     }
 }

@@ -156,7 +156,7 @@ impl Deadlines {
         self.leases.contains_key(&id)
     }
 
-    /// Removes a lease and answers the renewals that wait for its end.
+    /// Removes a lease and responds to the renewals that wait for its end.
     pub(super) fn remove(&mut self, id: i64) {
         if let Some(mut lease) = self.leases.remove(&id) {
             lease.notify_waiting();

@@ -22,7 +22,7 @@ use super::metrics::LeaseMetrics;
 pub struct Lessor {
     clock: Arc<dyn Clock>,
     /// The time that a new leader adds to each lease, because clients could not renew while there
-    /// was no leader, and because the old leader may answer renewals for that long after the election.
+    /// was no leader, and because the old leader may respond to renewals for that long after the election.
     grace: Duration,
     /// The term in which this member leads; 0 while it does not, or while the lessor is paused.
     active_term: AtomicU64,

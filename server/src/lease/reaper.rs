@@ -123,7 +123,7 @@ mod tests {
 
         /// Runs one scan. Returns the leases that it revoked.
         fn scan(&self) -> Vec<i64> {
-            now(reap_expired(&self.lessor, &self.log)).expect("the log answers at once");
+            now(reap_expired(&self.lessor, &self.log)).expect("the log responds at once");
             self.log.revoked.take()
         }
     }

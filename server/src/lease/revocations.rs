@@ -30,13 +30,13 @@ impl Revoke for Revocations {
             unrevoked: Vec::new(),
             done: Some(done),
         };
-        let sink: Arc<dyn ReplySink> = Arc::new(Answers(Mutex::new(batch)));
+        let sink: Arc<dyn ReplySink> = Arc::new(Responses(Mutex::new(batch)));
         let records = ids.iter().map(|id| (*id as u64, record(*id))).collect();
         // Only valid in this term: under a later leader, even this member again, the leases may not
         // be expired.
         self.0.propose_in_term(&sink, records, term);
         drop(sink);
-        // If an answer is missing, each of the leases may still exist.
+        // If a response is missing, each of the leases may still exist.
         outcomes.await.unwrap_or(ids)
     }
 }
@@ -53,7 +53,7 @@ fn record(id: i64) -> Record {
 }
 
 /// Collects the outcomes of one batch. The token of each proposal is its lease id.
-struct Answers(Mutex<Batch>);
+struct Responses(Mutex<Batch>);
 
 struct Batch {
     unanswered: usize,
@@ -61,7 +61,7 @@ struct Batch {
     done: Option<oneshot::Sender<Vec<i64>>>,
 }
 
-impl ReplySink for Answers {
+impl ReplySink for Responses {
     fn deliver(&self, replies: Vec<(u64, Outcome)>) {
         let mut batch = self.0.lock();
         batch.unanswered = batch.unanswered.saturating_sub(replies.len());

@@ -131,9 +131,9 @@ impl Observer for ApplyObserver {
         self.removed.send_replace(true);
     }
 
-    fn answer_request(&self, request: Bytes) -> ResponseFuture {
+    fn respond_to_request(&self, request: Bytes) -> ResponseFuture {
         let (lessor, changes) = (self.lessor.clone(), self.changes.clone());
-        Box::pin(leader_request::answer(lessor, changes, request))
+        Box::pin(leader_request::respond(lessor, changes, request))
     }
 
     fn leader_changed(&self, leading: bool, term: u64) {

@@ -397,7 +397,7 @@ fn raft_config(
 ) -> raft::Config {
     let limits = Limits {
         quota_bytes: config.quota_bytes.unwrap_or(-1),
-        answer_bytes: Some(budget.largest_answer_bytes(GRPC_COPIES)),
+        response_bytes: Some(budget.largest_response_bytes(GRPC_COPIES)),
     };
     let placed = raft::Config::at(&config.data_dir, bootstrap.identity, limits);
     let segment_bytes = config.consensus.wal_segment_bytes;

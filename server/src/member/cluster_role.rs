@@ -53,8 +53,8 @@ impl LocalMember {
         }
     }
 
-    /// The read barrier for clients' data. A demotion that was answered before the call is applied after the barrier, so no
-    /// member answers with data that another cluster has changed since.
+    /// The read barrier for clients' data. A demotion that got a response before the call is applied after the barrier, so no
+    /// member responds with data that another cluster has changed since.
     ///
     /// # Errors
     /// [`Refusal::NotPrimary`], and the errors of a read barrier.

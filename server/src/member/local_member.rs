@@ -12,7 +12,7 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest, ResponseHeader};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
-use keystead_state::{Outcome, RangeAnswer, Reader, Refusal, range};
+use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
 use prost::Message;
 use tokio::sync::watch;
@@ -46,7 +46,7 @@ pub struct LocalMember {
     pub consensus: Consensus,
     /// Runs the reads that are large or may wait for the disk.
     pub(crate) readers: Readers,
-    /// The memory for requests, answers and events in flight.
+    /// The memory for requests, responses and events in flight.
     pub(crate) budget: Budget,
     /// The large events that the watchers of all shards share.
     pub(crate) shared_events: SharedEvents,
@@ -106,7 +106,7 @@ impl LocalMember {
     }
 
     /// Reads a few keys of the applied state, on a reader thread if it may wait for the disk.
-    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeAnswer, Refusal> {
+    pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResult, Refusal> {
         let store = self.reader.store().clone();
         let read = move || range::range(&store, &request);
         self.readers.read(read).await

@@ -44,9 +44,9 @@ pub struct Proposals {
 }
 
 /// A client's call that waits for the outcome of a record. The record's token is the index of its
-/// slot. The slot stays in use until consensus has answered.
+/// slot. The slot stays in use until consensus has responded.
 struct Slot {
-    /// None if the client's deadline has passed and it got that answer.
+    /// None if the client's deadline has passed and it got that respond.
     responder: Option<Responder>,
     deadline: Option<Instant>,
 }
@@ -121,24 +121,24 @@ impl Proposals {
         loop {
             tokio::select! {
                 biased;
-                () = self.replies.delivered.notified() => self.answer_all(),
+                () = self.replies.delivered.notified() => self.respond_to_all(),
                 now = deadlines.tick() => self.time_out(now.into_std()),
             }
         }
     }
 
-    fn answer_all(&self) {
+    fn respond_to_all(&self) {
         let outcomes = std::mem::take(&mut *self.replies.outcomes.lock());
         for (token, outcome) in outcomes {
             let slot = self.slots.borrow_mut().try_remove(token as usize);
             if let Err(refusal) = &outcome {
                 self.metrics.note_refusal(refusal);
-                if matches!(refusal, Refusal::AnswerDropped { .. }) {
-                    self.member.budget.answers.count_refusal();
+                if matches!(refusal, Refusal::ResponseDropped { .. }) {
+                    self.member.budget.responses.count_refusal();
                 }
             }
             if let Some(responder) = slot.and_then(|slot| slot.responder) {
-                answer(&self.member.headers, responder, outcome);
+                respond(&self.member.headers, responder, outcome);
             }
         }
         let pending = self.slots.borrow().len();
@@ -156,25 +156,25 @@ impl Proposals {
     }
 }
 
-fn answer(headers: &Headers, responder: Responder, outcome: Outcome) {
+fn respond(headers: &Headers, responder: Responder, outcome: Outcome) {
     if let Ok(Reply::LeaseGrant(granted)) = &outcome {
         responder.note_grant(granted.id);
     }
     match outcome {
-        Ok(answer) => responder.answer(encode(headers, answer)),
+        Ok(response) => responder.respond(encode(headers, response)),
         Err(refusal) => responder.refuse(&refusal.into()),
     }
 }
 
-/// Encodes the state's answer with its complete header and gRPC's prefix.
-fn encode(headers: &Headers, answer: Reply) -> Bytes {
+/// Encodes the state's response with its complete header and gRPC's prefix.
+fn encode(headers: &Headers, response: Reply) -> Bytes {
     macro_rules! complete {
         ($message:ident) => {{
             headers.complete(&mut $message.header);
             framed(&$message)
         }};
     }
-    match answer {
+    match response {
         Reply::Put(mut message) => complete!(message),
         Reply::DeleteRange(mut message) => complete!(message),
         Reply::Txn(mut message) => complete!(message),
@@ -183,7 +183,7 @@ fn encode(headers: &Headers, answer: Reply) -> Bytes {
         Reply::LeaseRevoke(mut message) => complete!(message),
         Reply::Alarm(mut message) => complete!(message),
         Reply::Authenticate(mut message) => complete!(message),
-        // No client request gets this answer.
+        // No client request gets this response.
         Reply::Done { revision } => framed(&headers.at(revision)),
     }
 }

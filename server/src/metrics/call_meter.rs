@@ -180,7 +180,7 @@ impl CallMeter {
         }
     }
 
-    /// Counts the message of a unary call and keeps it for the log until the call is answered.
+    /// Counts the message of a unary call and keeps it for the log until the call gets a response.
     pub(crate) fn take_request(&mut self, request: &Bytes) {
         if let Some(counted) = &mut self.0 {
             counted.client.calls.count_received(counted.method, request);
@@ -199,7 +199,7 @@ impl CallMeter {
         }
     }
 
-    /// Counts the end of the call. `response` is the answer to a unary call, or empty if it was
+    /// Counts the end of the call. `response` is the response to a unary call, or empty if it was
     /// refused.
     pub(crate) fn end(mut self, code: Code, response: &[u8]) {
         if let Some(counted) = self.0.take() {
@@ -207,7 +207,7 @@ impl CallMeter {
         }
     }
 
-    /// Counts the end of a call that has no answer, or of a stream.
+    /// Counts the end of a call that has no response, or of a stream.
     pub(crate) fn end_with(self, status: &GrpcStatus) {
         if let Some(counted) = &self.0
             && !matches!(status.code, Code::Ok | Code::Cancelled)

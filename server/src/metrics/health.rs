@@ -11,7 +11,7 @@ pub(crate) struct HealthChecks(Mutex<Results>);
 
 #[derive(Default)]
 struct Results {
-    /// The answers of `/health`.
+    /// The responses of `/health`.
     health: Counts,
     /// The checks of `/livez` and `/readyz`, by probe and name.
     probes: BTreeMap<(&'static str, &'static str), Counts>,
@@ -33,7 +33,7 @@ impl Counts {
 }
 
 impl HealthChecks {
-    /// Counts an answer of `/health`.
+    /// Counts a response of `/health`.
     pub(crate) fn count_health(&self, success: bool) {
         self.0.lock().health.add(success);
     }

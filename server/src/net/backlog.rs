@@ -11,24 +11,24 @@ use tokio::sync::Notify;
 use crate::budget::{Budget, Share};
 
 /// The number of unsent bytes at which a connection accepts no further calls. It has room for
-/// several of the largest usual answers.
+/// several of the largest usual responses.
 const LIMIT_BYTES: usize = 64 << 20;
-/// The limit of a connection that has added to its backlog while the member's budget for answers was exceeded.
+/// The limit of a connection that has added to its backlog while the member's budget for responses was exceeded.
 const TIGHT_LIMIT_BYTES: usize = 1 << 20;
 
-/// The counter. A connection shares it with the answers that it is sending.
+/// The counter. A connection shares it with the responses that it is sending.
 pub(crate) struct Backlog {
     pub(super) budget: Budget,
     bytes: Cell<usize>,
     limit_bytes: Cell<usize>,
     /// The socket takes no more.
     is_blocked: Cell<bool>,
-    /// The small answers that h2 has taken since then.
+    /// The small responses that h2 has taken since then.
     unwritten: RefCell<Option<Share>>,
     /// The connection's task, while it waits for the count to fall.
     connection: RefCell<Option<Waker>>,
-    /// Wakes calls that were accepted before their request was complete, and that now wait to be
-    /// answered.
+    /// Wakes calls that were accepted before their request was complete, and that now wait to get
+    /// a response.
     calls: Notify,
 }
 
@@ -64,7 +64,7 @@ impl Backlog {
     pub(super) fn count_if_blocked(&self, bytes: usize) {
         if self.is_blocked.get() {
             let mut unwritten = self.unwritten.borrow_mut();
-            let unwritten = unwritten.get_or_insert_with(|| self.budget.answers.charge(0));
+            let unwritten = unwritten.get_or_insert_with(|| self.budget.responses.charge(0));
             unwritten.resize(unwritten.bytes() + bytes);
             self.add(bytes);
         }
@@ -87,12 +87,12 @@ impl Backlog {
         room
     }
 
-    /// Whether further answers must wait.
+    /// Whether further responses must wait.
     pub(crate) fn is_full(&self) -> bool {
         self.bytes.get() >= self.limit_bytes.get()
     }
 
-    /// Waits until another call may be answered.
+    /// Waits until another call may get a response.
     pub(crate) async fn room(&self) {
         while self.is_full() {
             self.calls.notified().await;
@@ -101,14 +101,14 @@ impl Backlog {
 
     fn add(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() + bytes);
-        if self.budget.answers.is_exceeded() {
+        if self.budget.responses.is_exceeded() {
             self.limit_bytes.set(TIGHT_LIMIT_BYTES);
         }
     }
 
     fn remove(&self, bytes: usize) {
         self.bytes.set(self.bytes.get() - bytes);
-        if !self.budget.answers.is_exceeded() {
+        if !self.budget.responses.is_exceeded() {
             self.limit_bytes.set(LIMIT_BYTES);
         }
         if self.is_full() {
@@ -132,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dropping_an_answer_makes_room_for_calls() {
+    fn dropping_a_response_makes_room_for_calls() {
         let backlog = Backlog::new(Budget::new(1 << 30, 0));
         let cx = Context::from_waker(Waker::noop());
         let held = backlog.hold(LIMIT_BYTES);

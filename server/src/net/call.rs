@@ -18,16 +18,16 @@ use keystead_state::Refusal;
 use super::backlog::Backlog;
 use super::grpc::{self, Closed, Incoming, Metadata, Outgoing, PREFIX_BYTES};
 use super::request_budget::Gate;
-use crate::budget::{GRPC_COPIES, SMALL_ANSWER_BYTES, Share};
+use crate::budget::{GRPC_COPIES, SMALL_RESPONSE_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::metrics::CallMeter;
 use crate::threads::task::spawn_local;
 use crate::top::ConnectionLoad;
 
-/// What an unsent answer costs in addition to its bytes, for its stream, headers and task.
-const ANSWER_OVERHEAD_BYTES: usize = 1 << 10;
+/// What an unsent response costs in addition to its bytes, for its stream, headers and task.
+const RESPONSE_OVERHEAD_BYTES: usize = 1 << 10;
 
-/// How often an answer is in memory on its way to JSON. The decoded form of a short key takes most of that.
+/// How often a response is in memory on its way to JSON. The decoded form of a short key takes most of that.
 const JSON_COPIES: usize = 8;
 
 /// A call that has no response yet.
@@ -44,7 +44,7 @@ pub struct Call {
 pub struct Responder {
     respond: SendResponse<Bytes>,
     backlog: Rc<Backlog>,
-    /// The memory of a large request, and that which is reserved for the answer.
+    /// The memory of a large request, and that which is reserved for the response.
     memory: Vec<Share>,
     is_for_gateway: bool,
     meter: CallMeter,
@@ -132,8 +132,8 @@ impl Call {
     ///
     /// # Errors
     /// Too many calls wait.
-    pub async fn room_for_answer(&mut self) -> Result<(), Refusal> {
-        self.responder.room_for_answer().await
+    pub async fn room_for_response(&mut self) -> Result<(), Refusal> {
+        self.responder.room_for_response().await
     }
 
     /// Like [`Call::unary`], for a server-streaming call. grpc-go has other errors for these.
@@ -168,7 +168,7 @@ impl Call {
             let message = message_within(metadata.timeout, &mut incoming).await;
             responder.keep_memory_of(&mut incoming);
             if message.is_ok()
-                && let Err(refusal) = responder.room_for_answer().await
+                && let Err(refusal) = responder.room_for_response().await
             {
                 return responder.refuse(&refusal.into());
             }
@@ -197,7 +197,7 @@ impl Call {
 }
 
 impl Responder {
-    /// The unsent answers of the call's connection.
+    /// The unsent responses of the call's connection.
     pub(crate) fn backlog(&self) -> Rc<Backlog> {
         self.backlog.clone()
     }
@@ -207,7 +207,7 @@ impl Responder {
         self.meter.note_grant(lease);
     }
 
-    /// How often the answer is in memory before it is sent.
+    /// How often the response is in memory before it is sent.
     pub(crate) fn copies(&self) -> usize {
         if self.is_for_gateway {
             JSON_COPIES
@@ -216,7 +216,7 @@ impl Responder {
         }
     }
 
-    /// Keeps memory that was reserved for the answer until the call is answered.
+    /// Keeps memory that was reserved for the response until the call gets a response.
     pub(crate) fn keep(&mut self, memory: Option<Share>) {
         self.memory.extend(memory);
     }
@@ -237,7 +237,7 @@ impl Responder {
         self.memory.append(&mut incoming.take_memory());
     }
 
-    async fn room_for_answer(&mut self) -> Result<(), Refusal> {
+    async fn room_for_response(&mut self) -> Result<(), Refusal> {
         if self.backlog.is_full() {
             self.begin_long_wait()?;
             self.backlog.room().await;
@@ -247,14 +247,14 @@ impl Responder {
 
     /// Responds with one message and the status OK. The message must have its prefix, as
     /// [`grpc::framed`] creates it.
-    pub fn answer(mut self, framed: Bytes) {
+    pub fn respond(mut self, framed: Bytes) {
         self.meter.sent(&framed);
         self.meter.end(Code::Ok, &framed[PREFIX_BYTES..]);
         let (pool, bytes) = (
-            &self.backlog.budget.answers,
-            framed.len() + ANSWER_OVERHEAD_BYTES,
+            &self.backlog.budget.responses,
+            framed.len() + RESPONSE_OVERHEAD_BYTES,
         );
-        let is_small = framed.len() <= SMALL_ANSWER_BYTES;
+        let is_small = framed.len() <= SMALL_RESPONSE_BYTES;
         // The reserved share is reused, because the pool must know whether it has overtaken another call.
         let reserved = self.memory.pop_if(|share| share.is_of(pool));
         let framed = match reserved {
@@ -262,7 +262,7 @@ impl Responder {
             Some(share) => share.attach(framed),
             None => pool.count(framed),
         };
-        let Some(mut outgoing) = grpc::answer(&mut self.respond, framed) else {
+        let Some(mut outgoing) = grpc::send_response(&mut self.respond, framed) else {
             if is_small {
                 self.backlog.count_if_blocked(bytes);
             }

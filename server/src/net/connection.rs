@@ -180,7 +180,7 @@ async fn detect_and_serve(
         (Protocol::Http2, Traffic::All | Traffic::Grpc) => {
             serve_http2(socket, client, meter, None, limits, handler, stopping).await;
         }
-        // As in etcd, the connection is closed without an answer.
+        // As in etcd, the connection is closed without a response.
         (Protocol::Http1, Traffic::Grpc) => {
             rejection::connection(
                 remote,
@@ -302,15 +302,15 @@ impl PlainHttp {
     ) {
         let (head, body) = request.into_parts();
         let only_head = head.method == Method::HEAD;
-        let answer = handler.answer(HttpRequest {
+        let response = handler.respond(HttpRequest {
             head,
             body: RequestBody::Http2(Http2Body::new(body, windows)),
             traffic: self.traffic,
             client: self.client.clone(),
             services: self.services.clone(),
         });
-        let pool = self.services.budget().answers.clone();
-        spawn_local(http2::answer(answer, respond, only_head, pool));
+        let pool = self.services.budget().responses.clone();
+        spawn_local(http2::respond(response, respond, only_head, pool));
     }
 }
 
@@ -496,7 +496,7 @@ impl Probe {
         }
     }
 
-    /// Ready when the client has not answered a ping in time.
+    /// Ready when the client has not acknowledged a ping in time.
     fn poll_dead(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         if self.asked && self.pings.poll_pong(cx).is_ready() {
             self.rearm(false, self.keepalive.interval);
@@ -506,7 +506,7 @@ impl Probe {
                 return Poll::Ready(());
             }
             self.rearm(true, self.keepalive.timeout);
-            let _answer_comes_later = self.pings.poll_pong(cx);
+            let _response_comes_later = self.pings.poll_pong(cx);
         }
         Poll::Pending
     }

@@ -34,14 +34,14 @@ const MAX_HEADERS: usize = 1000;
 /// Why a connection was closed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Invalid {
-    /// The request was answered with a status of 400 or above.
+    /// The request was rejected with a status of 400 or above.
     #[error("invalid HTTP/1.1: {0}")]
     Request(hyper::Error),
     #[error("invalid WebSocket message: {0}")]
     Message(tungstenite::Error),
 }
 
-/// The WebSocket that the connection becomes after the current answer.
+/// The WebSocket that the connection becomes after the current response.
 type Upgrade = Rc<Cell<Option<(OnUpgrade, WebSocketCall)>>>;
 
 /// Serves a connection until it ends.
@@ -61,7 +61,7 @@ pub(super) async fn serve(
     let service = service_fn(|request: Request<Incoming>| {
         let (mut head, body) = request.into_parts();
         let offered = head.extensions.remove::<OnUpgrade>();
-        let answer = handler.answer(HttpRequest {
+        let response = handler.respond(HttpRequest {
             head,
             body: RequestBody::Http1(body),
             traffic,
@@ -69,7 +69,7 @@ pub(super) async fn serve(
             services: services.clone(),
         });
         let upgrade = upgrade.clone();
-        async move { Ok::<_, Infallible>(note_upgrade(answer.await, offered, &upgrade)) }
+        async move { Ok::<_, Infallible>(note_upgrade(response.await, offered, &upgrade)) }
     });
     let mut connection = pin!(
         builder()
@@ -105,13 +105,13 @@ pub(super) async fn serve(
     }
 }
 
-/// Takes the call out of an answer that accepts a WebSocket.
+/// Takes the call out of a response that accepts a WebSocket.
 fn note_upgrade(
-    answer: Response<ResponseBody>,
+    response: Response<ResponseBody>,
     offered: Option<OnUpgrade>,
     upgrade: &Upgrade,
 ) -> Response<ResponseBody> {
-    answer.map(|body| match body {
+    response.map(|body| match body {
         ResponseBody::WebSocket(call) => {
             upgrade.set(offered.zip(Some(call)));
             "".into()

@@ -25,19 +25,19 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 
 const GRPC: &[u8] = b"application/grpc";
 
-/// Sends the answer, without its body if `only_head`. Stops when the client cancels the request or disconnects,
+/// Sends the response, without its body if `only_head`. Stops when the client cancels the request or disconnects,
 /// or stalls while `pool` is short.
-pub(super) async fn answer(
-    answer: impl Future<Output = Response<ResponseBody>>,
+pub(super) async fn respond(
+    response: impl Future<Output = Response<ResponseBody>>,
     mut respond: SendResponse<Bytes>,
     only_head: bool,
     pool: Pool,
 ) {
-    let answer = tokio::select! {
-        answer = answer => answer,
+    let response = tokio::select! {
+        response = response => response,
         _cancelled = poll_fn(|cx| respond.poll_reset(cx)) => return,
     };
-    let (head, body) = answer.into_parts();
+    let (head, body) = response.into_parts();
     // An error means that the client has gone.
     let sent = respond.send_response(Response::from_parts(head, ()), only_head);
     if let Ok(stream) = sent

@@ -16,7 +16,7 @@ use tokio::sync::OnceCell;
 use super::grpc::{Closed, Incoming, Outgoing, ROLE};
 use super::socket::ClientSocket;
 use super::{ConnectionLimits, SMALL_FRAMES_BUDGET_BYTES};
-use crate::budget::{Budget, Pool, Reservation, SMALL_ANSWER_BYTES, Share};
+use crate::budget::{Budget, Pool, Reservation, SMALL_RESPONSE_BYTES, Share};
 use crate::error::{Code, GrpcStatus};
 use crate::threads::task::spawn_local;
 
@@ -39,10 +39,10 @@ pub struct Loopback {
 pub struct Requests(Outgoing);
 
 /// Receives the responses of one call.
-pub struct Answers {
+pub struct Responses {
     state: State,
     pool: Pool,
-    /// Whether a large message waits for memory. The only answer of a call must not: the service holds memory for it.
+    /// Whether a large message waits for memory. The only response of a call must not: the service holds memory for it.
     waits: bool,
     reservation: Option<Reservation>,
     /// The memory for the message that is being read.
@@ -88,20 +88,20 @@ impl Loopback {
         &self,
         head: Request<()>,
         is_stream: bool,
-    ) -> Result<(Requests, Answers), GrpcStatus> {
+    ) -> Result<(Requests, Responses), GrpcStatus> {
         let begun = async {
             let requests = self.requests.get_or_try_init(|| self.open()).await?;
             requests.clone().ready().await?.send_request(head, false)
         };
-        let (answer, requests) = begun.await.map_err(|_| Refusal::Stopped)?;
-        let answers = Answers {
-            state: State::Awaited(answer),
-            pool: self.budget().answers.clone(),
+        let (response, requests) = begun.await.map_err(|_| Refusal::Stopped)?;
+        let responses = Responses {
+            state: State::Awaited(response),
+            pool: self.budget().responses.clone(),
             waits: is_stream,
             reservation: None,
             memory: None,
         };
-        Ok((Requests(Outgoing::over(requests)), answers))
+        Ok((Requests(Outgoing::over(requests)), responses))
     }
 
     async fn open(&self) -> Result<SendRequest<Bytes>, h2::Error> {
@@ -138,7 +138,7 @@ impl Requests {
     }
 }
 
-impl Answers {
+impl Responses {
     /// Returns the next message, or None when the call has ended successfully.
     ///
     /// # Errors
@@ -147,20 +147,20 @@ impl Answers {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Option<Received>, GrpcStatus>> {
-        if let State::Awaited(answer) = &mut self.state {
-            let (head, body) = ready!(Pin::new(answer).poll(cx))
+        if let State::Awaited(response) = &mut self.state {
+            let (head, body) = ready!(Pin::new(response).poll(cx))
                 .map_err(|_| Refusal::Stopped)?
                 .into_parts();
-            // The answer to a refused call has only headers, which then contain the status.
+            // The response to a refused call has only headers, which then contain the status.
             check_status(&head.headers)?;
-            // Answers of the member's own services need no size limit.
+            // Responses of the member's own services need no size limit.
             self.state = State::Open(Box::new(Incoming::new(body, usize::MAX, false, None)));
         }
         let State::Open(incoming) = &mut self.state else {
             return Poll::Ready(Ok(None));
         };
         let bytes = ready!(incoming.poll_size(cx));
-        if bytes > SMALL_ANSWER_BYTES && self.memory.is_none() {
+        if bytes > SMALL_RESPONSE_BYTES && self.memory.is_none() {
             self.memory = Some(if self.waits {
                 let reservation = self
                     .reservation

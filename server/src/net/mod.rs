@@ -48,7 +48,7 @@ use crate::metrics::ClientMeter;
 
 pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
-pub use loopback::{Answers, Loopback, Received, Requests};
+pub use loopback::{Loopback, Received, Requests, Responses};
 pub(crate) use probes::Probes;
 pub use shard::{Shards, StartShards};
 
@@ -60,16 +60,16 @@ const SMALL_FRAMES_BUDGET_BYTES: usize = 64 << 20;
 
 /// Executes the calls and HTTP requests of one shard.
 pub trait Handler: 'static {
-    /// Handles one call. It runs on the shard's thread and must not block. It may answer at once,
+    /// Handles one call. It runs on the shard's thread and must not block. It may respond at once,
     /// spawn a local task, or keep the call's [`Responder`] for later.
     fn handle(self: &Rc<Self>, call: Call);
 
     /// Returns the call counter for a new connection. `remote` is None for a Unix socket.
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter>;
 
-    /// Answers an HTTP request that is not a gRPC call, on the shard's thread. Dropping the future
+    /// Responds to an HTTP request that is not a gRPC call, on the shard's thread. Dropping the future
     /// cancels the request.
-    fn answer(
+    fn respond(
         &self,
         request: HttpRequest,
     ) -> impl Future<Output = Response<ResponseBody>> + use<Self>;

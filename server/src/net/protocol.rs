@@ -93,7 +93,7 @@ impl AsyncWrite for Replayed {
         Pin::new(&mut self.stream).poll_write_vectored(cx, slices)
     }
 
-    /// Without it, hyper would copy each answer into a buffer that the budget does not count.
+    /// Without it, hyper would copy each response into a buffer that the budget does not count.
     fn is_write_vectored(&self) -> bool {
         self.stream.is_write_vectored()
     }

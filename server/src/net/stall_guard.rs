@@ -47,7 +47,7 @@ impl StallGuard {
             if let Poll::Ready(result) = write(Pin::new(&mut self.socket), cx) {
                 return Poll::Ready(result);
             }
-            let pools = [&self.budget.answers, &self.budget.events];
+            let pools = [&self.budget.responses, &self.budget.events];
             ready!(self.stall.poll(cx, self.written_bytes, &pools));
             rejection::connection(self.remote, &STALLED);
             self.has_stalled = true;

@@ -37,7 +37,7 @@ const BIG_BYTES: usize = 8 << 20;
 const PAGE_BYTES: usize = 50_000;
 const CONNECTIONS: usize = 100;
 
-/// Answers `/t/Echo` with the request's message, `/t/Length` with its length, `/t/Big` and
+/// Responds to `/t/Echo` with the request's message, `/t/Length` with its length, `/t/Big` and
 /// `/t/Page` with large messages, and `/t/Stream` with each message in turn.
 struct Echo {
     pages: Arc<AtomicUsize>,
@@ -51,16 +51,18 @@ impl Handler for Echo {
 
     fn handle(self: &Rc<Self>, call: Call) {
         match call.path() {
-            "/t/Echo" => call.unary(|message, _, responder| responder.answer(framed(&message))),
+            "/t/Echo" => call.unary(|message, _, responder| responder.respond(framed(&message))),
             "/t/Length" => call.unary(|message, _, responder| {
-                responder.answer(framed(&message.len().to_be_bytes()))
+                responder.respond(framed(&message.len().to_be_bytes()))
             }),
-            "/t/Big" => call.unary(|_, _, responder| responder.answer(framed(&vec![7; BIG_BYTES]))),
+            "/t/Big" => {
+                call.unary(|_, _, responder| responder.respond(framed(&vec![7; BIG_BYTES])))
+            }
             "/t/Page" => {
                 let pages = self.pages.clone();
                 call.unary(move |_, _, responder| {
                     pages.fetch_add(1, Ordering::Relaxed);
-                    responder.answer(framed(&vec![7; PAGE_BYTES]));
+                    responder.respond(framed(&vec![7; PAGE_BYTES]));
                 })
             }
             "/t/Stream" => stream(call),
@@ -68,8 +70,11 @@ impl Handler for Echo {
         }
     }
 
-    /// Answers with the path of the request.
-    fn answer(&self, request: HttpRequest) -> impl Future<Output = Response<ResponseBody>> + use<> {
+    /// Responds with the path of the request.
+    fn respond(
+        &self,
+        request: HttpRequest,
+    ) -> impl Future<Output = Response<ResponseBody>> + use<> {
         std::future::ready(Response::new(request.head.uri.path().to_owned().into()))
     }
 }
@@ -171,10 +176,10 @@ impl Drop for Port {
 }
 
 #[tokio::test]
-async fn a_unary_call_is_answered_with_one_message_and_success() {
+async fn a_unary_call_is_completed_with_one_message_and_success() {
     let port = Port::open();
-    let answered = port.client().await.call("/t/Echo", framed(b"hello")).await;
-    assert_eq!(answered, (framed(b"hello"), 0, String::new()));
+    let responded = port.client().await.call("/t/Echo", framed(b"hello")).await;
+    assert_eq!(responded, (framed(b"hello"), 0, String::new()));
 }
 
 #[tokio::test]
@@ -183,8 +188,8 @@ async fn a_socket_file_serves_calls_and_disappears_when_the_port_stops() {
     let file = port.dir.path().join("localhost:2379");
     let socket = UnixStream::connect(&file).await.expect("it listens");
     let client = Client::over(socket, &Builder::new()).await;
-    let answered = client.call("/t/Echo", framed(b"hello")).await;
-    assert_eq!(answered, (framed(b"hello"), 0, String::new()));
+    let responded = client.call("/t/Echo", framed(b"hello")).await;
+    assert_eq!(responded, (framed(b"hello"), 0, String::new()));
     port.stop.send_replace(true);
     port.shards.take().expect("running").join();
     assert!(!file.exists());
@@ -226,8 +231,8 @@ async fn a_request_that_is_not_grpc_is_refused_with_a_clear_text() {
         ),
         (request("/t/Nothing", &[GRPC]), 12, "unknown 100 %"),
     ] {
-        let answered = client.send(request, framed(b"x")).await;
-        assert_eq!(answered, (Bytes::new(), code, text.to_owned()));
+        let responded = client.send(request, framed(b"x")).await;
+        assert_eq!(responded, (Bytes::new(), code, text.to_owned()));
     }
     assert_eq!(client.call("/t/Echo", framed(b"still here")).await.1, 0);
 }
@@ -246,11 +251,11 @@ async fn a_call_whose_message_never_comes_ends_at_its_deadline() {
 async fn a_message_above_the_size_limit_is_refused_and_the_connection_stays_open() {
     let port = Port::open();
     let client = port.client().await;
-    let answered = client
+    let responded = client
         .call("/t/Length", framed(&vec![1; LIMIT_BYTES + 1]))
         .await;
     let text = "grpc: received message larger than max (2097153 vs. 2097152)";
-    assert_eq!(answered, (Bytes::new(), 8, text.to_owned()));
+    assert_eq!(responded, (Bytes::new(), 8, text.to_owned()));
     assert_eq!(
         client
             .call("/t/Length", framed(&vec![1; LIMIT_BYTES]))
@@ -263,13 +268,13 @@ async fn a_message_above_the_size_limit_is_refused_and_the_connection_stays_open
 #[tokio::test]
 async fn a_compressed_message_without_a_declared_encoding_is_refused() {
     let port = Port::open();
-    let answered = port
+    let responded = port
         .client()
         .await
         .call("/t/Echo", Bytes::from_static(&[1, 0, 0, 0, 1, 9]))
         .await;
     let text = "grpc: compressed flag set with identity or empty encoding";
-    assert_eq!(answered, (Bytes::new(), 13, text.to_owned()));
+    assert_eq!(responded, (Bytes::new(), 13, text.to_owned()));
 }
 
 #[tokio::test]
@@ -277,8 +282,8 @@ async fn a_request_without_a_complete_message_is_refused() {
     let port = Port::open();
     let client = port.client().await;
     for (body, text) in [(&[][..], "EOF"), (&[0, 0, 0, 0, 9, 1], "unexpected EOF")] {
-        let answered = client.call("/t/Echo", Bytes::from_static(body)).await;
-        assert_eq!(answered, (Bytes::new(), 2, text.to_owned()));
+        let responded = client.call("/t/Echo", Bytes::from_static(body)).await;
+        assert_eq!(responded, (Bytes::new(), 2, text.to_owned()));
     }
 }
 
@@ -291,9 +296,9 @@ async fn large_parallel_requests_do_not_block_each_other() {
         let client = client.clone();
         calls.spawn(async move { client.call("/t/Length", framed(&vec![1; 1_500_000])).await });
     }
-    while let Some(answered) = calls.join_next().await {
+    while let Some(responded) = calls.join_next().await {
         assert_eq!(
-            answered.expect("no panic"),
+            responded.expect("no panic"),
             (framed(&1_500_000usize.to_be_bytes()), 0, String::new())
         );
     }
@@ -388,29 +393,29 @@ async fn exchange(address: SocketAddr, bytes: Vec<u8>) -> String {
     let mut socket = TcpStream::connect(address).await.expect("the port listens");
     // This fails if the server has already refused the request.
     let _ = socket.write_all(&bytes).await;
-    let mut answer = Vec::new();
-    let read = timeout(TIMEOUT, socket.read_to_end(&mut answer));
+    let mut response = Vec::new();
+    let read = timeout(TIMEOUT, socket.read_to_end(&mut response));
     read.await.expect("closed in time").expect("read");
-    String::from_utf8(answer).expect("text")
+    String::from_utf8(response).expect("text")
 }
 
 #[tokio::test]
 async fn one_port_serves_http_1_and_grpc() {
     let port = Port::open();
     let request = b"GET /hello HTTP/1.1\r\nHost: t\r\nConnection: close\r\n\r\n";
-    let answer = exchange(port.address, request.to_vec()).await;
-    assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
-    assert!(answer.ends_with("\r\n\r\n/hello"), "{answer}");
+    let response = exchange(port.address, request.to_vec()).await;
+    assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
+    assert!(response.ends_with("\r\n\r\n/hello"), "{response}");
 }
 
 #[tokio::test]
 async fn http_1_headers_have_a_size_limit() {
     let port = Port::open();
-    // The server reads all of it. Unread bytes would reset the connection before the answer is read.
+    // The server reads all of it. Unread bytes would reset the connection before the response is read.
     let mut request = "GET / HTTP/1.1\r\nX-Field: ".to_owned();
     request.push_str(&"x".repeat(super::HEADERS_BYTES - request.len()));
-    let answer = exchange(port.address, request.into()).await;
-    assert!(answer.starts_with("HTTP/1.1 431 "), "{answer}");
+    let response = exchange(port.address, request.into()).await;
+    assert!(response.starts_with("HTTP/1.1 431 "), "{response}");
 }
 
 #[tokio::test]

@@ -41,8 +41,8 @@ pub(super) async fn serve(upgraded: Upgraded, call: WebSocketCall) -> Result<(),
     let mut socket =
         Socket::from_raw_socket(TokioIo::new(upgraded), Role::Server, Some(config)).await;
     let (requests, lines) = mpsc::channel(1);
-    let answers = once((call.start)(RequestBody::WebSocket(lines))).flat_map(chunks);
-    let relayed = relay(&mut socket, requests, answers).await;
+    let responses = once((call.start)(RequestBody::WebSocket(lines))).flat_map(chunks);
+    let relayed = relay(&mut socket, requests, responses).await;
     let code = match &relayed {
         Ok(()) => CloseCode::Normal,
         Err(Error::Capacity(_)) => CloseCode::Size,
@@ -61,15 +61,15 @@ pub(super) async fn serve(upgraded: Upgraded, call: WebSocketCall) -> Result<(),
 async fn relay(
     socket: &mut Socket,
     requests: mpsc::Sender<Bytes>,
-    answers: impl Stream<Item = Bytes>,
+    responses: impl Stream<Item = Bytes>,
 ) -> Result<(), Error> {
-    let mut answers = pin!(answers);
+    let mut responses = pin!(responses);
     let mut waiting = None;
     loop {
         tokio::select! {
             message = socket.next(), if waiting.is_none() => match message.transpose()? {
                 None | Some(Message::Close(_)) => return Ok(()),
-                // The answers to pings would pile up if the client did not read them.
+                // The responses to pings would pile up if the client did not read them.
                 Some(Message::Ping(_)) => socket.flush().await?,
                 Some(Message::Pong(_)) => {}
                 Some(message) => waiting = Some([&message.into_data()[..], b"\n"].concat()),
@@ -80,7 +80,7 @@ async fn relay(
                     room.send(line.into());
                 }
             }
-            line = answers.next() => {
+            line = responses.next() => {
                 let Some(line) = line else { return Ok(()) };
                 let text = line.slice_ref(line.trim_ascii_end()).try_into()?;
                 socket.send(Message::Text(text)).await?;
@@ -97,7 +97,7 @@ fn chunks(body: ResponseBody) -> impl Stream<Item = Bytes> {
 }
 
 /// Reads on until the client confirms, because closing a socket with unread bytes resets it, and
-/// the client may then lose the last answer.
+/// the client may then lose the last response.
 async fn close(socket: &mut Socket, code: CloseCode) {
     let reason = "".into();
     // This fails if the client has closed first. Reading then sends the confirmation.

@@ -83,7 +83,7 @@ impl Admission {
             // The method refuses the call.
             return Ok(None);
         };
-        call.room_for_answer().await?;
+        call.room_for_response().await?;
         if only_reads(route, call) {
             return Ok(None);
         }

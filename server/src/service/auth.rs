@@ -70,7 +70,7 @@ impl Auth {
         metadata: &Metadata,
         _: AuthStatusRequest,
     ) -> Result<AuthStatusResponse, GrpcStatus> {
-        // Unlike the other queries, a cluster answers this one in every role.
+        // Unlike the other queries, a cluster responds to this one in every role.
         let caller = self.member.caller(metadata).await?;
         self.member.consensus.read_barrier().await?;
         let auth = self.member.reader.auth();
@@ -292,7 +292,7 @@ impl Auth {
         Ok(AuthRoleRevokePermissionResponse { header })
     }
 
-    /// Proposes a change for the caller. Returns the header of the answer.
+    /// Proposes a change for the caller. Returns the header of the response.
     async fn change(
         &self,
         metadata: &Metadata,
@@ -321,7 +321,7 @@ impl Auth {
         }
     }
 
-    /// Reads the current users and roles for the caller. Returns the header of the answer and the
+    /// Reads the current users and roles for the caller. Returns the header of the response and the
     /// result.
     async fn query<A>(
         &self,
@@ -330,8 +330,8 @@ impl Auth {
     ) -> Result<(Option<ResponseHeader>, A), GrpcStatus> {
         let caller = self.member.caller(metadata).await?;
         self.member.primary_read_barrier().await?;
-        let answer = read(&self.member.reader.auth(), caller.view())?;
-        Ok((Some(self.member.header()), answer))
+        let response = read(&self.member.reader.auth(), caller.view())?;
+        Ok((Some(self.member.header()), response))
     }
 
     /// Hashes a password and encodes the hash for a log record. Hashing is expensive, so callers

@@ -9,11 +9,11 @@ use std::sync::Arc;
 use keystead_mvcc::without_waiting;
 use keystead_state::{Refusal, ResponseBudget};
 
-use crate::budget::{Budget, SMALL_ANSWER_BYTES, Share};
+use crate::budget::{Budget, SMALL_RESPONSE_BYTES, Share};
 use crate::member::local_member::LocalMember;
 use crate::threads::readers::ReaderPermit;
 
-/// The first attempts of all reader threads together take at most half of the memory for answers.
+/// The first attempts of all reader threads together take at most half of the memory for responses.
 const FIRST_ATTEMPTS: usize = 64;
 /// Pages of a list are smaller than this.
 const USUAL_MAX_BYTES: usize = 16 << 20;
@@ -48,7 +48,7 @@ pub(super) struct Attempt {
     allowed_bytes: usize,
 }
 
-/// Runs `read` on this thread. None if it would have to wait for the disk or for memory. `copies` says how often its answer
+/// Runs `read` on this thread. None if it would have to wait for the disk or for memory. `copies` says how often its response
 /// is in memory before it is sent.
 pub(super) fn at_once<T>(
     member: &LocalMember,
@@ -59,15 +59,15 @@ pub(super) fn at_once<T>(
     let result = without_waiting(|| read(member, &mut response_budget))?;
     let memory = match response_budget.needed_bytes() {
         _ if response_budget.is_exceeded() => return None,
-        0..=SMALL_ANSWER_BYTES => None,
-        bytes => Some(member.budget.answers.try_take(copies * bytes)?),
+        0..=SMALL_RESPONSE_BYTES => None,
+        bytes => Some(member.budget.responses.try_take(copies * bytes)?),
     };
     Some(result.map(|result| (result, memory)))
 }
 
 fn usual_bytes(budget: &Budget, copies: usize) -> usize {
-    let bytes = budget.answers.limit_bytes() / FIRST_ATTEMPTS / copies;
-    bytes.clamp(SMALL_ANSWER_BYTES, USUAL_MAX_BYTES)
+    let bytes = budget.responses.limit_bytes() / FIRST_ATTEMPTS / copies;
+    bytes.clamp(SMALL_RESPONSE_BYTES, USUAL_MAX_BYTES)
 }
 
 impl<T: Send + 'static> BudgetedRead<T> {
@@ -91,7 +91,7 @@ impl<T: Send + 'static> BudgetedRead<T> {
         }
     }
 
-    /// Waits for memory and for a thread. A first attempt does not wait for memory: the answer may be small.
+    /// Waits for memory and for a thread. A first attempt does not wait for memory: the response may be small.
     ///
     /// # Errors
     /// [`Refusal::TooManyRequests`].
@@ -101,15 +101,15 @@ impl<T: Send + 'static> BudgetedRead<T> {
         } = &*self.member;
         let Some(allowed_bytes) = self.needed_bytes else {
             let (permit, usual) = (readers.acquire().await, usual_bytes(budget, self.copies));
-            let memory = budget.answers.try_take(self.copies * usual);
+            let memory = budget.responses.try_take(self.copies * usual);
             return Ok(Attempt {
                 permit,
-                allowed_bytes: memory.as_ref().map_or(SMALL_ANSWER_BYTES, |_| usual),
+                allowed_bytes: memory.as_ref().map_or(SMALL_RESPONSE_BYTES, |_| usual),
                 memory,
             });
         };
         let _place = budget.place_for_large(0)?;
-        let memory = Some(budget.answers.take(self.copies * allowed_bytes).await);
+        let memory = Some(budget.responses.take(self.copies * allowed_bytes).await);
         Ok(Attempt {
             permit: readers.acquire().await,
             memory,
@@ -117,13 +117,13 @@ impl<T: Send + 'static> BudgetedRead<T> {
         })
     }
 
-    /// Makes one attempt. None if the answer needs more memory than it had.
+    /// Makes one attempt. None if the response needs more memory than it had.
     ///
     /// # Errors
-    /// Those of the read. [`Refusal::AnswerTooLarge`] only if the answer can never fit.
+    /// Those of the read. [`Refusal::ResponseTooLarge`] only if the response can never fit.
     pub(super) async fn run(&mut self, attempt: Attempt) -> Result<Option<Counted<T>>, Refusal> {
         let (member, read, copies) = (self.member.clone(), self.read.clone(), self.copies);
-        let limit_bytes = member.budget.largest_answer_bytes(copies);
+        let limit_bytes = member.budget.largest_response_bytes(copies);
         let (mut memory, allowed_bytes) = (attempt.memory, attempt.allowed_bytes);
         // The thread keeps the memory, because it goes on if the client leaves.
         let reading = attempt.permit.run(move || {
@@ -136,14 +136,14 @@ impl<T: Send + 'static> BudgetedRead<T> {
             Ok((result, memory))
         });
         match reading.await? {
-            Err(Refusal::AnswerTooLarge { needed_bytes, .. }) if needed_bytes > limit_bytes => {
-                self.member.budget.answers.count_refusal();
-                Err(Refusal::AnswerTooLarge {
+            Err(Refusal::ResponseTooLarge { needed_bytes, .. }) if needed_bytes > limit_bytes => {
+                self.member.budget.responses.count_refusal();
+                Err(Refusal::ResponseTooLarge {
                     needed_bytes,
                     limit_bytes,
                 })
             }
-            Err(Refusal::AnswerTooLarge { needed_bytes, .. }) => {
+            Err(Refusal::ResponseTooLarge { needed_bytes, .. }) => {
                 // The range may grow meanwhile, and a sorted read can tell only that it needs more.
                 let next_bytes = (needed_bytes + needed_bytes / 16).max(2 * allowed_bytes);
                 self.needed_bytes = Some(next_bytes.min(limit_bytes));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Outcome, RangeAnswer, Refusal, history};
+use keystead_state::{Outcome, RangeResult, Refusal, history};
 
 use crate::member::local_member::LocalMember;
 use crate::net::grpc::Metadata;
@@ -35,15 +35,15 @@ impl ClientRequests {
     }
 
     /// Makes a linearizable read.
-    pub(super) async fn read(&self, request: &RangeRequest) -> Result<RangeAnswer, Refusal> {
+    pub(super) async fn read(&self, request: &RangeRequest) -> Result<RangeResult, Refusal> {
         let reader = &self.member.reader;
         self.member.primary_read_barrier().await?;
         let caller = self.member.caller(&self.metadata).await?;
         caller.permit(reader, |auth, caller| {
             auth.permit_read(caller, &request.key, &request.range_end)
         })?;
-        let answer = self.member.range(request.clone()).await?;
+        let response = self.member.range(request.clone()).await?;
         caller.still_permitted(reader)?;
-        Ok(answer)
+        Ok(response)
     }
 }

@@ -118,7 +118,7 @@ impl Cluster {
         Ok(MemberPromoteResponse { header, members })
     }
 
-    /// Like etcd, the Cluster service answers with revision 0.
+    /// Like etcd, the Cluster service responds with revision 0.
     fn header(&self) -> Option<ResponseHeader> {
         Some(self.local.headers.at(0))
     }

@@ -14,8 +14,8 @@ use crate::member::local_member::LocalMember;
 /// A major and a minor version.
 type Version = (u64, u64);
 
-/// Validates, starts or cancels a downgrade. As in etcd, the answer has the cluster version before it.
-pub(super) async fn answer(
+/// Validates, starts or cancels a downgrade. As in etcd, the response has the cluster version before it.
+pub(super) async fn respond(
     member: &LocalMember,
     caller: &Caller,
     request: &DowngradeRequest,

@@ -18,7 +18,7 @@ use super::lock_queue::{
     LockQueue, proclaim, resign, session_error, session_lease, wait_failed, without_code,
 };
 use super::stream_monitor::StreamMonitor;
-use super::waiting_call::{WaitingCall, answer_unary};
+use super::waiting_call::{WaitingCall, respond_to_unary};
 use crate::error::{Code, GrpcStatus};
 use crate::member::cluster_role::{Needs, RoleMonitor};
 use crate::member::local_member::LocalMember;
@@ -54,14 +54,14 @@ impl Election {
 
     pub(super) fn campaign(&self, call: Call) {
         let election = self.clone();
-        answer_unary(call, async move |request, metadata, waiting| {
+        respond_to_unary(call, async move |request, metadata, waiting| {
             election.win(request, metadata, waiting).await
         });
     }
 
     pub(super) fn proclaim(&self, call: Call) {
         let member = self.member.clone();
-        answer_unary(call, async move |request: ProclaimRequest, metadata, _| {
+        respond_to_unary(call, async move |request: ProclaimRequest, metadata, _| {
             let client = ClientRequests { member, metadata };
             let leader = request
                 .leader
@@ -77,7 +77,7 @@ impl Election {
 
     pub(super) fn leader(&self, call: Call) {
         let election = self.clone();
-        answer_unary(call, async move |request: LeaderRequest, metadata, _| {
+        respond_to_unary(call, async move |request: LeaderRequest, metadata, _| {
             let queue = election.queue(&request.name, metadata);
             let (header, leader) = queue.first().await?;
             let leader = leader.ok_or_else(|| session_error(NO_LEADER))?;
@@ -90,7 +90,7 @@ impl Election {
 
     pub(super) fn resign(&self, call: Call) {
         let member = self.member.clone();
-        answer_unary(call, async move |request: ResignRequest, metadata, _| {
+        respond_to_unary(call, async move |request: ResignRequest, metadata, _| {
             let client = ClientRequests { member, metadata };
             let leader = request
                 .leader
@@ -103,7 +103,7 @@ impl Election {
     }
 
     pub(super) fn observe(&self, call: Call) {
-        // If the client is already gone, there is nothing to answer.
+        // If the client is already gone, there is nothing to respond.
         if let Ok((metadata, incoming, outgoing)) = call.stream() {
             spawn_local(self.clone().serve(metadata, incoming, outgoing));
         }
@@ -203,15 +203,15 @@ impl Election {
             incoming,
             half_closed: false,
         };
-        let answers = &self.member.budget.answers;
-        outgoing.holds_memory_of(answers);
+        let responses = &self.member.budget.responses;
+        outgoing.holds_memory_of(responses);
         loop {
             let next = tokio::select! {
                 next = leaders.next() => next,
                 status = client.gone(outgoing) => return status,
             };
             match next {
-                Ok(leader) => outgoing.try_send(answers.count(leader.encode_to_vec().into())),
+                Ok(leader) => outgoing.try_send(responses.count(leader.encode_to_vec().into())),
                 Err(status) => return without_code(status),
             }
             if outgoing.ready().await.is_err() {
@@ -266,7 +266,7 @@ impl Leaders {
             if change.rows.iter().any(|row| row.tombstone) {
                 self.leader = None;
             } else if let Some(row) = change.rows.into_iter().next() {
-                return self.answer(row.payload, change.revision);
+                return self.respond(row.payload, change.revision);
             }
         }
     }
@@ -286,7 +286,7 @@ impl Leaders {
             while let Some(change) = self.change(self.queue.range()).await? {
                 self.from = change.revision + 1;
                 if let Some(row) = change.rows.into_iter().find(|row| !row.tombstone) {
-                    return self.answer(row.payload, change.revision);
+                    return self.respond(row.payload, change.revision);
                 }
             }
         }
@@ -302,7 +302,7 @@ impl Leaders {
         }
     }
 
-    fn answer(&mut self, payload: Bytes, revision: i64) -> Result<LeaderResponse, GrpcStatus> {
+    fn respond(&mut self, payload: Bytes, revision: i64) -> Result<LeaderResponse, GrpcStatus> {
         let kv = KeyValue::decode(payload).map_err(|error| GrpcStatus::undecodable(&error))?;
         self.leader = Some(kv.key.clone());
         Ok(LeaderResponse {

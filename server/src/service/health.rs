@@ -12,8 +12,8 @@ use crate::threads::task::spawn_local;
 
 pub(super) fn check(call: Call) {
     call.unary(|message, _, responder| match decode(&message).map(status) {
-        Ok(answer) if answer.status() == ServingStatus::Serving => {
-            responder.answer(framed(&answer))
+        Ok(response) if response.status() == ServingStatus::Serving => {
+            responder.respond(framed(&response))
         }
         Ok(_) => responder.refuse(&GrpcStatus::UNKNOWN_HEALTH_SERVICE),
         Err(status) => responder.refuse(&status),

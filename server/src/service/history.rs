@@ -72,7 +72,7 @@ impl History {
         Ok(EnableResponse {})
     }
 
-    /// A standby cannot be current, and answers with what it has.
+    /// A standby cannot be current, and responds with what it has.
     async fn catch_up(&self, metadata: &Metadata, serializable: bool) -> Result<(), GrpcStatus> {
         if serializable || self.member.role() != Role::Primary {
             return Ok(());

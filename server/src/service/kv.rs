@@ -23,7 +23,7 @@ use keystead_state::{
 use super::pending_reads::{PendingReads, overdue};
 use super::role_refusals::RoleRefusals;
 use super::store_reads::StoreReads;
-use super::{decode, identify, range_answer};
+use super::{decode, identify, range_response};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
 use crate::member::cluster_role::Needs;
@@ -33,7 +33,7 @@ use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;
 
-/// The record of a write, and the write as a transaction if its answer may have many rows.
+/// The record of a write, and the write as a transaction if its response may have many rows.
 type Write = (Record, Option<TxnRequest>);
 
 /// The KV service of one shard.
@@ -67,7 +67,7 @@ impl Kv {
         call.unary(
             move |message, metadata, responder| match read_range(message) {
                 Ok(request) if request.serializable => {
-                    kv.answer_range(request, metadata, responder)
+                    kv.respond_to_range(request, metadata, responder)
                 }
                 Ok(_) if kv.member.consensus.is_learner() => {
                     let status = Refusal::LearnerUnsupported.into();
@@ -76,7 +76,7 @@ impl Kv {
                 }
                 Ok(request) => {
                     kv.when_current(metadata, responder, move |kv, metadata, responder| {
-                        kv.answer_range(request, metadata, responder);
+                        kv.respond_to_range(request, metadata, responder);
                     })
                 }
                 Err(status) => responder.refuse(&status),
@@ -107,11 +107,11 @@ impl Kv {
         call.unary(
             move |message, metadata, responder| match kv.read_txn(&message) {
                 Ok(request) if txn::is_serializable(&request) => {
-                    kv.answer_txn(request, metadata, responder);
+                    kv.respond_to_txn(request, metadata, responder);
                 }
                 Ok(request) if txn::is_read_only(&request) => {
                     kv.when_current(metadata, responder, move |kv, metadata, responder| {
-                        kv.answer_txn(request, metadata, responder);
+                        kv.respond_to_txn(request, metadata, responder);
                     })
                 }
                 Ok(request) => match kv.member.record(RecordKind::Txn, message) {
@@ -132,7 +132,7 @@ impl Kv {
         call.unary(move |message, metadata, responder| {
             spawn_local(async move {
                 match compact(&member, message, &metadata).await {
-                    Ok(answer) => responder.answer(answer),
+                    Ok(response) => responder.respond(response),
                     Err(status) => responder.refuse(&status),
                 }
             });
@@ -154,7 +154,7 @@ impl Kv {
         );
     }
 
-    /// Proposes a record for the caller. Permissions are checked when the record is applied. A write whose answer
+    /// Proposes a record for the caller. Permissions are checked when the record is applied. A write whose response
     /// may be large first waits for the memory, or is refused.
     fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
@@ -198,8 +198,8 @@ impl Kv {
             Some(Err(refusal)) => responder.refuse(&refusal.into()),
             None => {
                 let kv = self.clone();
-                let answer = move |metadata, responder| then(&kv, metadata, responder);
-                self.reads.add(metadata, responder, answer);
+                let response = move |metadata, responder| then(&kv, metadata, responder);
+                self.reads.add(metadata, responder, response);
             }
         }
     }
@@ -216,26 +216,26 @@ impl Kv {
         Ok(request)
     }
 
-    fn answer_range(&self, request: RangeRequest, metadata: Metadata, responder: Responder) {
+    fn respond_to_range(&self, request: RangeRequest, metadata: Metadata, responder: Responder) {
         identify(
             self,
             &self.member,
             metadata,
             responder,
             move |kv, caller, responder| {
-                range_answer::answer(&kv.member, &kv.store_reads, request, caller, responder);
+                range_response::respond(&kv.member, &kv.store_reads, request, caller, responder);
             },
         );
     }
 
-    fn answer_txn(&self, request: TxnRequest, metadata: Metadata, responder: Responder) {
+    fn respond_to_txn(&self, request: TxnRequest, metadata: Metadata, responder: Responder) {
         identify(
             self,
             &self.member,
             metadata,
             responder,
             move |kv, caller, responder| {
-                kv.store_reads.answer(
+                kv.store_reads.respond(
                     responder,
                     move |member: &LocalMember, response_budget: &mut ResponseBudget| {
                         let mut response = read_for(member, &request, &caller, response_budget)?;

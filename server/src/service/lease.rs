@@ -37,8 +37,8 @@ use crate::top::RenewedLeases;
 /// How much of the storage quota a lease uses, as in etcd.
 const LEASE_COST_BYTES: u64 = 64;
 
-/// The most answers to renewals that are queued before the connection must take them.
-const MAX_UNSENT_ANSWERS: usize = 1024;
+/// The most responses to renewals that are queued before the connection must take them.
+const MAX_UNSENT_RESPONSES: usize = 1024;
 
 /// The renewals of one stream that run concurrently. Each may wait for the leader, or for a log entry that clears a checkpoint.
 const CONCURRENT_RENEWALS: usize = 32;
@@ -60,14 +60,14 @@ impl Lease {
         proposals: Rc<Proposals>,
         stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
-        let (answer_timeout, limit) = (
+        let (response_timeout, limit) = (
             member.config.consensus.election_timeout,
             member.config.request_timeout(),
         );
         let renewals = Renewals::new(
             member.consensus.clone(),
             lessor.clone(),
-            answer_timeout,
+            response_timeout,
             limit,
         );
         Self {
@@ -99,7 +99,7 @@ impl Lease {
         call.unary(move |message, metadata, responder| {
             spawn_local(async move {
                 match lease.find_time_to_live(&message, &metadata).await {
-                    Ok(response) => responder.answer(framed(&response)),
+                    Ok(response) => responder.respond(framed(&response)),
                     Err(status) => responder.refuse(&status),
                 }
             });
@@ -114,7 +114,7 @@ impl Lease {
             }
             let list =
                 |lease: &Self, caller: Caller, responder: Responder| match lease.list(&caller) {
-                    Ok(response) => responder.answer(framed(&response)),
+                    Ok(response) => responder.respond(framed(&response)),
                     Err(refusal) => responder.refuse(&refusal.into()),
                 };
             identify(&lease, &lease.member, metadata, responder, list);
@@ -122,7 +122,7 @@ impl Lease {
     }
 
     pub(super) fn keep_alive(&self, call: Call) {
-        // If the client is already gone, there is nothing to answer.
+        // If the client is already gone, there is nothing to respond.
         if let Ok((metadata, incoming, outgoing)) = call.stream() {
             spawn_local(self.clone().serve(metadata, incoming, outgoing));
         }
@@ -188,7 +188,7 @@ impl Lease {
         let found = self.renewals.remaining(id).await?;
         if found.is_some() && keys && !self.lessor.is_leading() {
             // The keys are read from this member's state, so it must be as current as the leader's
-            // answer.
+            // response.
             self.member.consensus.read_barrier().await?;
         }
         if keys {
@@ -244,7 +244,7 @@ impl Lease {
         }
     }
 
-    /// Waits for a request, then answers it and all others that have arrived, so that their answers
+    /// Waits for a request, then responds to it and all others that have arrived, so that their responses
     /// share a frame. Returns false when the client has sent its last request.
     async fn renew_pending(
         &self,
@@ -257,14 +257,14 @@ impl Lease {
         let more = read_pending(incoming, &mut ids).await;
         let (began, count) = (Instant::now(), ids.len());
         let renewals = stream::iter(ids).map(|id| self.renew(metadata, id));
-        let mut answers = renewals.buffered(CONCURRENT_RENEWALS);
-        while let Some(answer) = answers.next().await {
-            let answer =
-                answer.inspect_err(|refusal| report_refused(&self.lessor, metadata, refusal))?;
-            if answer.ttl > 0 {
-                renewed.note(answer.id, |id| self.member.reader.lease(id).is_some());
+        let mut responses = renewals.buffered(CONCURRENT_RENEWALS);
+        while let Some(response) = responses.next().await {
+            let response =
+                response.inspect_err(|refusal| report_refused(&self.lessor, metadata, refusal))?;
+            if response.ttl > 0 {
+                renewed.note(response.id, |id| self.member.reader.lease(id).is_some());
             }
-            outgoing.push_message(&answer);
+            outgoing.push_message(&response);
         }
         let took = began.elapsed();
         if took > self.member.config.consensus.election_timeout / 2 && count > 0 {
@@ -327,7 +327,7 @@ async fn read_pending(incoming: &mut Incoming, ids: &mut Vec<i64>) -> Result<boo
     let mut next = incoming.message().await?;
     while let Some(message) = next {
         ids.push(decode_in_stream::<LeaseKeepAliveRequest>(&message)?.id);
-        if ids.len() == MAX_UNSENT_ANSWERS {
+        if ids.len() == MAX_UNSENT_RESPONSES {
             return Ok(true);
         }
         next = match arrived(incoming).await {

@@ -12,7 +12,7 @@ use prost::Message;
 
 use super::client_requests::ClientRequests;
 use super::lock_queue::{LockQueue, QueueEntry, session_error};
-use super::waiting_call::{WaitingCall, answer_unary};
+use super::waiting_call::{WaitingCall, respond_to_unary};
 use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::Call;
@@ -33,14 +33,14 @@ impl Lock {
 
     pub(super) fn lock(&self, call: Call) {
         let lock = self.clone();
-        answer_unary(call, async move |request, metadata, waiting| {
+        respond_to_unary(call, async move |request, metadata, waiting| {
             lock.acquire(request, metadata, waiting).await
         });
     }
 
     pub(super) fn unlock(&self, call: Call) {
         let member = self.member.clone();
-        answer_unary(call, async move |request, metadata, _| {
+        respond_to_unary(call, async move |request, metadata, _| {
             release(&ClientRequests { member, metadata }, request).await
         });
     }

@@ -172,9 +172,9 @@ impl LockQueue {
         &self,
         request: RangeRequest,
     ) -> Result<(ResponseHeader, Option<KeyValue>), GrpcStatus> {
-        let answer = self.client.read(&request).await?;
-        let header = self.client.member.headers.at(answer.current);
-        let row = answer.rows.into_iter().next();
+        let response = self.client.read(&request).await?;
+        let header = self.client.member.headers.at(response.current);
+        let row = response.rows.into_iter().next();
         let kv = row.map(|row| KeyValue::decode(row.payload)).transpose();
         Ok((header, kv.map_err(|error| GrpcStatus::undecodable(&error))?))
     }

@@ -82,7 +82,7 @@ impl Maintenance {
         }
     }
 
-    /// As in etcd, the answer has no header.
+    /// As in etcd, the response has no header.
     pub(super) async fn defragment(
         &self,
         metadata: &Metadata,
@@ -130,7 +130,7 @@ impl Maintenance {
         })
     }
 
-    /// As in etcd, the answer has no header.
+    /// As in etcd, the response has no header.
     pub(super) async fn move_leader(
         &self,
         metadata: &Metadata,
@@ -148,7 +148,7 @@ impl Maintenance {
         request: DowngradeRequest,
     ) -> Result<DowngradeResponse, GrpcStatus> {
         let caller = self.member.require_root(metadata).await?;
-        downgrade::answer(&self.member, &caller, &request).await
+        downgrade::respond(&self.member, &caller, &request).await
     }
 
     fn revision(&self) -> i64 {
@@ -232,7 +232,7 @@ fn bytes(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// The answer to a failed file operation.
+/// The response to a failed file operation.
 pub(super) fn failed(error: io::Error) -> GrpcStatus {
     Refusal::Storage(error.to_string().into()).into()
 }

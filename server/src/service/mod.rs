@@ -18,7 +18,7 @@ mod lock;
 mod lock_queue;
 mod maintenance;
 mod pending_reads;
-mod range_answer;
+mod range_response;
 mod range_stream;
 mod replication;
 mod role_refusals;
@@ -178,8 +178,11 @@ impl Handler for Services {
         });
     }
 
-    fn answer(&self, request: HttpRequest) -> impl Future<Output = Response<ResponseBody>> + use<> {
-        crate::http::answer(self.member.clone(), request, routes::by_gateway_path)
+    fn respond(
+        &self,
+        request: HttpRequest,
+    ) -> impl Future<Output = Response<ResponseBody>> + use<> {
+        crate::http::respond(self.member.clone(), request, routes::by_gateway_path)
     }
 }
 

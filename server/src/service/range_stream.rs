@@ -8,11 +8,11 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::KeyValueRef;
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
-use keystead_state::{RangeAnswer, Refusal, ResponseBudget, range};
+use keystead_state::{RangeResult, Refusal, ResponseBudget, range};
 
 use super::budgeted_read::{BudgetedRead, Counted, at_once};
 use super::kv::{read_barrier, read_range};
-use super::range_answer::stream_message;
+use super::range_response::stream_message;
 use crate::budget::GRPC_COPIES;
 use crate::error::GrpcStatus;
 use crate::member::cluster_role::Needs;
@@ -32,7 +32,7 @@ pub(super) fn serve(member: &Arc<LocalMember>, call: Call) {
         return;
     };
     let member = member.clone();
-    outgoing.holds_memory_of(&member.budget.answers);
+    outgoing.holds_memory_of(&member.budget.responses);
     spawn_local(async move {
         match stream(&member, &metadata, &mut incoming, &mut outgoing).await {
             Ok(()) => outgoing.finish(GrpcStatus::OK),
@@ -121,20 +121,20 @@ impl Chunks {
 
     /// Reads the next chunk and encodes its message.
     async fn next(&mut self, member: &Arc<LocalMember>) -> Result<Bytes, Refusal> {
-        let (answer, memory) = loop {
+        let (response, memory) = loop {
             match self.read(member).await {
-                Err(Refusal::AnswerTooLarge { .. }) if self.rows > 1 => self.rows /= 2,
+                Err(Refusal::ResponseTooLarge { .. }) if self.rows > 1 => self.rows /= 2,
                 counted => break counted?,
             }
         };
-        let message = self.encode(member, answer);
+        let message = self.encode(member, response);
         Ok(match memory {
             Some(memory) => memory.attach(message),
             None => message,
         })
     }
 
-    async fn read(&self, member: &Arc<LocalMember>) -> Result<Counted<RangeAnswer>, Refusal> {
+    async fn read(&self, member: &Arc<LocalMember>) -> Result<Counted<RangeResult>, Refusal> {
         let request = RangeRequest {
             limit: self.remaining.unwrap_or(i64::MAX).min(self.rows),
             ..self.rest.clone()
@@ -157,35 +157,35 @@ impl Chunks {
         }
     }
 
-    fn encode(&mut self, member: &LocalMember, mut answer: RangeAnswer) -> Bytes {
-        let first_revision = *self.first_revision.get_or_insert(answer.current);
+    fn encode(&mut self, member: &LocalMember, mut response: RangeResult) -> Bytes {
+        let first_revision = *self.first_revision.get_or_insert(response.current);
         if self.rest.revision <= 0 {
-            self.rest.revision = answer.current;
+            self.rest.revision = response.current;
         }
-        let read = answer.rows.len() as i64;
+        let read = response.rows.len() as i64;
         self.remaining = self.remaining.map(|remaining| remaining - read);
-        self.done = !answer.more || self.remaining == Some(0);
+        self.done = !response.more || self.remaining == Some(0);
         if self.done {
-            answer.count += self.sent;
-            return stream_message(Some(member.headers.at(first_revision)), &answer);
+            response.count += self.sent;
+            return stream_message(Some(member.headers.at(first_revision)), &response);
         }
         self.sent += read;
-        self.unsent = u64::try_from(answer.count - read).ok();
-        self.advance(&answer);
-        answer.more = false;
-        answer.count = 0;
-        stream_message(None, &answer)
+        self.unsent = u64::try_from(response.count - read).ok();
+        self.advance(&response);
+        response.more = false;
+        response.count = 0;
+        stream_message(None, &response)
     }
 
     /// Moves to the next key, and adapts the chunk size to the size of the last chunk.
-    fn advance(&mut self, answer: &RangeAnswer) {
-        let bytes: usize = answer.rows.iter().map(|row| row.payload.len()).sum();
+    fn advance(&mut self, response: &RangeResult) {
+        let bytes: usize = response.rows.iter().map(|row| row.payload.len()).sum();
         if bytes < self.target_bytes / 2 {
             self.rows = (self.rows * 2).min(MAX_ROWS);
         } else if bytes > self.target_bytes * 2 {
             self.rows = (self.rows / 2).max(1);
         }
-        let last = answer
+        let last = response
             .rows
             .last()
             .and_then(|row| KeyValueRef::decode(&row.payload).ok());

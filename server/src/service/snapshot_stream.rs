@@ -81,9 +81,9 @@ async fn take(
     member.consensus.flush().await.map_err(failed)?;
     let store = member.reader.store().clone();
     let term = member.consensus.status().term;
-    let (answer, answered) = oneshot::channel();
+    let (response, responded) = oneshot::channel();
     spawn_low_priority(move || {
-        let is_wanted = || !answer.is_closed();
+        let is_wanted = || !response.is_closed();
         let taken = Snapshot::take(
             &store,
             term,
@@ -94,9 +94,9 @@ async fn take(
             is_wanted,
         );
         // The client may have stopped waiting.
-        answer.send((taken, permit)).ok();
+        response.send((taken, permit)).ok();
     });
-    let (taken, permit) = answered.await.map_err(|_| Refusal::Stopped)?;
+    let (taken, permit) = responded.await.map_err(|_| Refusal::Stopped)?;
     if whole_revision(member)? != whole {
         return Err(Refusal::StillLoading.into());
     }

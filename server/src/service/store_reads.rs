@@ -35,14 +35,18 @@ impl StoreReads {
         })
     }
 
-    /// Answers with the framed message that `read` returns.
-    pub(super) fn answer(self: &Rc<Self>, responder: Responder, read: impl StoreRead<Bytes>) {
-        self.read(responder, read, |frame, responder| responder.answer(frame));
+    /// Responds with the framed message that `read` returns.
+    pub(super) fn respond(self: &Rc<Self>, responder: Responder, read: impl StoreRead<Bytes>) {
+        self.read(responder, read, |frame, responder| responder.respond(frame));
     }
 
-    /// Like [`answer`](Self::answer), but always on a reader thread.
-    pub(super) fn answer_later(self: &Rc<Self>, responder: Responder, read: impl StoreRead<Bytes>) {
-        self.read_later(responder, read, |frame, responder| responder.answer(frame));
+    /// Like [`response`](Self::respond), but always on a reader thread.
+    pub(super) fn respond_later(
+        self: &Rc<Self>,
+        responder: Responder,
+        read: impl StoreRead<Bytes>,
+    ) {
+        self.read_later(responder, read, |frame, responder| responder.respond(frame));
     }
 
     /// Passes the result of `read` to `then`, with a responder that keeps the memory for it. Refuses the call if the read fails.
@@ -77,7 +81,7 @@ impl StoreReads {
         });
     }
 
-    /// A client that does not read its answers gets no thread and no memory, and has no place in the queue.
+    /// A client that does not read its responses gets no thread and no memory, and has no place in the queue.
     async fn finish<T: Send + 'static>(
         &self,
         mut read: BudgetedRead<T>,

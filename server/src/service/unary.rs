@@ -16,7 +16,7 @@ use crate::threads::task::spawn_local;
 type EncodedMethod =
     Box<dyn FnOnce(Metadata, Bytes) -> LocalBoxFuture<'static, Result<Bytes, GrpcStatus>>>;
 
-/// Answers the call with the result of a method of `service`.
+/// Responds to the call with the result of a method of `service`.
 pub(super) fn serve<Service, Request, Response, Method>(
     call: Call,
     service: &Service,
@@ -69,7 +69,7 @@ fn serve_encoded(call: Call, method: EncodedMethod) {
         spawn_local(async move {
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
             match waiting.wait(method(metadata, message)).await {
-                Ok(response) => waiting.responder.answer(response),
+                Ok(response) => waiting.responder.respond(response),
                 Err(status) => waiting.responder.refuse(&status),
             }
         });

@@ -13,7 +13,7 @@ use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;
 
-/// A unary call whose client waits for the answer.
+/// A unary call whose client waits for the response.
 pub(super) struct WaitingCall {
     pub(super) responder: Responder,
     deadline: Option<tokio::time::Instant>,
@@ -54,8 +54,8 @@ impl WaitingCall {
     }
 }
 
-/// Answers a unary call of Lock or Election with the result of `work`, in a task of its own.
-pub(super) fn answer_unary<Request, Response, Work>(call: Call, work: Work)
+/// Responds to a unary call of Lock or Election with the result of `work`, in a task of its own.
+pub(super) fn respond_to_unary<Request, Response, Work>(call: Call, work: Work)
 where
     Request: Message + Default + 'static,
     Response: Message,
@@ -68,14 +68,14 @@ where
         }
         spawn_local(async move {
             let mut waiting = WaitingCall::new(responder, metadata.timeout);
-            let answered = match decode(&message) {
+            let responded = match decode(&message) {
                 Ok(request) => work(request, metadata, &mut waiting)
                     .await
                     .map_err(without_code),
                 Err(status) => Err(status),
             };
-            match answered {
-                Ok(response) => waiting.responder.answer(framed(&response)),
+            match responded {
+                Ok(response) => waiting.responder.respond(framed(&response)),
                 Err(status) => waiting.responder.refuse(&status),
             }
         });

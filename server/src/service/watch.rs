@@ -53,7 +53,7 @@ impl Watch {
     }
 
     pub(super) fn watch(&self, call: Call) {
-        // If the client is already gone, there is nothing to answer.
+        // If the client is already gone, there is nothing to respond.
         if let Ok((metadata, incoming, outgoing)) = call.stream() {
             spawn_local(self.clone().serve(metadata, incoming, outgoing));
         }
@@ -141,8 +141,8 @@ impl Session {
         }
     }
 
-    /// Requests come first, but are read only while there is room for their answers. A client that
-    /// does not read its answers cannot send more requests.
+    /// Requests come first, but are read only while there is room for their responses. A client that
+    /// does not read its responses cannot send more requests.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> Poll<Step> {
         if self.half_closed {
             if self.outgoing.poll_closed(cx).is_ready() {

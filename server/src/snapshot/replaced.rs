@@ -77,9 +77,9 @@ impl Changes {
     pub fn resolve(self, dir: &Path) -> io::Result<Replaced> {
         let (mut live_keys, mut newest) = (0, HashMap::new());
         let resolve = |changes: BufWriter<File>| {
-            let mut answers = BufWriter::new(tempfile::tempfile_in(dir)?);
-            live_keys += resolve_part(rewound(changes)?, &mut newest, &mut answers)?;
-            rewound(answers)
+            let mut responses = BufWriter::new(tempfile::tempfile_in(dir)?);
+            live_keys += resolve_part(rewound(changes)?, &mut newest, &mut responses)?;
+            rewound(responses)
         };
         let parts = self
             .parts
@@ -90,12 +90,12 @@ impl Changes {
     }
 }
 
-/// Writes an answer for each change: the replaced version, or revision 0. Returns the number of keys that are left.
+/// Writes a response for each change: the replaced version, or revision 0. Returns the number of keys that are left.
 /// All parts use the same map `newest`, so that it grows only once.
 fn resolve_part(
     mut changes: BufReader<File>,
     newest: &mut HashMap<[u8; 16], Revision>,
-    answers: &mut impl Write,
+    responses: &mut impl Write,
 ) -> io::Result<u64> {
     newest.clear();
     while !changes.fill_buf()?.is_empty() {
@@ -106,7 +106,7 @@ fn resolve_part(
             0 => newest.insert(key, revision),
             _ => newest.remove(&key),
         };
-        answers.write_all(&encode(replaced.unwrap_or_default()))?;
+        responses.write_all(&encode(replaced.unwrap_or_default()))?;
     }
     Ok(newest.len() as u64)
 }
@@ -196,7 +196,7 @@ mod tests {
             let mut replaced = added.resolve(dir.path()).expect("resolved");
             assert_eq!(replaced.live_keys(), 2);
             for change in &changes {
-                let found = replaced.by(&row(change)).expect("an answer");
+                let found = replaced.by(&row(change)).expect("a response");
                 let expected = change.3.map(|main| Revision { main, sub: 1 });
                 assert_eq!(found, expected, "{change:?}");
             }

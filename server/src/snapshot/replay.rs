@@ -242,7 +242,7 @@ impl Replay {
     pub fn contents(&mut self) -> Result<Contents, ReplayError> {
         self.flusher.flush(self.position)?;
         let tables = file_tables(&self.store.export()?)?;
-        // For the revision of a compaction, a store may answer with the hash from before it.
+        // For the revision of a compaction, a store may respond with the hash from before it.
         let is_newest = self.store.current() == self.revision;
         let revision = if is_newest { 0 } else { self.revision };
         Ok(Contents {

@@ -11,7 +11,7 @@ use crate::threads::low_priority::spawn_low_priority;
 
 /// The most keys of a page.
 const PAGE_KEYS: usize = 1000;
-/// The most bytes of a page with several keys. Every source can answer with this much.
+/// The most bytes of a page with several keys. Every source can respond with this much.
 const PAGE_BYTES: usize = 1 << 20;
 /// The lowest key. As the end of a range, it means that there is no upper bound.
 const UNBOUNDED: &[u8] = b"\0";
@@ -54,7 +54,7 @@ impl Standby {
     }
 }
 
-/// For the revision of a compaction, a store answers with the hash from before it, unless it is asked for its newest.
+/// For the revision of a compaction, a store responds with the hash from before it, unless it is asked for its newest.
 fn hash(store: &Store, revision: i64) -> Result<HashKv, ReadError> {
     if store.current() == revision {
         let newest = store.hash_kv(0)?;
@@ -69,7 +69,7 @@ fn page(store: &Store, revision: i64, first: Bytes) -> Result<Page, Refusal> {
     let mut keys = PAGE_KEYS;
     loop {
         match page_of(keys, store, revision, first.clone()) {
-            Err(Refusal::AnswerTooLarge { .. }) if keys > 1 => keys /= 2,
+            Err(Refusal::ResponseTooLarge { .. }) if keys > 1 => keys /= 2,
             page => return page,
         }
     }

@@ -14,7 +14,7 @@ use super::connection::ConnectionLoad;
 
 /// The most clients whose closed connections a shard remembers in a period. Further ones are added up without a name.
 const CLOSED_CLIENTS: usize = 1024;
-/// An answer has this many of the busiest clients by each measure.
+/// A response has this many of the busiest clients by each measure.
 const LISTED_CLIENTS: usize = 100;
 
 /// The connections of a shard. Each pair of values is for the start of the previous period and that of the current one.

@@ -28,7 +28,7 @@ pub(crate) struct Load {
     reader: Reader,
 }
 
-/// The load of one shard. Other threads take its locks only to begin a period, and to answer an operator.
+/// The load of one shard. Other threads take its locks only to begin a period, and to respond to an operator.
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct ShardLoad {
@@ -135,7 +135,7 @@ impl ShardLoad {
         self.connections.lock().close(slot);
     }
 
-    /// Counts a call for its key. `bytes` are those of the request and the answer.
+    /// Counts a call for its key. `bytes` are those of the request and the response.
     pub(crate) fn count_key(&self, RequestKey { key, is_write }: RequestKey<'_>, bytes: usize) {
         self.paths.lock()[1].count(key, is_write, bytes as u64);
     }

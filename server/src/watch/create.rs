@@ -54,7 +54,7 @@ impl From<EmptyRange> for Refusal {
 }
 
 impl<H: History> Core<H> {
-    /// Creates a watcher and sends the answer: its id, or the reason for the refusal.
+    /// Creates a watcher and sends the response: its id, or the reason for the refusal.
     pub(super) fn create(&mut self, stream: u32, create: &Create<'_>) {
         match self.try_create(stream, create) {
             Ok(id) => self.send_created(stream, id, ""),
@@ -62,7 +62,7 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Sends the answer to a create request that was refused.
+    /// Sends the response to a create request that was refused.
     pub(super) fn refuse(&mut self, stream: u32, reason: &'static str) {
         self.send_created(stream, NO_WATCHER, reason);
     }
@@ -137,7 +137,7 @@ impl<H: History> Core<H> {
         Ok(state.next_id - 1)
     }
 
-    /// Cancels a watcher and confirms it. An unknown id gets no answer.
+    /// Cancels a watcher and confirms it. An unknown id gets no response.
     pub(super) fn cancel(&mut self, stream: u32, id: i64) {
         let Some(slot) = self.streams[stream as usize].watchers.get(&id).copied() else {
             return;

@@ -66,7 +66,7 @@ pub(super) struct StreamState {
     pub(super) stuck: Option<Stuck>,
     /// A live watcher fell behind for a previous version or for memory, and some watcher has been behind since.
     pub(super) waits_for_disk: bool,
-    /// The published revisions at the oldest and the newest progress request that wait for an answer.
+    /// The published revisions at the oldest and the newest progress request that wait for a response.
     pub(super) owed_progress: Option<(i64, i64)>,
     /// The newest revision of a queued event, or of a queued message without events.
     pub(super) newest_sent: i64,

@@ -80,7 +80,7 @@ impl<H: History> Core<H> {
         if let Some(last) = rows.last() {
             self.published = last.revision.main;
         }
-        self.waits.answer();
+        self.waits.respond();
     }
 
     /// Moves the published revision to `missed` without events. Live watchers read them from

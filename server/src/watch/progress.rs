@@ -10,7 +10,7 @@ use super::hub_state::Core;
 use super::message::Head;
 
 impl<H: History> Core<H> {
-    /// Answers a progress request with one message for the whole stream. It is sent only if every
+    /// Responds to a progress request with one message for the whole stream. It is sent only if every
     /// watcher has all events up to the published revision and no watcher starts later.
     pub(super) fn progress(&mut self, stream: u32) {
         let published = self.published;
@@ -24,7 +24,7 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Answers the requests that came while the stream waited for the disk, once all watchers have
+    /// Responds to the requests that came while the stream waited for the disk, once all watchers have
     /// reached a request's revision. Under steady writes they may never reach the published one.
     pub(super) fn send_owed_progress(&mut self, stream: u32) {
         let published = self.published;

@@ -59,7 +59,7 @@ impl Changes {
     /// [`WaitError::History`] with `Compacted` when `from` is below the compaction revision.
     pub async fn next(&self, range: KeyRange, from: i64) -> Result<Change, WaitError> {
         let ticket = self.tickets.fetch_add(1, Ordering::Relaxed);
-        let (reply, answer) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         self.queue.push_wait_request(WaitRequest::Wait {
             ticket,
             range,
@@ -70,14 +70,14 @@ impl Changes {
             queue: &self.queue,
             ticket,
         };
-        answer
+        response
             .await
             .map_err(|_| WaitError::Stopped)?
             .map_err(WaitError::History)
     }
 }
 
-/// Cancels the wait when its future is dropped, answered or not.
+/// Cancels the wait when its future is dropped, acknowledged or not.
 struct CancelOnDrop<'a> {
     queue: &'a HubQueue,
     ticket: u64,
@@ -162,7 +162,7 @@ impl Waits {
     }
 
     /// Matches a live row with the waits for its key. After the last row of its revision, the hub
-    /// calls [`Waits::answer`].
+    /// calls [`Waits::respond`].
     pub(super) fn offer(&mut self, row: &Row, key: &[u8]) {
         if self.registry.is_empty() {
             return;
@@ -176,8 +176,8 @@ impl Waits {
         });
     }
 
-    /// Answers the waits whose revision is complete.
-    pub(super) fn answer(&mut self) {
+    /// Responds to the waits whose revision is complete.
+    pub(super) fn respond(&mut self) {
         for slot in std::mem::take(&mut self.found) {
             self.complete(slot);
         }
@@ -256,7 +256,7 @@ impl Waits {
         }
     }
 
-    /// Answers a wait with the rows that it has accepted. The wait must not be in the queue
+    /// Responds to a wait with the rows that it has accepted. The wait must not be in the queue
     /// `behind`.
     fn complete(&mut self, slot: u32) {
         let Some(revision) = self

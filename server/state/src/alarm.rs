@@ -95,7 +95,7 @@ impl Alarms {
     }
 }
 
-/// Lists, raises or disarms alarms. The answer contains the alarm that was raised, even if it was raised before, or the
+/// Lists, raises or disarms alarms. The response contains the alarm that was raised, even if it was raised before, or the
 /// one that was disarmed. It is empty when there was nothing to disarm, or when the kind or the action is unknown.
 pub(crate) fn alarm(
     writer: &mut Writer,

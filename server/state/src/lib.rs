@@ -48,7 +48,7 @@ pub use costs::stored_rows::stored_rows;
 pub use error::{Fatal, OpenError};
 pub use format::{Format, NewerFormat};
 pub use kv::range;
-pub use kv::range::RangeAnswer;
+pub use kv::range::RangeResult;
 pub use kv::txn;
 pub use lease::{LeaseChange, LeaseInfo};
 pub use reader::Reader;

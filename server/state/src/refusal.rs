@@ -180,16 +180,16 @@ pub enum Refusal {
     /// Not every member understands the request, or another one that was forwarded with it. The text names the cause.
     #[error("{0}")]
     NotUnderstood(std::sync::Arc<str>),
-    /// The answer does not fit in this member's memory budget.
+    /// The response does not fit in this member's memory budget.
     #[error(
         "the answer would be a message larger than max (at least {needed_bytes} vs. {limit_bytes}); read in pages: set a \
          limit, then continue after the last key at the first page's revision; or ask for keys only, or for no previous \
          values; or raise --memory-budget-bytes"
     )]
-    AnswerTooLarge {
-        /// The answer needs at least this much.
+    ResponseTooLarge {
+        /// The response needs at least this much.
         needed_bytes: usize,
-        /// What an answer may take.
+        /// What a response may take.
         limit_bytes: usize,
     },
     /// The write **was applied**, but what it read does not fit in this member's memory budget.
@@ -197,7 +197,7 @@ pub enum Refusal {
         "the write was applied at revision {revision}, but its answer would be a message larger than max; read the \
          values in pages, at that revision or the one before"
     )]
-    AnswerDropped {
+    ResponseDropped {
         /// The store's revision after the write.
         revision: i64,
     },

@@ -29,7 +29,7 @@ pub enum Reply {
     Alarm(AlarmResponse),
     /// A user logged in. Unless simple tokens are used, the token is empty and the server creates one.
     Authenticate(AuthenticateResponse),
-    /// A record without an answer of its own: changes of members, users, roles, checkpoints and the cluster version.
+    /// A record without a response of its own: changes of members, users, roles, checkpoints and the cluster version.
     Done {
         /// The store's revision after the record.
         revision: i64,

@@ -5,7 +5,7 @@
 
 use crate::Refusal;
 
-/// What a row of an answer takes in memory beside its payload.
+/// What a row of a response takes in memory beside its payload.
 pub(crate) const ROW_BYTES: usize = 80;
 
 /// The bytes that the rows of one response may take. A read that exceeds them drops its rows, and only measures the
@@ -45,12 +45,12 @@ impl ResponseBudget {
         self.needed_bytes > self.limit_bytes
     }
 
-    /// Fails with [`Refusal::AnswerTooLarge`] if the limit is exceeded.
+    /// Fails with [`Refusal::ResponseTooLarge`] if the limit is exceeded.
     pub(crate) fn check(&self) -> Result<(), Refusal> {
         if !self.is_exceeded() {
             return Ok(());
         }
-        Err(Refusal::AnswerTooLarge {
+        Err(Refusal::ResponseTooLarge {
             needed_bytes: self.needed_bytes,
             limit_bytes: self.limit_bytes,
         })

@@ -120,11 +120,11 @@ pub(crate) async fn sleep(duration: Duration) {
 }
 
 /// Waits for the value of a oneshot channel.
-pub async fn wait_for<T>(answer: oneshot::Receiver<T>) -> Result<T, oneshot::error::RecvError> {
+pub async fn wait_for<T>(response: oneshot::Receiver<T>) -> Result<T, oneshot::error::RecvError> {
     if simulated() {
-        answer.await
+        response.await
     } else {
-        answer.blocking_recv()
+        response.blocking_recv()
     }
 }
 

@@ -25,7 +25,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The call to make.
 #[derive(Clone, Copy, Debug, ValueEnum)]
 pub enum Action {
-    /// Wait until a linearizable read answers.
+    /// Wait until a linearizable read returns.
     Ready,
     /// Compact at the newest revision and wait until the data is removed.
     Compact,
@@ -57,22 +57,22 @@ async fn ready(server: Server) -> Result<Value> {
         key: key(0),
         ..Default::default()
     });
-    let answer = call_until_answered(server, &rpc, message).await?;
-    Ok(json!({ "keys_found": RangeResponse::decode(answer)?.count }))
+    let response = call_until_success(server, &rpc, message).await?;
+    Ok(json!({ "keys_found": RangeResponse::decode(response)?.count }))
 }
 
-/// Repeats a call until it is answered, each time on a new connection.
-async fn call_until_answered(server: Server, rpc: &Rpc, message: Bytes) -> Result<Bytes> {
+/// Repeats a call until it gets a response, each time on a new connection.
+async fn call_until_success(server: Server, rpc: &Rpc, message: Bytes) -> Result<Bytes> {
     let start = Instant::now();
     loop {
-        let answer = async {
+        let response = async {
             Connection::open(server)
                 .await?
                 .call(rpc, message.clone())
                 .await
         };
-        match tokio::time::timeout(READ_TIMEOUT, answer).await {
-            Ok(Ok(answer)) => return Ok(answer),
+        match tokio::time::timeout(READ_TIMEOUT, response).await {
+            Ok(Ok(response)) => return Ok(response),
             Ok(Err(error)) if start.elapsed() > READY_TIMEOUT => return Err(error),
             Err(_) if start.elapsed() > READY_TIMEOUT => bail!("the member did not answer"),
             _ => tokio::time::sleep(Duration::from_millis(1)).await,
@@ -87,8 +87,8 @@ async fn compact(server: Server) -> Result<Value> {
         key: Bytes::from_static(b"bench-compact"),
         ..Default::default()
     };
-    let answer = PutResponse::decode(connection.call(&put, frame(&request)).await?)?;
-    let revision = answer
+    let response = PutResponse::decode(connection.call(&put, frame(&request)).await?)?;
+    let revision = response
         .header
         .context("a put's answer has a header")?
         .revision;
@@ -131,11 +131,11 @@ async fn list(server: Server) -> Result<Value> {
 
 async fn status(server: Server) -> Result<Value> {
     let rpc = Rpc::new(server, "/etcdserverpb.Maintenance/Status")?;
-    let answer = Connection::open(server)
+    let response = Connection::open(server)
         .await?
         .call(&rpc, frame(&StatusRequest {}))
         .await?;
-    let status = StatusResponse::decode(answer)?;
+    let status = StatusResponse::decode(response)?;
     Ok(json!({
         "version": status.version,
         "leads": status.header.is_some_and(|header| header.member_id == status.leader),

@@ -1,4 +1,4 @@
-//! Runs a unary workload in a closed loop or at a fixed rate. In a closed loop, each client calls again after each answer. At a fixed
+//! Runs a unary workload in a closed loop or at a fixed rate. In a closed loop, each client calls again after each response. At a fixed
 //! rate, a call starts when it is due even if earlier ones are late, so that a stall of the server shows in the percentiles.
 //!
 //! Each thread has its own runtime, connections and histogram. The main thread sleeps, and reads clocks and counters only at the begin

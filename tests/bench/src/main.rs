@@ -69,7 +69,7 @@ struct Run {
     /// Run until the standard input ends.
     #[arg(long, conflicts_with = "seconds")]
     until_eof: bool,
-    /// Start this many calls per second, even if earlier ones are late. By default each client waits for its answer and calls again.
+    /// Start this many calls per second, even if earlier ones are late. By default each client waits for its response and calls again.
     #[arg(long)]
     rate: Option<u64>,
     /// The number of different keys.

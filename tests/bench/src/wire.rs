@@ -132,17 +132,17 @@ impl Connection {
         Ok(Connection(send))
     }
 
-    /// Makes a unary call. `message` has gRPC's prefix, the returned answer has none.
+    /// Makes a unary call. `message` has gRPC's prefix, the returned response has none.
     pub async fn call(&mut self, rpc: &Rpc, message: Bytes) -> Result<Bytes> {
         let mut stream = self.stream(rpc).await?;
         stream.send.send_data(message, true)?;
-        let answer = stream
+        let response = stream
             .next()
             .await?
             .context("the server ended a unary call without an answer")?;
         // Reads the status too: dropping the stream earlier would reset it.
         while stream.next().await?.is_some() {}
-        Ok(answer)
+        Ok(response)
     }
 
     /// Opens a bidirectional stream.
@@ -151,7 +151,7 @@ impl Connection {
         let (response, send) = self.0.send_request(rpc.request(), false)?;
         Ok(Stream {
             send,
-            answer: Answer::Waiting(response),
+            state: ResponseState::Waiting(response),
             messages: Deframer::default(),
         })
     }
@@ -189,7 +189,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Unvectored<S> {
     }
 }
 
-enum Answer {
+enum ResponseState {
     Waiting(ResponseFuture),
     Flowing(RecvStream),
     Ended,
@@ -198,7 +198,7 @@ enum Answer {
 /// An open call.
 pub struct Stream {
     send: SendStream<Bytes>,
-    answer: Answer,
+    state: ResponseState,
     messages: Deframer,
 }
 
@@ -233,7 +233,7 @@ impl Stream {
                 }
                 None => {
                     let trailers = poll_fn(|context| body.poll_trailers(context)).await?;
-                    self.answer = Answer::Ended;
+                    self.state = ResponseState::Ended;
                     check_status(trailers.as_ref())?;
                     return Ok(None);
                 }
@@ -242,17 +242,17 @@ impl Stream {
     }
 
     async fn body(&mut self) -> Result<Option<&mut RecvStream>> {
-        if let Answer::Waiting(response) = &mut self.answer {
+        if let ResponseState::Waiting(response) = &mut self.state {
             let (head, body) = response.await?.into_parts();
             if head.headers.contains_key("grpc-status") {
-                self.answer = Answer::Ended;
+                self.state = ResponseState::Ended;
                 check_status(Some(&head.headers))?;
             } else {
-                self.answer = Answer::Flowing(body);
+                self.state = ResponseState::Flowing(body);
             }
         }
-        match &mut self.answer {
-            Answer::Flowing(body) => Ok(Some(body)),
+        match &mut self.state {
+            ResponseState::Flowing(body) => Ok(Some(body)),
             _ => Ok(None),
         }
     }

@@ -17,8 +17,8 @@ pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) 
     let begin = Instant::now();
     loop {
         let asked = Instant::now();
-        if let Some(answer) = ask().await {
-            return answer;
+        if let Some(response) = ask().await {
+            return response;
         }
         assert!(begin.elapsed() < TIMEOUT, "gave up waiting for {what}");
         // An expensive check, such as a command, backs off so that it does not occupy a core. A cheap one does not.

@@ -1,11 +1,11 @@
-//! Keeps the reads of one file waiting, as a disk would that has stopped answering.
+//! Keeps the reads of one file waiting, as a disk would that has stopped responding.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// A read that is not answered yet: its size in bytes, and the function that answers it.
+/// A read that is not completed yet: its size in bytes, and the function that responds to it.
 type Read = (u64, Box<dyn FnOnce() + Send>);
 
 /// The reads that wait.
@@ -17,17 +17,22 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Answers a read of `file` now, or keeps it if that file is held.
-    pub(crate) fn answer(&mut self, file: u64, bytes: u64, answer: impl FnOnce() + Send + 'static) {
+    /// Responds to a read of `file` now, or keeps it if that file is held.
+    pub(crate) fn respond(
+        &mut self,
+        file: u64,
+        bytes: u64,
+        respond: impl FnOnce() + Send + 'static,
+    ) {
         if self.file == Some(file) {
-            self.reads.push_back((bytes, Box::new(answer)));
+            self.reads.push_back((bytes, Box::new(respond)));
         } else {
-            answer();
+            respond();
         }
     }
 }
 
-/// While this lives, reads of a file wait. Dropping it answers them all.
+/// While this lives, reads of a file wait. Dropping it responds to them all.
 pub struct HeldReads(Arc<Mutex<Queue>>);
 
 impl HeldReads {
@@ -41,28 +46,28 @@ impl HeldReads {
         self.0.lock().reads.iter().map(|(bytes, _)| bytes).sum()
     }
 
-    /// Answers the read that has waited longest, if there is any.
-    pub fn answer_first(&self) {
+    /// Responds to the read that has waited longest, if there is any.
+    pub fn respond_to_first(&self) {
         let first = self.0.lock().reads.pop_front();
-        if let Some((_, answer)) = first {
-            answer();
+        if let Some((_, respond)) = first {
+            respond();
         }
     }
 
-    /// Answers the reads that wait now, and returns their size. Later ones wait again.
-    pub fn answer(&self) -> u64 {
+    /// Responds to the reads that wait now, and returns their size. Later ones wait again.
+    pub fn respond(&self) -> u64 {
         let reads = std::mem::take(&mut self.0.lock().reads);
-        let answer = |(bytes, answer): Read| {
-            answer();
+        let respond = |(bytes, respond): Read| {
+            respond();
             bytes
         };
-        reads.into_iter().map(answer).sum()
+        reads.into_iter().map(respond).sum()
     }
 }
 
 impl Drop for HeldReads {
     fn drop(&mut self) {
         self.0.lock().file = None;
-        self.answer();
+        self.respond();
     }
 }

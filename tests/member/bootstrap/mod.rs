@@ -106,7 +106,7 @@ async fn members_with_the_same_records_form_the_same_cluster() {
             };
             members.iter_mut().for_each(Server::launch);
             for member in &mut members {
-                if let Err(ended) = member.answer_or_end().await {
+                if let Err(ended) = member.response_or_end().await {
                     panic!("{kind:?} {flags:?} {ended}: {}", member.log());
                 }
             }

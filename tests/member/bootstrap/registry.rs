@@ -51,7 +51,7 @@ async fn members_find_each_other_through_another_cluster() {
             };
             members.iter_mut().for_each(Server::launch);
             for member in &mut members {
-                if let Err(ended) = member.answer_or_end().await {
+                if let Err(ended) = member.response_or_end().await {
                     panic!("{kind:?} {ended}: {}", member.log());
                 }
             }

@@ -1,4 +1,4 @@
-//! Answers within the memory budget, over gRPC and JSON.
+//! Responses within the memory budget, over gRPC and JSON.
 
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
@@ -8,7 +8,7 @@ use tonic::{Code, Status};
 use super::{MB, VALUE_BYTES, fill, key, metric};
 use crate::conformance::requests::{delete_range, everything, op, put, range, txn};
 
-/// Their values take 8 MB, and an answer may take 4 MiB of the smallest budget.
+/// Their values take 8 MB, and a response may take 4 MiB of the smallest budget.
 const KEYS: usize = 80;
 
 async fn member(budget_mb: u64) -> Server {
@@ -20,8 +20,8 @@ async fn member(budget_mb: u64) -> Server {
 }
 
 #[track_caller]
-fn assert_says_how_to_page<T>(answer: Result<T, Status>) {
-    let status = answer.map(drop).expect_err("the answer is too large");
+fn assert_says_how_to_page<T>(response: Result<T, Status>) {
+    let status = response.map(drop).expect_err("the response is too large");
     assert_eq!(status.code(), Code::ResourceExhausted);
     assert!(status.message().contains("read in pages"), "{status}");
 }
@@ -37,7 +37,7 @@ async fn assert_all_memory_returns(server: &Server) {
 }
 
 #[tokio::test]
-async fn a_call_whose_answer_can_never_fit_is_refused_and_changes_nothing() {
+async fn a_call_whose_response_can_never_fit_is_refused_and_changes_nothing() {
     let server = member(16).await;
     let deletion = DeleteRangeRequest {
         prev_kv: true,
@@ -103,8 +103,8 @@ async fn calls_that_together_exceed_the_budget_take_turns() {
     };
     let json_put = async |_| {
         let request = format!(r#"{{"key":"eg==","value":"{}"}}"#, "A".repeat(800_000));
-        let answer = post(server.address(), "/v3/kv/put", &request).await;
-        assert!(answer.text().await.contains("revision"));
+        let response = post(server.address(), "/v3/kv/put", &request).await;
+        assert!(response.text().await.contains("revision"));
     };
     let deletion = async {
         let deletion = DeleteRangeRequest {

@@ -17,7 +17,7 @@ const IDLE_BYTES: u64 = 100 * MB;
 async fn memory_returns_to_the_system_after_a_burst_of_lists() {
     let server = Server::keystead().await;
     fill(&server, KEYS).await;
-    // It is answered after a flush.
+    // It gets a response after a flush.
     let flushed = compact(2).send(server.channel()).await;
     flushed.expect("a compaction");
     let list = async |_| {

@@ -1,5 +1,5 @@
 //! A client that resets many streams, opens ten thousand watches or announces too large messages uses a limited amount
-//! of memory, and the server still answers other clients.
+//! of memory, and the server still responds to other clients.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use super::{MB, anonymous_bytes};
 use crate::conformance::requests::put;
 
-/// The time limit of an answer, with room for a busy machine.
+/// The time limit of a response, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A connection without the limits that gRPC clients have.
@@ -57,7 +57,7 @@ pub(super) fn framed(message: &impl Message) -> Bytes {
     [&[0][..], &length.to_be_bytes(), &payload].concat().into()
 }
 
-/// Checks that the server answers another client and that its memory has grown by less than `limit_mb`.
+/// Checks that the server responds to another client and that its memory has grown by less than `limit_mb`.
 async fn assert_serves_within(server: &Server, before: u64, limit_mb: u64) {
     let other = put("other", "client").send(server.channel());
     timeout(TIMEOUT, other)
@@ -97,9 +97,9 @@ async fn ten_thousand_watches_on_one_connection_use_kilobytes_each() {
         let request = WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(create)),
         };
-        let (answer, mut stream) = open(&mut requests, "/etcdserverpb.Watch/Watch").await;
+        let (response, mut stream) = open(&mut requests, "/etcdserverpb.Watch/Watch").await;
         stream.send_data(framed(&request), false).expect("sent");
-        watches.push((answer, stream));
+        watches.push((response, stream));
     }
     let (last, _open) = watches.pop().expect("10,000 watches were opened");
     timeout(TIMEOUT, last)
@@ -115,12 +115,12 @@ async fn a_message_of_64_mib_is_refused_when_its_length_arrives() {
     let before = anonymous_bytes(server.pid());
     let mut requests = connect(&server).await;
     for _ in 0..1000 {
-        let (answer, mut stream) = open(&mut requests, "/etcdserverpb.KV/Put").await;
+        let (response, mut stream) = open(&mut requests, "/etcdserverpb.KV/Put").await;
         let announced = [&[0][..], &(64u32 << 20).to_be_bytes(), &[7; 100]].concat();
         stream.send_data(announced.into(), false).expect("sent");
-        let answer = timeout(TIMEOUT, answer).await.expect("in time");
-        let answer = answer.expect("a response");
-        assert_eq!(answer.headers()["grpc-status"], "8", "RESOURCE_EXHAUSTED");
+        let response = timeout(TIMEOUT, response).await.expect("in time");
+        let response = response.expect("a response");
+        assert_eq!(response.headers()["grpc-status"], "8", "RESOURCE_EXHAUSTED");
     }
     assert_serves_within(&server, before, 50).await;
 }

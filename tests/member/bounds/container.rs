@@ -59,8 +59,8 @@ async fn a_member_in_a_small_container_outlives_greedy_clients_and_a_lock_stays_
     let mut server = Server::prepare(Kind::Keystead, &FLAGS, &[]).expect("it is not etcd");
     server.run_in(&cgroup);
     server.restart().await;
-    let answers = metric(&server, r#"keystead_memory_budget_bytes{part="answers"}"#).await;
-    assert!(answers < size.memory_bytes / 4, "the limit was not found");
+    let responses = metric(&server, r#"keystead_memory_budget_bytes{part="answers"}"#).await;
+    assert!(responses < size.memory_bytes / 4, "the limit was not found");
     fill(&server, size.keys).await;
     let lock = lock(&server).await;
     let (began, mut peak_bytes) = (Instant::now(), 0);
@@ -144,10 +144,10 @@ async fn stall_lists(server: &Server, size: &Size) -> impl Sized + use<> {
     let mut unread = Vec::new();
     for _ in 0..8 {
         let mut requests = connect(server).await;
-        let (answer, mut stream) = open(&mut requests, "/etcdserverpb.KV/Range").await;
+        let (response, mut stream) = open(&mut requests, "/etcdserverpb.KV/Range").await;
         let page = range(&key(size.page_keys), &key(2 * size.page_keys));
         stream.send_data(framed(&page), true).expect("sent");
-        unread.push((requests, answer));
+        unread.push((requests, response));
     }
     unread
 }
@@ -197,8 +197,8 @@ async fn list(server: &Server, size: &Size) {
         assert_eq!(all.map_err(|it| it.code()), Err(Code::ResourceExhausted));
         let all_keys = size.keys - size.page_keys;
         for (request, rows) in [(&keys, all_keys), (&newest, 1), (&page, size.page_keys)] {
-            let answer = request.clone().send(server.channel()).await;
-            assert_eq!(answer.expect("the list fits").kvs.len(), rows);
+            let response = request.clone().send(server.channel()).await;
+            assert_eq!(response.expect("the list fits").kvs.len(), rows);
         }
     }
 }

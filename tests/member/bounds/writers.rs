@@ -70,7 +70,7 @@ async fn a_flood_of_puts_on_one_connection_is_read_only_as_fast_as_it_is_stored(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_transaction_that_only_reads_is_answered_while_the_queue_is_full() {
+async fn a_transaction_that_only_reads_gets_a_response_while_the_queue_is_full() {
     let server = Server::start(Kind::Keystead, &SLOW_STORE, &[]).await;
     let server = server.expect("only etcd may be missing");
     // A second voter that never starts keeps every write waiting.

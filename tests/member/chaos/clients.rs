@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
-use super::history::{Answer, Found, Op, Operation, Outcome, Request};
+use super::history::{Found, Op, Operation, Outcome, Request, Response};
 use super::observations::Observations;
 
 pub const CLIENTS: usize = 12;
@@ -29,7 +29,7 @@ const FIRST_KEY: &str = "k/";
 /// The end of the range with all keys.
 const END_KEY: &str = "k0";
 /// After this time a client gives up, and the outcome is unknown.
-pub const ANSWER_TIMEOUT: Duration = Duration::from_millis(1200);
+pub const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1200);
 /// Large enough that a member which misses a few hundred writes needs a snapshot, and that the snapshot takes several messages.
 const VALUE_BYTES: usize = 3000;
 /// The longest pause between two operations of one client.
@@ -188,9 +188,9 @@ impl Client {
 
     async fn send(&mut self, request: &Request) -> Outcome {
         let channel = self.channels[self.member].clone();
-        let answer = timeout(ANSWER_TIMEOUT, send(request, channel)).await;
-        match answer {
-            Ok(Ok(answer)) => Outcome::Answered(answer),
+        let response = timeout(RESPONSE_TIMEOUT, send(request, channel)).await;
+        match response {
+            Ok(Ok(response)) => Outcome::CallResult(response),
             Ok(Err(status)) => {
                 self.change_member();
                 // A dead member refuses connections at once; don't retry in a tight loop.
@@ -216,23 +216,23 @@ impl Client {
     }
 
     fn learn(&mut self, request: &Request, outcome: &Outcome) {
-        let Outcome::Answered(answer) = outcome else {
+        let Outcome::CallResult(response) = outcome else {
             return;
         };
         let written = match request {
             Request::Single(Op::Put { key, .. }) => Some(key),
-            Request::Txn { key, .. } if answer.succeeded => Some(key),
+            Request::Txn { key, .. } if response.succeeded => Some(key),
             _ => None,
         };
         if let Some(key) = written {
-            self.known.insert(key.clone(), answer.revision);
+            self.known.insert(key.clone(), response.revision);
             self.observations.record_write(self.member);
             return;
         }
         if let Request::Txn { key, .. } = request {
             self.known.insert(key.clone(), 0);
         }
-        for kv in answer.found.iter().flatten() {
+        for kv in response.found.iter().flatten() {
             self.known.insert(kv.key.clone(), kv.mod_revision);
         }
     }
@@ -246,27 +246,27 @@ pub fn is_refusal(status: &Status) -> bool {
     )
 }
 
-/// Sends the request to a member and translates the answer to the model's types.
-pub async fn send(request: &Request, channel: Channel) -> Result<Answer, Status> {
+/// Sends the request to a member and translates the response to the model's types.
+pub async fn send(request: &Request, channel: Channel) -> Result<Response, Status> {
     let (header, succeeded, found) = match request {
         Request::Revoke(lease) => {
-            let answer = LeaseRevokeRequest { id: *lease }.send(channel).await?;
-            (answer.header, true, vec![])
+            let response = LeaseRevokeRequest { id: *lease }.send(channel).await?;
+            (response.header, true, vec![])
         }
         Request::Single(op) | Request::Serializable(op) => {
             let serializable = matches!(request, Request::Serializable(_));
             match proto_request(op, serializable) {
                 AnyRequest::RequestPut(put) => {
-                    let answer = put.send(channel).await?;
-                    (answer.header, true, vec![put_found(answer)])
+                    let response = put.send(channel).await?;
+                    (response.header, true, vec![put_found(response)])
                 }
                 AnyRequest::RequestDeleteRange(delete) => {
-                    let answer = delete.send(channel).await?;
-                    (answer.header, true, vec![delete_found(answer)])
+                    let response = delete.send(channel).await?;
+                    (response.header, true, vec![delete_found(response)])
                 }
                 AnyRequest::RequestRange(range) => {
-                    let answer = range.send(channel).await?;
-                    (answer.header, true, vec![range_found(answer)])
+                    let response = range.send(channel).await?;
+                    (response.header, true, vec![range_found(response)])
                 }
                 AnyRequest::RequestTxn(_) => unreachable!("an Op is not a transaction"),
             }
@@ -277,18 +277,18 @@ pub async fn send(request: &Request, channel: Channel) -> Result<Answer, Status>
             then,
             otherwise,
         } => {
-            let answer = txn(key, *expected, then, otherwise).send(channel).await?;
-            let found = answer.responses.into_iter().map(|it| match it.response {
+            let response = txn(key, *expected, then, otherwise).send(channel).await?;
+            let found = response.responses.into_iter().map(|it| match it.response {
                 Some(AnyResponse::ResponsePut(it)) => put_found(it),
                 Some(AnyResponse::ResponseDeleteRange(it)) => delete_found(it),
                 Some(AnyResponse::ResponseRange(it)) => range_found(it),
                 other => panic!("the answer has an unexpected type: {other:?}"),
             });
-            (answer.header, answer.succeeded, found.collect())
+            (response.header, response.succeeded, found.collect())
         }
     };
     let revision = header.as_ref().map_or(0, |it: &ResponseHeader| it.revision);
-    Ok(Answer {
+    Ok(Response {
         revision,
         succeeded,
         found,
@@ -338,17 +338,21 @@ fn txn(key: &Bytes, expected: i64, then: &[Op], otherwise: &[Op]) -> TxnRequest 
     }
 }
 
-fn put_found(answer: PutResponse) -> Found {
-    answer.prev_kv.into_iter().collect()
+fn put_found(response: PutResponse) -> Found {
+    response.prev_kv.into_iter().collect()
 }
 
-fn delete_found(answer: DeleteRangeResponse) -> Found {
-    assert_eq!(answer.deleted, answer.prev_kvs.len() as i64, "{answer:?}");
-    answer.prev_kvs
+fn delete_found(response: DeleteRangeResponse) -> Found {
+    assert_eq!(
+        response.deleted,
+        response.prev_kvs.len() as i64,
+        "{response:?}"
+    );
+    response.prev_kvs
 }
 
-fn range_found(answer: RangeResponse) -> Found {
-    let is_complete = answer.count == answer.kvs.len() as i64 && !answer.more;
-    assert!(is_complete, "{answer:?}");
-    answer.kvs
+fn range_found(response: RangeResponse) -> Found {
+    let is_complete = response.count == response.kvs.len() as i64 && !response.more;
+    assert!(is_complete, "{response:?}");
+    response.kvs
 }

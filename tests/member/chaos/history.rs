@@ -34,7 +34,7 @@ pub enum Op {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Request {
     Single(Op),
-    /// A read that a member answers from its own store, which may be behind.
+    /// A read that a member responds from its own store, which may be behind.
     Serializable(Op),
     Revoke(i64),
     /// Runs `then` if the key's mod revision is `expected` (0: the key does not exist), else `otherwise`.
@@ -50,7 +50,7 @@ pub enum Request {
 pub type Found = Vec<KeyValue>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Answer {
+pub struct Response {
     pub revision: i64,
     pub succeeded: bool,
     pub found: Vec<Found>,
@@ -59,7 +59,7 @@ pub struct Answer {
 /// What a client knows about its operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    Answered(Answer),
+    CallResult(Response),
     /// The error guarantees that nothing was written.
     Refused,
     /// The operation may have taken effect, or may still do so.

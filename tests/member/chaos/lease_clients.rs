@@ -1,5 +1,5 @@
 //! Clients that grant leases, attach keys, renew through any member, and then revoke the lease or let it expire. Some leases stay
-//! until the run ends. The clients record all answers about leases, and their operations on keys.
+//! until the run ends. The clients record all responses about leases, and their operations on keys.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -13,7 +13,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::clients::{ANSWER_TIMEOUT, is_refusal, send};
+use super::clients::{RESPONSE_TIMEOUT, is_refusal, send};
 use super::history::{Op, Operation, Outcome, Request};
 use super::lease_rules::{LeaseRecord, Renewal};
 use super::observations::Observations;
@@ -109,7 +109,7 @@ impl LeaseClient {
         self.clock.elapsed().as_nanos() as u64
     }
 
-    /// Returns the lease if the grant was answered. Otherwise the lease may exist too, so it is recorded here.
+    /// Returns the lease if the grant got a response. Otherwise the lease may exist too, so it is recorded here.
     async fn grant(&mut self) -> Option<LeaseRecord> {
         let is_permanent = self.random.one_in(8);
         let ttl = 1 + self.random.below(MAX_TTL_SECS) as i64;
@@ -119,8 +119,8 @@ impl LeaseClient {
             id,
         };
         let sent = self.now();
-        let answered = self.answer(request.send(self.channel())).await;
-        let renewals = match &answered {
+        let responded = self.call(request.send(self.channel())).await;
+        let renewals = match &responded {
             Some(granted) => vec![Renewal {
                 sent,
                 returned: self.now(),
@@ -133,7 +133,7 @@ impl LeaseClient {
             is_permanent,
             renewals,
         };
-        if answered.is_none() {
+        if responded.is_none() {
             self.leases.push(lease);
             return None;
         }
@@ -160,8 +160,8 @@ impl LeaseClient {
             }
             self.member = self.random.below(self.channels.len() as u64) as usize;
             let sent = self.now();
-            let answered = self.answer(keep_alive(self.channel(), lease.id)).await;
-            if let Some(ttl_secs) = answered {
+            let responded = self.call(keep_alive(self.channel(), lease.id)).await;
+            if let Some(ttl_secs) = responded {
                 let returned = self.now();
                 self.observations.record_keepalive(self.member);
                 lease.renewals.push(Renewal {
@@ -177,7 +177,7 @@ impl LeaseClient {
                 };
                 self.send(Request::Single(all)).await;
             }
-            if answered == Some(0) {
+            if responded == Some(0) {
                 return;
             }
         }
@@ -189,9 +189,9 @@ impl LeaseClient {
 
     async fn send(&mut self, request: Request) {
         let (called, member) = (self.now(), self.member);
-        let answer = timeout(ANSWER_TIMEOUT, send(&request, self.channel())).await;
-        let outcome = match answer {
-            Ok(Ok(answer)) => Outcome::Answered(answer),
+        let response = timeout(RESPONSE_TIMEOUT, send(&request, self.channel())).await;
+        let outcome = match response {
+            Ok(Ok(response)) => Outcome::CallResult(response),
             Ok(Err(status)) if is_refusal(&status) => Outcome::Refused,
             _ => Outcome::Unknown,
         };
@@ -203,16 +203,16 @@ impl LeaseClient {
             request,
             outcome,
         });
-        if !matches!(self.operations.last(), Some(it) if matches!(it.outcome, Outcome::Answered(_)))
+        if !matches!(self.operations.last(), Some(it) if matches!(it.outcome, Outcome::CallResult(_)))
         {
             self.change_member().await;
         }
     }
 
-    /// Waits for an answer. Changes the member after an error or a timeout.
-    async fn answer<T>(&mut self, answer: impl Future<Output = Result<T, Status>>) -> Option<T> {
-        match timeout(ANSWER_TIMEOUT, answer).await {
-            Ok(Ok(answer)) => Some(answer),
+    /// Waits for a response. Changes the member after an error or a timeout.
+    async fn call<T>(&mut self, response: impl Future<Output = Result<T, Status>>) -> Option<T> {
+        match timeout(RESPONSE_TIMEOUT, response).await {
+            Ok(Ok(response)) => Some(response),
             _ => {
                 self.change_member().await;
                 None

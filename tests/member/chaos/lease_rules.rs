@@ -1,4 +1,4 @@
-//! Checks that no lease ended early. A lease ends when a client revokes it, or when its TTL has passed since the last answered
+//! Checks that no lease ended early. A lease ends when a client revokes it, or when its TTL has passed since the last acknowledged
 //! keepalive, through whichever member and under whichever leader. The history says at which revision a lease ended. The latest time of
 //! that end is when a client first saw the revision. The real end may be earlier, so the check may miss an error, but reports no
 //! false ones.
@@ -7,17 +7,17 @@ use std::collections::HashMap;
 
 use super::history::{History, Operation, Outcome, Request};
 
-/// The answers that a client received about one lease.
+/// The responses that a client received about one lease.
 #[derive(Clone, Debug)]
 pub struct LeaseRecord {
     pub id: i64,
     /// Whether the lease must exist until the run ends, without renewals.
     pub is_permanent: bool,
-    /// The grant, if it was answered, and then the keepalives.
+    /// The grant, if it got a response, and then the keepalives.
     pub renewals: Vec<Renewal>,
 }
 
-/// An answered grant or keepalive. The TTL counts from some moment between `sent` and `returned`, in nanoseconds on the clock of the
+/// An acknowledged grant or keepalive. The TTL counts from some moment between `sent` and `returned`, in nanoseconds on the clock of the
 /// operations. A TTL of 0 means that the lease does not exist.
 #[derive(Clone, Debug)]
 pub struct Renewal {
@@ -33,11 +33,11 @@ impl Renewal {
     }
 }
 
-/// The number of leases and answers that passed the check.
+/// The number of leases and responses that passed the check.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct CheckedLeases {
     pub leases: u64,
-    /// Answered grants and keepalives.
+    /// Acknowledged grants and keepalives.
     pub renewals: u64,
     pub expired: u64,
     pub revoked: u64,
@@ -84,7 +84,7 @@ pub fn check(
 
 /// Relates revisions to time.
 struct Timeline {
-    /// Sorted by revision, with the earliest time at which an answer had this revision or a later one.
+    /// Sorted by revision, with the earliest time at which a response had this revision or a later one.
     returned: Vec<(i64, u64)>,
     /// Sorted by time of call, with the lowest revision that a linearizable operation called then or later returned.
     called: Vec<(u64, i64)>,
@@ -95,10 +95,10 @@ impl Timeline {
         let mut returned = Vec::new();
         let mut called = Vec::new();
         for operation in operations {
-            if let Outcome::Answered(answer) = &operation.outcome {
-                returned.push((answer.revision, operation.returned));
+            if let Outcome::CallResult(response) = &operation.outcome {
+                returned.push((response.revision, operation.returned));
                 if !matches!(operation.request, Request::Serializable(_)) {
-                    called.push((operation.called, answer.revision));
+                    called.push((operation.called, response.revision));
                 }
             }
         }
@@ -162,22 +162,22 @@ impl LeaseCheck<'_> {
         Ok(())
     }
 
-    /// `answer` says that the lease does not exist. Checks that its TTL had passed and that its keys were deleted.
+    /// `response` says that the lease does not exist. Checks that its TTL had passed and that its keys were deleted.
     fn check_not_found(
         &self,
-        answer: &Renewal,
+        response: &Renewal,
         timeline: &Timeline,
         history: &History,
     ) -> Result<(), String> {
         let mut earlier = self.lease.renewals.iter().filter(|it| it.ttl_secs > 0);
-        if let Some(renewal) = earlier.find(|it| it.lasts_until() > answer.returned)
+        if let Some(renewal) = earlier.find(|it| it.lasts_until() > response.returned)
             && !self.has_revoke
         {
             return Err(format!(
-                "not found by {answer:?}, before its TTL had passed since {renewal:?}"
+                "not found by {response:?}, before its TTL had passed since {renewal:?}"
             ));
         }
-        let Some(later) = timeline.highest_revision_at(answer.returned) else {
+        let Some(later) = timeline.highest_revision_at(response.returned) else {
             return Ok(());
         };
         let mut content = history
@@ -185,7 +185,7 @@ impl LeaseCheck<'_> {
             .values();
         match content.find(|kv| kv.lease == self.lease.id) {
             Some(kv) => Err(format!(
-                "not found by {answer:?}, but at the later revision {later} it still has {:?}",
+                "not found by {response:?}, but at the later revision {later} it still has {:?}",
                 kv.key
             )),
             None => Ok(()),
@@ -197,7 +197,7 @@ impl LeaseCheck<'_> {
 mod tests {
     use bytes::Bytes;
 
-    use super::super::history::{Answer, Content, Op, effect};
+    use super::super::history::{Content, Op, Response, effect};
     use super::*;
 
     const BASE: i64 = 10;
@@ -229,7 +229,7 @@ mod tests {
                 key: "other".into(),
                 range_end: Bytes::new(),
             }),
-            outcome: Outcome::Answered(Answer {
+            outcome: Outcome::CallResult(Response {
                 revision,
                 succeeded: true,
                 found: vec![vec![]],
@@ -237,7 +237,7 @@ mod tests {
         }
     }
 
-    /// Lease 7. Each renewal is given by the second at which it was sent and the TTL of its answer, which arrived a second later.
+    /// Lease 7. Each renewal is given by the second at which it was sent and the TTL of its response, which arrived a second later.
     fn lease(renewals: &[(u64, i64)]) -> LeaseRecord {
         let renewal = |&(sent, ttl_secs): &(u64, i64)| Renewal {
             sent: sent * SECOND,

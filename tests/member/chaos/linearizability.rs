@@ -1,7 +1,7 @@
-//! The linearizability check. It needs no search for an order, because every answer contains a revision: a write takes effect at
+//! The linearizability check. It needs no search for an order, because every response contains a revision: a write takes effect at
 //! its revision, a read directly after it.
 //!
-//! 1. Each answer must equal what the model gives at that revision.
+//! 1. Each response must equal what the model gives at that revision.
 //! 2. Writes of unknown outcome are found in the history by their values, which are unique. A revision that no operation explains
 //!    must be the expiry of a lease; `lease_rules` checks whether the lease could expire then.
 //! 3. No operation may take effect before another one that had returned when it was called. Serializable reads are exempt: they
@@ -13,7 +13,7 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::event::EventType;
 
 use super::history::{
-    Answer, Effect, History, Op, Operation, Outcome, Request, effect, lease_deletions,
+    Effect, History, Op, Operation, Outcome, Request, Response, effect, lease_deletions,
 };
 
 /// The number of operations that passed the check, and what is left for other checks.
@@ -35,8 +35,8 @@ pub fn check(operations: &[Operation], history: &History) -> Result<CheckedOpera
     let mut checked = CheckedOperations::default();
     let mut order = Order::new(operations.len());
     for (index, operation) in operations.iter().enumerate() {
-        if let Outcome::Answered(answer) = &operation.outcome {
-            let writes = check_answer(operation, answer, history)
+        if let Outcome::CallResult(response) = &operation.outcome {
+            let writes = check_response(operation, response, history)
                 .map_err(|error| format!("{error}: {operation:?}"))?;
             let serializable = matches!(operation.request, Request::Serializable(_));
             let counted = match (writes, serializable) {
@@ -45,7 +45,7 @@ pub fn check(operations: &[Operation], history: &History) -> Result<CheckedOpera
                 _ => &mut checked.reads,
             };
             *counted += 1;
-            order.place(index, answer.revision, writes, operations)?;
+            order.place(index, response.revision, writes, operations)?;
         }
     }
     explain_other_revisions(operations, history, &mut order, &mut checked)?;
@@ -53,9 +53,13 @@ pub fn check(operations: &[Operation], history: &History) -> Result<CheckedOpera
     Ok(checked)
 }
 
-/// Returns whether the operation wrote. Fails if the answer differs from the model's at its revision.
-fn check_answer(operation: &Operation, answer: &Answer, history: &History) -> Result<bool, String> {
-    let revision = answer.revision;
+/// Returns whether the operation wrote. Fails if the response differs from the model's at its revision.
+fn check_response(
+    operation: &Operation,
+    response: &Response,
+    history: &History,
+) -> Result<bool, String> {
+    let revision = response.revision;
     if revision < history.base() {
         return Err(format!(
             "its revision {revision} is before the history's first, {}",
@@ -68,24 +72,25 @@ fn check_answer(operation: &Operation, answer: &Answer, history: &History) -> Re
             history.last()
         ));
     }
-    let matches_answer =
-        |effect: &Effect| (effect.succeeded, &effect.found) == (answer.succeeded, &answer.found);
+    let matches_response = |effect: &Effect| {
+        (effect.succeeded, &effect.found) == (response.succeeded, &response.found)
+    };
     if matches!(operation.request, Request::Revoke(_)) && revision > history.base() {
-        // The answer does not say whether the lease had keys.
+        // The response does not say whether the lease had keys.
         let deletions = effect(&operation.request, history.content(revision - 1), revision);
         if !deletions.events.is_empty() && deletions.events == history.changes(revision) {
             return Ok(true);
         }
     }
     let reads = effect(&operation.request, history.content(revision), revision);
-    if reads.events.is_empty() && matches_answer(&reads) {
+    if reads.events.is_empty() && matches_response(&reads) {
         return Ok(false);
     }
     if revision == history.base() {
         return Err("it wrote at a revision that belongs to an earlier write".to_owned());
     }
     let writes = effect(&operation.request, history.content(revision - 1), revision);
-    if writes.events.is_empty() || !matches_answer(&writes) {
+    if writes.events.is_empty() || !matches_response(&writes) {
         let expected = if writes.events.is_empty() {
             reads
         } else {
@@ -134,7 +139,7 @@ impl Order {
     }
 }
 
-/// Finds the cause of each revision that no answered operation wrote: an operation of unknown outcome or an expired lease.
+/// Finds the cause of each revision that no acknowledged operation wrote: an operation of unknown outcome or an expired lease.
 /// A put is identified by its value. For deletions, operations that name a single key come first; a range deletion that stays
 /// pending may still explain any later revision.
 fn explain_other_revisions(
@@ -247,18 +252,18 @@ fn revision_floors(operations: &[Operation], order: &Order) -> Vec<i64> {
     let mut by_call: Vec<usize> = (0..operations.len()).collect();
     by_call.sort_by_key(|index| operations[*index].called);
     // Serializable reads count too: they may be stale, but the revision that they saw existed.
-    let is_answered = |index: &usize| {
+    let has_response = |index: &usize| {
         let operation = &operations[*index];
-        matches!(operation.outcome, Outcome::Answered(_)) && order.revisions[*index].is_some()
+        matches!(operation.outcome, Outcome::CallResult(_)) && order.revisions[*index].is_some()
     };
-    let mut answered: Vec<usize> = (0..operations.len()).filter(is_answered).collect();
-    answered.sort_by_key(|index| operations[*index].returned);
-    let mut answered = answered.into_iter().peekable();
+    let mut responded: Vec<usize> = (0..operations.len()).filter(has_response).collect();
+    responded.sort_by_key(|index| operations[*index].returned);
+    let mut responded = responded.into_iter().peekable();
     let mut highest = 0;
     let mut floors = vec![0; operations.len()];
     for index in by_call {
         let before = |other: &usize| operations[*other].returned < operations[index].called;
-        while let Some(other) = answered.next_if(before) {
+        while let Some(other) = responded.next_if(before) {
             highest = highest.max(order.revisions[other].map_or(0, |(revision, _)| revision));
         }
         floors[index] = highest;
@@ -345,8 +350,8 @@ mod tests {
     }
 
     impl Script {
-        /// Applies a request without recording it. Returns the correct answer.
-        fn apply(&mut self, request: &Request) -> Answer {
+        /// Applies a request without recording it. Returns the correct response.
+        fn apply(&mut self, request: &Request) -> Response {
             let effect = effect(request, &self.content, self.revision + 1);
             for event in &effect.events {
                 let kv = event.kv.clone().expect("an event has a key");
@@ -357,7 +362,7 @@ mod tests {
             }
             self.revision += i64::from(!effect.events.is_empty());
             self.events.extend(effect.events);
-            Answer {
+            Response {
                 revision: self.revision,
                 succeeded: effect.succeeded,
                 found: effect.found,
@@ -375,11 +380,11 @@ mod tests {
             });
         }
 
-        /// Applies a request and records it with the correct answer.
-        fn run(&mut self, request: Request, times: (u64, u64)) -> Answer {
-            let answer = self.apply(&request);
-            self.record(request, times, Outcome::Answered(answer.clone()));
-            answer
+        /// Applies a request and records it with the correct response.
+        fn run(&mut self, request: Request, times: (u64, u64)) -> Response {
+            let response = self.apply(&request);
+            self.record(request, times, Outcome::CallResult(response.clone()));
+            response
         }
 
         fn check(&self) -> Result<CheckedOperations, String> {
@@ -436,15 +441,15 @@ mod tests {
         s.record(
             Request::Single(get("a")),
             (5, 6),
-            Outcome::Answered(stale.clone()),
+            Outcome::CallResult(stale.clone()),
         );
         s.assert_refused("it began after 12 was seen, but has revision 11");
-        // The same answer is correct for a serializable read.
+        // The same response is correct for a serializable read.
         s.operations.pop();
         s.record(
             Request::Serializable(get("a")),
             (5, 6),
-            Outcome::Answered(stale),
+            Outcome::CallResult(stale),
         );
         s.check().expect("a serializable read may be stale");
     }
@@ -454,24 +459,24 @@ mod tests {
         let mut s = script();
         s.apply(&put("a", "1"));
         s.run(Request::Serializable(get("a")), (1, 2));
-        let early = Answer {
+        let early = Response {
             revision: BASE + 1,
             succeeded: true,
             found: vec![vec![]],
         };
-        s.record(put("a", "1"), (3, 4), Outcome::Answered(early));
+        s.record(put("a", "1"), (3, 4), Outcome::CallResult(early));
         s.assert_refused("it began after 11 was seen, but has revision 11");
     }
 
     #[test]
     fn a_lost_write_is_refused() {
         let mut s = script();
-        let answer = Answer {
+        let response = Response {
             revision: BASE + 1,
             succeeded: true,
             found: vec![vec![]],
         };
-        s.record(put("a", "1"), (1, 2), Outcome::Answered(answer));
+        s.record(put("a", "1"), (1, 2), Outcome::CallResult(response));
         s.assert_refused("the history ends at 10, without it");
         s.apply(&put("a", "2"));
         s.assert_refused("revision 11 is another write");
@@ -480,8 +485,8 @@ mod tests {
     #[test]
     fn two_writes_with_the_same_revision_are_refused() {
         let mut s = script();
-        let answer = s.run(put("a", "1"), (1, 2));
-        s.record(put("a", "1"), (1, 2), Outcome::Answered(answer));
+        let response = s.run(put("a", "1"), (1, 2));
+        s.record(put("a", "1"), (1, 2), Outcome::CallResult(response));
         s.assert_refused("two writes have revision 11");
     }
 
@@ -568,7 +573,7 @@ mod tests {
         let before = s.content.values().cloned().collect::<Vec<KeyValue>>();
         let after = s.apply(&put("a", "3")).revision;
         let now = s.content.values().cloned().collect();
-        let answer = Answer {
+        let response = Response {
             revision: after,
             succeeded: true,
             found: vec![before, now],
@@ -576,18 +581,22 @@ mod tests {
         s.record(
             compare_and_swap("a", first, "3"),
             (5, 6),
-            Outcome::Answered(answer),
+            Outcome::CallResult(response),
         );
         s.assert_refused("the answer at 13 must be");
     }
 
     #[test]
-    fn an_answer_with_wrong_data_is_refused() {
+    fn a_response_with_wrong_data_is_refused() {
         let mut s = script();
         s.run(put("a", "1"), (1, 2));
         let mut wrong = s.apply(&Request::Single(get("a")));
         wrong.found[0][0].version = 2;
-        s.record(Request::Single(get("a")), (3, 4), Outcome::Answered(wrong));
+        s.record(
+            Request::Single(get("a")),
+            (3, 4),
+            Outcome::CallResult(wrong),
+        );
         s.assert_refused("the answer at 11 must be");
     }
 
@@ -606,14 +615,14 @@ mod tests {
                 .into(),
             otherwise: vec![],
         };
-        let answer = s.run(both.clone(), (1, 2));
+        let response = s.run(both.clone(), (1, 2));
         s.check().expect("it is linearizable");
         s.events.pop();
         s.assert_refused("revision 11 is another write");
         s.operations.clear();
         s.record(both, (1, 2), Outcome::Unknown);
         s.assert_refused("can't be written by");
-        assert_eq!(answer.revision, BASE + 1);
+        assert_eq!(response.revision, BASE + 1);
     }
 
     #[test]

@@ -186,9 +186,9 @@ struct Run {
     checked_events: CheckedEvents,
     streams: u64,
     checked_leases: CheckedLeases,
-    /// Long-lived leases whose grant was answered. They must exist until the run ends.
+    /// Long-lived leases whose grant got a response. They must exist until the run ends.
     permanent: BTreeSet<i64>,
-    /// Long-lived leases that were requested, with or without an answer. They may exist.
+    /// Long-lived leases that were requested, with or without a response. They may exist.
     permanent_requested: BTreeSet<i64>,
     /// The longest time that leases without keepalives took to expire at the end of an epoch.
     slowest_expiry: Duration,
@@ -336,17 +336,17 @@ impl Run {
     async fn lease_tables(&self) -> Vec<Option<BTreeSet<i64>>> {
         let mut tables = Vec::new();
         for channel in &self.channels {
-            let answer = timeout(
-                clients::ANSWER_TIMEOUT,
+            let response = timeout(
+                clients::RESPONSE_TIMEOUT,
                 LeaseLeasesRequest {}.send(channel.clone()),
             );
-            let table = answer.await.ok().and_then(Result::ok);
+            let table = response.await.ok().and_then(Result::ok);
             tables.push(table.map(|it| it.leases.iter().map(|lease| lease.id).collect()));
         }
         tables
     }
 
-    /// Writes until a write succeeds and returns its revision, which is above those of all earlier answered writes.
+    /// Writes until a write succeeds and returns its revision, which is above those of all earlier acknowledged writes.
     async fn last_write(&self, operations: &mut Vec<Operation>) -> i64 {
         let begin = Instant::now();
         for attempt in 0.. {
@@ -359,7 +359,7 @@ impl Run {
             let called = self.clock.elapsed().as_nanos() as u64;
             let sent = clients::send(&request, self.channels[member].clone()).await;
             let outcome = match &sent {
-                Ok(answer) => Outcome::Answered(answer.clone()),
+                Ok(response) => Outcome::CallResult(response.clone()),
                 Err(_) => Outcome::Unknown,
             };
             operations.push(Operation {
@@ -371,7 +371,7 @@ impl Run {
                 outcome,
             });
             match sent {
-                Ok(answer) => return answer.revision,
+                Ok(response) => return response.revision,
                 Err(status) => assert!(
                     begin.elapsed() < RECOVERY_LIMIT,
                     "the repaired cluster accepts no write: {status}"

@@ -519,7 +519,7 @@ impl Nemesis {
             .to_owned();
         until_done("removing a member", &others, async |mut client| {
             match member_at(&mut client, &url).await? {
-                // An earlier removal without an answer may have taken effect.
+                // An earlier removal without a response may have taken effect.
                 None => Ok(()),
                 Some(old) => {
                     let removal = MemberRemoveRequest { id: old.id };

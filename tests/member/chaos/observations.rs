@@ -22,7 +22,7 @@ pub struct Observations {
     leader: AtomicUsize,
     /// The leader of each term that had one.
     terms: Mutex<BTreeMap<u64, usize>>,
-    /// The answered writes, by the member that answered.
+    /// The acknowledged writes, by the member that responded.
     writes: Mutex<BTreeMap<usize, u64>>,
     writes_through_followers: AtomicU64,
     keepalives: AtomicU64,
@@ -45,7 +45,7 @@ impl Observations {
         })
     }
 
-    /// Counts a write that `member` answered.
+    /// Counts a write that `member` responded to.
     pub fn record_write(&self, member: usize) {
         *self
             .writes
@@ -57,7 +57,7 @@ impl Observations {
             .fetch_add(self.is_follower(member).into(), Relaxed);
     }
 
-    /// Counts a keepalive that `member` answered.
+    /// Counts a keepalive that `member` responded to.
     pub fn record_keepalive(&self, member: usize) {
         self.keepalives.fetch_add(1, Relaxed);
         self.keepalives_through_followers
@@ -75,12 +75,12 @@ impl Observations {
             .fetch_add(no_leader.into(), Relaxed);
     }
 
-    /// The number of answered writes so far.
+    /// The number of acknowledged writes so far.
     pub fn writes(&self) -> u64 {
         self.writes.lock().expect("no panic").values().sum()
     }
 
-    /// The number of writes that `member` has answered so far.
+    /// The number of writes that `member` has responded so far.
     pub fn writes_through(&self, member: usize) -> u64 {
         let writes = self.writes.lock().expect("no panic");
         writes.get(&member).copied().unwrap_or(0)

@@ -35,14 +35,14 @@ async fn check_stale_read(cluster: &Cluster) {
     };
     let send = async |member: usize, request: Request, recorded: Request| {
         let called = clock.elapsed().as_nanos() as u64;
-        let answer = clients::send(&request, cluster.channel(member)).await;
+        let response = clients::send(&request, cluster.channel(member)).await;
         Operation {
             client: member,
             member,
             called,
             returned: clock.elapsed().as_nanos() as u64,
             request: recorded,
-            outcome: Outcome::Answered(answer.expect("the member answers")),
+            outcome: Outcome::CallResult(response.expect("the member responds")),
         }
     };
     let first = send(leader, put("1"), put("1")).await;

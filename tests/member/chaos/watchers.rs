@@ -148,11 +148,11 @@ impl Watcher {
             let value = "true".parse().expect("it is ASCII");
             request.metadata_mut().insert("hasleader", value);
         }
-        let mut answers = WatchClient::new(channel).watch(request).await?.into_inner();
+        let mut responses = WatchClient::new(channel).watch(request).await?.into_inner();
         let mut next_progress = Instant::now() + PROGRESS_INTERVAL;
         while self.next_request.start_revision <= self.end.load(Relaxed) {
             let message = tokio::select! {
-                message = answers.message() => message?,
+                message = responses.message() => message?,
                 () = sleep_until(next_progress) => {
                     next_progress = Instant::now() + PROGRESS_INTERVAL;
                     send(&requests, RequestUnion::ProgressRequest(WatchProgressRequest {}));
@@ -205,13 +205,13 @@ pub async fn history(channel: Channel, base: i64, end: i64) -> Vec<Event> {
     };
     send(&requests, RequestUnion::CreateRequest(everything));
     let reading = async {
-        let mut answers = WatchClient::new(channel)
+        let mut responses = WatchClient::new(channel)
             .watch(outgoing)
             .await?
             .into_inner();
         let mut events: Vec<Event> = Vec::new();
         while events.last().map_or(base, revision) < end {
-            match answers.message().await? {
+            match responses.message().await? {
                 Some(message) if !message.canceled => events.extend(message.events),
                 other => panic!("the watch of the whole history ended: {other:?}"),
             }

@@ -25,7 +25,7 @@ use tower::service_fn;
 use super::registry::connect;
 use super::{TIMEOUT, eventually};
 
-/// A server that answers with its number. A request for the service `slow` waits until `release` has a permit.
+/// A server that responds with its number. A request for the service `slow` waits until `release` has a permit.
 struct Backend {
     /// Callers connect through it, so that the test can cut them off.
     relay: Relay,
@@ -132,20 +132,20 @@ impl Api {
     }
 }
 
-/// Returns the number of the backend that answered.
+/// Returns the number of the backend that responded.
 async fn call(channel: BalancedChannel, service: &str) -> Result<i32, Status> {
     let service = service.to_owned();
     let mut client = HealthClient::new(channel);
-    let answer = timeout(TIMEOUT, client.check(HealthCheckRequest { service })).await;
-    Ok(answer.expect("in time")?.into_inner().status)
+    let response = timeout(TIMEOUT, client.check(HealthCheckRequest { service })).await;
+    Ok(response.expect("in time")?.into_inner().status)
 }
 
-/// The backends that answer 20 concurrent calls.
-async fn answering(channel: &BalancedChannel) -> Vec<i32> {
+/// The backends that respond to 20 concurrent calls.
+async fn responding(channel: &BalancedChannel) -> Vec<i32> {
     let calls = (0..20).map(|_| call(channel.clone(), ""));
     let numbers = futures::future::try_join_all(calls)
         .await
-        .expect("all are answered");
+        .expect("all get a response");
     BTreeSet::from_iter(numbers).into_iter().collect()
 }
 
@@ -170,15 +170,15 @@ async fn calls_follow_the_registry_and_running_ones_outlive_their_endpoint() {
     let running = tokio::spawn(call(channel.clone(), "slow"));
     one.receives(1).await;
     api.add(two.address(), 0).await;
-    assert_eq!(answering(&channel).await, [1, 2]);
+    assert_eq!(responding(&channel).await, [1, 2]);
     assert_eq!(
-        answering(&BalancedChannel::new(api.resolver.clone())).await,
+        responding(&BalancedChannel::new(api.resolver.clone())).await,
         [1]
     );
     api.remove(one.address()).await;
-    assert_eq!(answering(&channel).await, [2]);
+    assert_eq!(responding(&channel).await, [2]);
     one.release.add_permits(1);
-    assert_eq!(running.await.expect("no panic").expect("answered"), 1);
+    assert_eq!(running.await.expect("no panic").expect("completed"), 1);
 }
 
 #[tokio::test]
@@ -191,7 +191,7 @@ async fn no_call_is_lost_to_an_address_that_refuses_connections() {
     api.add("not an address", 1).await;
     api.add(alive.address(), 1).await;
     let channel = api.round_robin();
-    assert_eq!(answering(&channel).await, [1]);
+    assert_eq!(responding(&channel).await, [1]);
     alive.receives(20).await;
 
     api.remove(alive.address()).await;
@@ -217,7 +217,7 @@ async fn a_call_that_may_have_run_is_not_repeated_and_its_endpoint_is_avoided() 
         .expect("no panic")
         .expect_err("its connection broke");
     one.relay.set(Link::Open);
-    assert_eq!(answering(&channel).await, [2]);
+    assert_eq!(responding(&channel).await, [2]);
     two.receives(20).await;
 }
 
@@ -237,7 +237,7 @@ async fn a_call_that_exceeds_its_deadline_does_not_count_against_the_endpoint() 
     request.set_timeout(Duration::from_millis(20));
     let late = HealthClient::new(channel.clone()).check(request).await;
     assert_eq!(late.expect_err("it takes too long").code(), Code::Cancelled);
-    assert_eq!(answering(&channel).await, [1, 2]);
+    assert_eq!(responding(&channel).await, [1, 2]);
 }
 
 #[tokio::test]
@@ -255,7 +255,7 @@ async fn a_call_to_a_frozen_backend_fails_and_later_calls_avoid_it() {
     api.add(two.address(), 1).await;
     let failed = running.await.expect("no panic").expect_err("it is frozen");
     assert_eq!(failed.code(), Code::Unavailable, "{failed}");
-    assert_eq!(answering(&channel).await, [2]);
+    assert_eq!(responding(&channel).await, [2]);
 }
 
 #[tokio::test]

@@ -6,7 +6,7 @@ use tokio::time::timeout;
 
 use super::{TIMEOUT, client as connect};
 
-/// Their values take 8 MB. An answer may take 4 MiB, and the previous values of a revision 2 MiB.
+/// Their values take 8 MB. A response may take 4 MiB, and the previous values of a revision 2 MiB.
 const KEYS: usize = 8;
 
 fn large() -> KeyRange {
@@ -50,7 +50,7 @@ async fn a_watch_that_can_never_fit_ends_alone() {
 }
 
 #[tokio::test]
-async fn a_write_whose_answer_can_never_fit_is_not_applied() {
+async fn a_write_whose_response_can_never_fit_is_not_applied() {
     let (_server, client) = filled_member().await;
     let deletion = Delete {
         prev_kv: true,

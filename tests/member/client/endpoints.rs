@@ -1,4 +1,4 @@
-//! Clients with several endpoints, of which some refuse connections, never answer, or break. All lead to one member.
+//! Clients with several endpoints, of which some refuse connections, never respond, or break. All lead to one member.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -38,7 +38,7 @@ async fn the_client_skips_endpoints_that_refuse_connections() {
 
 /// Writes new keys until one write succeeds. Adds each key with the outcome of its error, or `None` if the write
 /// succeeded.
-async fn write_until_answered(client: &Client, writes: &mut Vec<(String, Option<Outcome>)>) {
+async fn write_until_acknowledged(client: &Client, writes: &mut Vec<(String, Option<Outcome>)>) {
     loop {
         let key = format!("k{}", writes.len());
         let written = client.put(key.clone(), "v").await;
@@ -66,7 +66,7 @@ async fn check_outcomes(client: &Client, writes: &[(String, Option<Outcome>)]) {
 }
 
 #[tokio::test]
-async fn the_client_leaves_an_endpoint_that_stops_answering_and_every_outcome_is_correct() {
+async fn the_client_leaves_an_endpoint_that_stops_responding_and_every_outcome_is_correct() {
     on_each(async |server| {
         let relays = [
             Relay::before(server.address()).await,
@@ -74,15 +74,15 @@ async fn the_client_leaves_an_endpoint_that_stops_answering_and_every_outcome_is
         ];
         let client = client_of([relays[0].address(), relays[1].address()]);
         let mut writes = Vec::new();
-        write_until_answered(&client, &mut writes).await;
+        write_until_acknowledged(&client, &mut writes).await;
         // The client uses one of the two relays, so break both in turn.
         for relay in &relays {
             relay.set(Link::Discard);
             let begin = Instant::now();
-            write_until_answered(&client, &mut writes).await;
+            write_until_acknowledged(&client, &mut writes).await;
             assert!(begin.elapsed() < BLACK_HOLE_LIMIT, "{:?}", begin.elapsed());
             relay.set(Link::Open);
-            write_until_answered(&client, &mut writes).await;
+            write_until_acknowledged(&client, &mut writes).await;
         }
         check_outcomes(&connect(server), &writes).await;
     })
@@ -115,13 +115,13 @@ async fn endpoints_that_break_in_turn_fail_no_read_and_every_outcome_is_correct(
         let client = client_of([relays[0].address(), relays[1].address()]);
         let mut writes = Vec::new();
         for round in 0..20 {
-            write_until_answered(&client, &mut writes).await;
+            write_until_acknowledged(&client, &mut writes).await;
             relays[round % 2].set(Link::Refuse);
             client
                 .get("k0")
                 .await
                 .expect("the read uses the other endpoint");
-            write_until_answered(&client, &mut writes).await;
+            write_until_acknowledged(&client, &mut writes).await;
             relays[round % 2].set(Link::Open);
         }
         check_outcomes(&connect(server), &writes).await;

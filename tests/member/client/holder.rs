@@ -32,14 +32,14 @@ async fn take_away(operator: &Client, grace: Option<Duration>) -> Vec<Handover> 
     let mut handovers = Vec::new();
     for lock in operator.locks("locks/").await.expect("a list") {
         let handover = operator.take_away(&lock.holders[0], grace).await;
-        handovers.push(handover.expect("an answer").expect("it is held"));
+        handovers.push(handover.expect("a response").expect("it is held"));
     }
     handovers
 }
 
 async fn finish(handover: &Handover) {
     let done = timeout(TIMEOUT, handover.wait()).await;
-    done.expect("it ends").expect("an answer");
+    done.expect("it ends").expect("a response");
 }
 
 /// Holds `locks/x` as Go's mutex does, which never looks at its key. Returns the key and its lease.
@@ -57,7 +57,11 @@ async fn hold_as_in_go(client: &Client) -> Put {
 async fn every_kind_of_holder_notices_that_its_key_was_deleted() {
     on_each(async |server| {
         let (client, operator) = (connect(server), connect(server));
-        let run = client.job("report", HOUR).start().await.expect("an answer");
+        let run = client
+            .job("report", HOUR)
+            .start()
+            .await
+            .expect("a response");
         let run = run.expect("it has not run yet");
         // The first key goes before its holder watches it, and the others afterwards.
         for guard in hold_each_kind(&client).await {
@@ -87,7 +91,7 @@ async fn a_lock_that_is_taken_away_changes_hands_when_its_holder_lets_go() {
             assert_eq!(refused.kind, Kind::LockLost);
         }
         let next = operator.lock("locks/x").try_lock().await;
-        assert!(next.expect("an answer").is_none());
+        assert!(next.expect("a response").is_none());
         let leader = operator.election("locks/e").leader().await.expect("a read");
         assert_eq!(leader.expect("it still leads").value, "a");
         // A second operator joins the handovers, and does not shorten them.

@@ -25,7 +25,7 @@ fn tick(hour: u32) -> Tick {
 }
 
 async fn start(job: Job, tick: Tick) -> Option<JobRun> {
-    job.start_tick(tick).await.expect("an answer")
+    job.start_tick(tick).await.expect("a response")
 }
 
 /// Runs the job if the tick is free, and returns whether it was.
@@ -73,7 +73,7 @@ async fn of_many_hosts_one_runs_a_job_and_all_see_its_result() {
         for round in 0..3 {
             let jobs = hosts.iter().map(job);
             let started = join_all(jobs.map(async |job| job.start().await)).await;
-            let started = started.into_iter().map(|run| run.expect("an answer"));
+            let started = started.into_iter().map(|run| run.expect("a response"));
             let mut runs: Vec<_> = started.flatten().collect();
             let run = runs.pop().expect("one host runs it");
             assert!(runs.is_empty(), "{} hosts ran it", runs.len() + 1);
@@ -104,12 +104,12 @@ async fn a_run_longer_than_its_period_is_not_overtaken() {
         let run = job(&client)
             .start()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("it is free");
         end(&other, "period").await;
-        assert!(job(&other).start().await.expect("an answer").is_none());
+        assert!(job(&other).start().await.expect("a response").is_none());
         run.finish(0, "").await.expect("recorded");
-        assert!(job(&other).start().await.expect("an answer").is_some());
+        assert!(job(&other).start().await.expect("a response").is_some());
     })
     .await;
 }
@@ -121,20 +121,20 @@ async fn a_run_whose_process_died_uses_up_its_period_except_for_those_who_retry(
         let run = job(&client)
             .start()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("it is free");
         end(&other, "alive").await;
         assert_eq!(status(&other).await.state, JobState::Died);
-        assert!(job(&other).start().await.expect("an answer").is_none());
+        assert!(job(&other).start().await.expect("a response").is_none());
         let retried = job(&other).with_retry().start().await;
-        let retried = retried.expect("an answer").expect("the last run died");
+        let retried = retried.expect("a response").expect("the last run died");
         // The first process was only cut off.
         let error = run.finish(0, "late").await.expect_err("another run began");
         assert_eq!(error.kind, Kind::LockLost);
         retried.finish(1, "").await.expect("recorded");
-        assert!(job(&client).start().await.expect("an answer").is_none());
+        assert!(job(&client).start().await.expect("a response").is_none());
         let again = job(&client).with_retry().start().await;
-        drop(again.expect("an answer").expect("the last run failed"));
+        drop(again.expect("a response").expect("the last run failed"));
         eventually("the dropped run to count as died", async || {
             (status(&other).await.state == JobState::Died).then_some(())
         })
@@ -150,15 +150,15 @@ async fn a_restarted_server_does_not_put_off_the_next_run() {
         let run = job(&client)
             .start()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("it is free");
         run.finish(0, "").await.expect("recorded");
         // By the clock, the run began an hour ago. The lease has just begun.
         change(&client, "since", -3600).await;
-        assert!(job(&client).start().await.expect("an answer").is_none());
+        assert!(job(&client).start().await.expect("a response").is_none());
         server.kill();
         server.restart().await;
-        assert!(job(&client).start().await.expect("an answer").is_some());
+        assert!(job(&client).start().await.expect("a response").is_some());
     })
     .await;
 }
@@ -187,13 +187,13 @@ async fn a_caller_waits_for_a_period_that_ends_soon() {
         let run = job(&client)
             .start()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("it is free");
         run.finish(0, "").await.expect("recorded");
         change(&client, "since", -3598).await;
         // In another term, the clock counts too, so two seconds of the hour are left.
         change(&client, "term", 1).await;
-        assert!(job(&client).start().await.expect("an answer").is_some());
+        assert!(job(&client).start().await.expect("a response").is_some());
     })
     .await;
 }
@@ -252,14 +252,14 @@ async fn callers_with_and_without_ticks_share_a_job() {
     on_each(async |server| {
         let client = connect(server);
         let due = SystemTime::now() - HOUR / 2;
-        let run = job(&client).start().await.expect("an answer");
+        let run = job(&client).start().await.expect("a response");
         let run = run.expect("it is free");
         run.finish(0, "").await.expect("recorded");
         assert!(!runs(&client, Tick::scheduled(due)).await);
         end(&client, "period").await;
         assert!(runs(&client, Tick::scheduled(due + HOUR)).await);
         assert!(!runs(&client, Tick::scheduled(due)).await);
-        assert!(job(&client).start().await.expect("an answer").is_none());
+        assert!(job(&client).start().await.expect("a response").is_none());
     })
     .await;
 }

@@ -70,7 +70,7 @@ fn is_txn(key: &str) -> bool {
 
 async fn write_and_kill(server: &mut Server, kills: usize) -> HashMap<String, Reported> {
     let client = client(server);
-    let (stop, answered) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let (stop, responded) = (AtomicBool::new(false), AtomicUsize::new(0));
     let writer = async |writer: usize| {
         let mut writes = Vec::new();
         while !stop.load(Relaxed) {
@@ -81,22 +81,22 @@ async fn write_and_kill(server: &mut Server, kills: usize) -> HashMap<String, Re
             };
             let key = format!("{kind}/{writer}/{}", writes.len());
             let reported = write(&client, &key).await;
-            answered.fetch_add(usize::from(reported.is_ok()), Relaxed);
+            responded.fetch_add(usize::from(reported.is_ok()), Relaxed);
             writes.push((key, reported));
         }
         writes
     };
     let killer = async {
         for kill in 1..=kills {
-            while answered.load(Relaxed) < kill * WRITES {
+            while responded.load(Relaxed) < kill * WRITES {
                 tokio::time::sleep(Duration::from_millis(1)).await;
             }
             server.kill();
             server.restart().await;
         }
         // Wait until the client has reconnected: it gets one more write acknowledged.
-        let enough = answered.load(Relaxed) + 1;
-        while answered.load(Relaxed) < enough {
+        let enough = responded.load(Relaxed) + 1;
+        while responded.load(Relaxed) < enough {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
         stop.store(true, Relaxed);
@@ -107,7 +107,7 @@ async fn write_and_kill(server: &mut Server, kills: usize) -> HashMap<String, Re
 }
 
 async fn write(client: &Client, key: &str) -> Reported {
-    let answer = if is_txn(key) {
+    let response = if is_txn(key) {
         let put = |key: String| Op::Put(Put::new(key, "v"));
         let txn = Txn::when([Compare::missing(key.to_owned())])
             .then([put(key.to_owned()), put(format!("{key}-twin"))]);
@@ -124,7 +124,7 @@ async fn write(client: &Client, key: &str) -> Reported {
             .await
             .map(|put| put.header.revision)
     };
-    answer.map_err(|error| error.outcome)
+    response.map_err(|error| error.outcome)
 }
 
 async fn read_all(client: &Client) -> HashMap<String, KeyValue> {

@@ -153,9 +153,9 @@ async fn a_range_supports_every_option() {
                 vec!["b", "d"],
             ),
         ] {
-            let answer = client.range(range.clone()).await.expect("a range");
-            assert_eq!(names(&answer.kvs), expected, "{range:?}");
-            assert_eq!(answer.more, range.limit == 2, "{range:?}");
+            let response = client.range(range.clone()).await.expect("a range");
+            assert_eq!(names(&response.kvs), expected, "{range:?}");
+            assert_eq!(response.more, range.limit == 2, "{range:?}");
         }
         let cut = Range { limit: 2, ..all() };
         assert_eq!(client.range(cut).await.expect("a range").count, 4);
@@ -319,11 +319,11 @@ async fn a_swap_succeeds_only_if_the_key_is_as_expected() {
             })
         };
         let put = |value: &'static str| Change::Put(value.into());
-        let refused = swap(Expected::Present, put("0")).await.expect("an answer");
+        let refused = swap(Expected::Present, put("0")).await.expect("a response");
         assert_eq!((refused.succeeded, refused.current), (false, None));
-        let made = swap(Expected::Missing, put("1")).await.expect("an answer");
+        let made = swap(Expected::Missing, put("1")).await.expect("a response");
         assert!(made.succeeded);
-        let refused = swap(Expected::Missing, put("2")).await.expect("an answer");
+        let refused = swap(Expected::Missing, put("2")).await.expect("a response");
         let current = refused.current.expect("it exists");
         assert!(!refused.succeeded);
         assert_eq!(
@@ -334,28 +334,28 @@ async fn a_swap_succeeds_only_if_the_key_is_as_expected() {
         assert!(
             swap(at.clone(), put("2"))
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .succeeded
         );
-        assert!(!swap(at, put("3")).await.expect("an answer").succeeded);
+        assert!(!swap(at, put("3")).await.expect("a response").succeeded);
         let held = Expected::Value("2".into());
         assert!(
             swap(held.clone(), Change::Keep)
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .succeeded
         );
         assert!(
             swap(held, Change::Delete)
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .succeeded
         );
         assert_eq!(client.get("k").await, Ok(None));
         assert!(
             swap(Expected::ModRevision(0), put("4"))
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .succeeded
         );
     })

@@ -59,7 +59,7 @@ async fn fencing_tokens_increase_and_a_held_lock_cannot_be_acquired() {
         let other = connect(server);
         let guard = client.lock("locks/x").lock().await.expect("free");
         let lock = other.lock("locks/x");
-        assert!(lock.try_lock().await.expect("an answer").is_none());
+        assert!(lock.try_lock().await.expect("a response").is_none());
         let late = lock.lock_within(Duration::from_millis(200)).await;
         let error = late.expect_err("the lock is held by the other client");
         assert_eq!(
@@ -70,7 +70,7 @@ async fn fencing_tokens_increase_and_a_held_lock_cannot_be_acquired() {
         guard.unlock().await.expect("the lock was held");
         // The key of the cancelled acquisition may exist for another moment.
         let next = eventually("the lock", async || {
-            lock.try_lock().await.expect("an answer")
+            lock.try_lock().await.expect("a response")
         })
         .await;
         assert!(next.fencing_token() > token);
@@ -325,7 +325,7 @@ async fn a_namespace_applies_to_locks() {
         assert_eq!(keys_below(&client, "tenant/data").await, 1);
         // A lock with the same name in another namespace is a different lock.
         let free = client.namespace("other/").lock("locks/x").try_lock().await;
-        assert!(free.expect("an answer").is_some());
+        assert!(free.expect("a response").is_some());
         drop(guard);
         wait_until_empty(&client, "tenant/locks/").await;
     })

@@ -54,7 +54,7 @@ async fn a_hash_belongs_to_a_revision_and_survives_a_defragmentation() {
         let first = client.hash(0).await.expect("a hash");
         client.put("k", "2").await.expect("a put");
         assert_ne!(client.hash(0).await.expect("a hash").hash, first.hash);
-        client.defragment().await.expect("an answer");
+        client.defragment().await.expect("a response");
         let again = client.hash(revision).await.expect("a hash");
         assert_eq!((again.hash, again.revision), (first.hash, revision));
         let error = client
@@ -91,7 +91,7 @@ async fn a_full_store_raises_an_alarm_that_can_be_disarmed() {
         let [alarm] = alarms[..] else {
             panic!("{alarms:?}");
         };
-        let disarmed = client.disarm(alarm).await.expect("an answer").alarms;
+        let disarmed = client.disarm(alarm).await.expect("a response").alarms;
         assert_eq!(disarmed, [alarm]);
         assert!(client.alarms().await.expect("a list").alarms.is_empty());
     }

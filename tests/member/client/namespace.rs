@@ -48,7 +48,7 @@ async fn every_method_is_limited_to_the_namespace() {
         assert!(
             app.compare_and_swap(swap)
                 .await
-                .expect("an answer")
+                .expect("a response")
                 .succeeded
         );
         let txn = Txn::when([Compare::present("k"), Compare::missing("a")]).then([
@@ -58,9 +58,9 @@ async fn every_method_is_limited_to_the_namespace() {
             }),
             Op::Range(Range::new(KeyRange::prefix("k"))),
         ]);
-        let answer = app.txn(txn).await.expect("a txn");
-        let [OpResult::Put(put), OpResult::Range(read)] = &answer.results[..] else {
-            panic!("{answer:?}");
+        let response = app.txn(txn).await.expect("a txn");
+        let [OpResult::Put(put), OpResult::Range(read)] = &response.results[..] else {
+            panic!("{response:?}");
         };
         assert_eq!(put.prev_kv.as_ref().map(|kv| &kv.key[..]), Some(&b"k"[..]));
         assert_eq!(read.kvs[0].key, "k");

@@ -1,5 +1,5 @@
-//! `once` runs a transaction exactly once, although answers are lost and members are killed. If the lease of its slot
-//! ends before the answer arrives, the client reports an unknown outcome.
+//! `once` runs a transaction exactly once, although responses are lost and members are killed. If the lease of its slot
+//! ends before the response arrives, the client reports an unknown outcome.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -31,7 +31,7 @@ async fn connect_through_relay(server: &keystead_tests::Server) -> (Relay, Clien
 }
 
 #[tokio::test]
-async fn fifty_transactions_with_lost_answers_are_applied_fifty_times() {
+async fn fifty_transactions_with_lost_responses_are_applied_fifty_times() {
     const TIMES: i64 = 50;
     on_each(async |server| {
         let direct = client(server);
@@ -48,7 +48,7 @@ async fn fifty_transactions_with_lost_answers_are_applied_fifty_times() {
                 ..Txn::when([compare]).then(mark("k").then)
             };
             let once = client_of_relay.once(txn);
-            // Creates the slot and the connection, so that only the answer of the next transaction is lost.
+            // Creates the slot and the connection, so that only the response of the next transaction is lost.
             client_of_relay.once(mark("other")).run().await.expect("it succeeds");
             relay.set_each(Link::Open, Link::Discard);
             let lose = async {
@@ -81,7 +81,7 @@ async fn fifty_transactions_with_lost_answers_are_applied_fifty_times() {
 }
 
 #[tokio::test]
-async fn without_faults_the_answer_is_that_of_an_ordinary_transaction() {
+async fn without_faults_the_response_is_that_of_an_ordinary_transaction() {
     on_each(async |server| {
         let client = client(server).namespace("app/");
         client.put("a", "1").await.expect("a put");
@@ -95,7 +95,7 @@ async fn without_faults_the_answer_is_that_of_an_ordinary_transaction() {
             ])
             .otherwise([]);
         let ran = client.once(txn).run().await.expect("it succeeds");
-        let results = ran.results.expect("the answer has arrived");
+        let results = ran.results.expect("the response has arrived");
         let [OpResult::Range(read), OpResult::Put(put)] = &results[..] else {
             panic!("{results:?}");
         };
@@ -115,7 +115,7 @@ async fn without_faults_the_answer_is_that_of_an_ordinary_transaction() {
         assert_eq!(
             ran.expect("126 operations are allowed")
                 .results
-                .expect("the answer has arrived")
+                .expect("the response has arrived")
                 .len(),
             126
         );
@@ -214,7 +214,7 @@ async fn a_transaction_with_an_unknown_outcome_can_be_run_again_and_is_applied_o
             .with_deadline(Duration::from_millis(800))
             .once(mark("k"));
         relay.set_each(Link::Open, Link::Discard);
-        let error = once.run().await.expect_err("no answer comes");
+        let error = once.run().await.expect_err("no response comes");
         assert_eq!((error.outcome, error.retryable), (Outcome::Unknown, true));
         // A dropped call can be repeated like a failed one.
         assert!(
@@ -244,20 +244,20 @@ async fn no_transaction_runs_twice_when_the_member_is_killed() {
     const WRITERS: usize = 8;
     const KILLS: usize = 3;
     /// The number of acknowledged transactions between two kills.
-    const ANSWERS: usize = 40;
+    const RESPONSES: usize = 40;
     on_each(async |server| {
         let writing = client(server).with_deadline(TIMEOUT);
-        let answered = AtomicUsize::new(0);
+        let responded = AtomicUsize::new(0);
         let writer = async |_| {
-            while answered.load(Relaxed) < ANSWERS * (KILLS + 1) {
+            while responded.load(Relaxed) < RESPONSES * (KILLS + 1) {
                 writing.once(mark("k")).run().await.expect("it succeeds");
-                answered.fetch_add(1, Relaxed);
+                responded.fetch_add(1, Relaxed);
             }
         };
         let killer = async {
             for kill in 1..=KILLS {
                 eventually("answers", async || {
-                    (answered.load(Relaxed) >= kill * ANSWERS).then_some(())
+                    (responded.load(Relaxed) >= kill * RESPONSES).then_some(())
                 })
                 .await;
                 server.kill();
@@ -266,7 +266,7 @@ async fn no_transaction_runs_twice_when_the_member_is_killed() {
         };
         join(join_all((0..WRITERS).map(writer)), killer).await;
         let ran = version(&client(server), "k").await;
-        assert_eq!(ran, answered.load(Relaxed) as i64);
+        assert_eq!(ran, responded.load(Relaxed) as i64);
     })
     .await;
 }

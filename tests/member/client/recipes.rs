@@ -19,10 +19,10 @@ async fn readers_share_the_lock_writers_hold_it_alone_and_new_readers_wait_for_a
         let second = lock
             .try_read()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("readers share");
         assert!(first.key().starts_with(b"locks/x/read/"));
-        assert!(lock.try_write().await.expect("an answer").is_none());
+        assert!(lock.try_write().await.expect("a response").is_none());
         let writer = tokio::spawn({
             let lock = lock.clone();
             async move { lock.write().await }
@@ -31,15 +31,15 @@ async fn readers_share_the_lock_writers_hold_it_alone_and_new_readers_wait_for_a
             (keys_below(&client, "locks/x/write/").await == 1).then_some(())
         })
         .await;
-        assert!(lock.try_read().await.expect("an answer").is_none());
+        assert!(lock.try_read().await.expect("a response").is_none());
         first.unlock().await.expect("it was held");
         second.unlock().await.expect("it was held");
         let writer = writer.await.expect("no panic").expect("it is acquired");
-        assert!(lock.try_read().await.expect("an answer").is_none());
-        assert!(lock.try_write().await.expect("an answer").is_none());
+        assert!(lock.try_read().await.expect("a response").is_none());
+        assert!(lock.try_write().await.expect("a response").is_none());
         writer.put("data", "v").await.expect("the lock is held");
         writer.unlock().await.expect("it was held");
-        drop(lock.try_read().await.expect("an answer").expect("free"));
+        drop(lock.try_read().await.expect("a response").expect("free"));
         eventually("all keys to be removed", async || {
             (keys_below(&client, "locks/").await == 0).then_some(())
         })
@@ -92,7 +92,7 @@ async fn a_semaphore_grants_exactly_its_number_of_permits() {
         let held = [(); 2].map(|()| semaphore.try_acquire());
         let held: Vec<_> = join_all(held).await;
         assert!(held.iter().all(|permit| matches!(permit, Ok(Some(_)))));
-        assert!(semaphore.try_acquire().await.expect("an answer").is_none());
+        assert!(semaphore.try_acquire().await.expect("a response").is_none());
     })
     .await;
 }

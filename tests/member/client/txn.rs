@@ -16,8 +16,8 @@ fn get(key: &'static str) -> Op {
 }
 
 async fn holds(client: &Client, compare: Compare) -> bool {
-    let answer = client.txn(Txn::when([compare])).await;
-    answer.expect("an answer").succeeded
+    let response = client.txn(Txn::when([compare])).await;
+    response.expect("a response").succeeded
 }
 
 #[tokio::test]
@@ -122,18 +122,18 @@ async fn all_operations_of_the_chosen_branch_run_at_one_revision() {
 }
 
 #[tokio::test]
-async fn the_result_of_a_nested_transaction_is_part_of_the_answer() {
+async fn the_result_of_a_nested_transaction_is_part_of_the_response() {
     on_each(async |server| {
         let client = client(server);
         let inner = Txn::when([Compare::present("nothing")])
             .then([put("wrong", "1")])
             .otherwise([put("k", "inner"), get("k")]);
         let outer = Txn::when([]).then([put("outer", "1"), Op::Txn(inner)]);
-        let answer = client.txn(outer).await.expect("a txn");
-        let [OpResult::Put(_), OpResult::Txn(inner)] = &answer.results[..] else {
-            panic!("{:?}", answer.results);
+        let response = client.txn(outer).await.expect("a txn");
+        let [OpResult::Put(_), OpResult::Txn(inner)] = &response.results[..] else {
+            panic!("{:?}", response.results);
         };
-        assert!(answer.succeeded && !inner.succeeded);
+        assert!(response.succeeded && !inner.succeeded);
         let [OpResult::Put(_), OpResult::Range(read)] = &inner.results[..] else {
             panic!("{:?}", inner.results);
         };

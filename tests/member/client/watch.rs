@@ -251,18 +251,18 @@ fn watches_to_check() -> Vec<(&'static str, Watch, bool)> {
 
 async fn write_and_kill(server: &mut Server, kills: usize) {
     let client = watching_client(server);
-    let (stop, answered) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let (stop, responded) = (AtomicBool::new(false), AtomicUsize::new(0));
     let writer = async |writer: usize| {
         let mut number = writer;
         while !stop.load(Relaxed) {
             number += 1;
             let done = write(&client, writer, number).await;
-            answered.fetch_add(usize::from(done), Relaxed);
+            responded.fetch_add(usize::from(done), Relaxed);
         }
     };
     let killer = async {
         for kill in 1..=kills {
-            while answered.load(Relaxed) < kill * WRITES {
+            while responded.load(Relaxed) < kill * WRITES {
                 sleep(Duration::from_millis(1)).await;
             }
             server.kill();

@@ -1,4 +1,4 @@
-//! Clients that run during a fault: writers that record every answer, a watch, a session, a client that holds a lock
+//! Clients that run during a fault: writers that record every response, a watch, a session, a client that holds a lock
 //! and one that waits for it. At the end, all that they reported is compared with the stored keys.
 
 use std::collections::HashMap;
@@ -201,14 +201,14 @@ impl Workload {
 /// A client that knows all `addresses` and is connected to `address`. A client picks a random endpoint, so this tries
 /// until one fits.
 async fn client_that_uses(addresses: [SocketAddr; 3], address: SocketAddr) -> Client {
-    let answered_by = async |client: &Client| {
+    let served_by = async |client: &Client| {
         let read = client.range(Range::new(KeyRange::key("any"))).await;
-        read.expect("the member answers").header.member_id
+        read.expect("the member responds").header.member_id
     };
-    let member = answered_by(&client_of([address])).await;
+    let member = served_by(&client_of([address])).await;
     eventually("a client that picks this member", async || {
         let client = client_of(addresses);
-        (answered_by(&client).await == member).then_some(client)
+        (served_by(&client).await == member).then_some(client)
     })
     .await
 }

@@ -36,7 +36,7 @@ async fn a_member_catches_up_although_its_snapshot_outlasts_the_retained_log() {
             sleep(Duration::from_millis(20)).await;
         }
     };
-    // A member answers a write only if it applies that entry from the log.
+    // A member responds to a write only if it applies that entry from the log.
     let caught_up = eventually("a write through the member that was behind", async || {
         put("key", "value").send(cluster.channel(behind)).await.ok()
     });

@@ -69,7 +69,7 @@ async fn run_learner(cluster: &mut Cluster) {
         addition.clone().send(cluster.channel(follower)).await
     })
     .await;
-    let id = added.member.expect("the answer has the new member").id;
+    let id = added.member.expect("the response has the new member").id;
 
     cluster.member(NEW).launch();
     let caught_up = eventually("the learner to catch up", async || {
@@ -81,23 +81,23 @@ async fn run_learner(cluster: &mut Cluster) {
     assert!(caught_up.is_learner, "{caught_up:?}");
     let served = ["status: served", "read: served"].map(str::to_owned);
     let refused = ["write", "stream"].map(|call| format!("{call}: {NOT_ON_A_LEARNER}"));
-    let answers = [&served[..], &refused].concat();
-    assert_eq!(answers_with_leader_required(cluster).await, answers);
+    let responses = [&served[..], &refused].concat();
+    assert_eq!(responses_with_leader_required(cluster).await, responses);
     if cluster.kind() == Kind::Keystead {
         renew_with_go_client(cluster, follower).await;
     }
     cluster.network().isolate(NEW, Link::Hold);
     if cluster.kind() == Kind::Keystead {
         let isolated = ["status", "read"].map(|call| format!("{call}: etcdserver: no leader"));
-        let answers = [&isolated[..], &refused].concat();
+        let responses = [&isolated[..], &refused].concat();
         eventually("the learner to notice that it has no leader", async || {
-            (answers_with_leader_required(cluster).await == answers).then_some(())
+            (responses_with_leader_required(cluster).await == responses).then_some(())
         })
         .await;
     } else {
         // An etcd learner never campaigns, so it does not notice that it has no leader.
         sleep(2 * ELECTION).await;
-        assert_eq!(answers_with_leader_required(cluster).await, answers);
+        assert_eq!(responses_with_leader_required(cluster).await, responses);
     }
     cluster.network().heal();
     retry("a promotion", async || {
@@ -143,8 +143,8 @@ async fn run_learner(cluster: &mut Cluster) {
     cluster.assert_equal().await;
 }
 
-/// How the learner answers calls that require a leader (metadata `hasleader`).
-async fn answers_with_leader_required(cluster: &Cluster) -> Vec<String> {
+/// How the learner responds to calls that require a leader (metadata `hasleader`).
+async fn responses_with_leader_required(cluster: &Cluster) -> Vec<String> {
     fn with_leader_required<M>(message: M) -> Request<M> {
         let mut request = Request::new(message);
         let yes = "true".parse().expect("it is ASCII");
@@ -176,7 +176,7 @@ async fn answers_with_leader_required(cluster: &Cluster) -> Vec<String> {
         .await;
     // The refusal is either the response itself or the first message of the stream.
     let stream = match stream {
-        Ok(answer) => answer.into_inner().message().await.map(drop),
+        Ok(response) => response.into_inner().message().await.map(drop),
         Err(status) => Err(status),
     };
     let calls = [
@@ -185,12 +185,12 @@ async fn answers_with_leader_required(cluster: &Cluster) -> Vec<String> {
         ("write", write),
         ("stream", stream),
     ];
-    let outcome = |answer: Result<(), Status>| match answer {
+    let outcome = |response: Result<(), Status>| match response {
         Ok(()) => "served".to_owned(),
         Err(status) => status.message().to_owned(),
     };
     calls
-        .map(|(call, answer)| format!("{call}: {}", outcome(answer)))
+        .map(|(call, response)| format!("{call}: {}", outcome(response)))
         .to_vec()
 }
 

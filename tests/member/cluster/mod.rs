@@ -34,7 +34,7 @@ async fn write(cluster: &Cluster, member: usize, key: &str) -> i64 {
     let begin = Instant::now();
     loop {
         match put(key, "value").send(cluster.channel(member)).await {
-            Ok(done) => return done.header.expect("every answer has a header").revision,
+            Ok(done) => return done.header.expect("every response has a header").revision,
             Err(status) => assert!(begin.elapsed() < TIMEOUT, "{key}: {status}"),
         }
         sleep(Duration::from_millis(50)).await;
@@ -47,8 +47,8 @@ async fn read(cluster: &Cluster, member: usize, key: &str) -> Option<Vec<u8>> {
         key: key.to_owned().into(),
         ..RangeRequest::default()
     };
-    let answer = range.send(cluster.channel(member)).await;
-    let rows = answer.expect("a read").kvs;
+    let response = range.send(cluster.channel(member)).await;
+    let rows = response.expect("a read").kvs;
     rows.into_iter().next().map(|row| row.value.to_vec())
 }
 
@@ -107,13 +107,13 @@ async fn three_members_serve_the_same_data_and_survive_a_killed_leader() {
     let term = cluster
         .status(leader)
         .await
-        .expect("the member answers")
+        .expect("the member responds")
         .raft_term;
     cluster.member(leader).kill();
     let other = (leader + 1) % 3;
     let written = write(&cluster, other, "without-it").await;
     let next = cluster.leader().await;
-    let status = cluster.status(next).await.expect("the member answers");
+    let status = cluster.status(next).await.expect("the member responds");
     assert!(status.raft_term > term, "{status:?}");
     cluster.member(leader).restart().await;
     assert!(write(&cluster, leader, "with-it-again").await > written);
@@ -157,7 +157,10 @@ async fn etcdctl_lists_and_controls_a_cluster_of_three() {
     let target = (leader + 1) % 3;
     let list = MemberListRequest { linearizable: true };
     let members = list.send(cluster.channel(target)).await.expect("a list");
-    let id = members.header.expect("every answer has a header").member_id;
+    let id = members
+        .header
+        .expect("every response has a header")
+        .member_id;
     etcdctl(
         &addresses[leader..=leader],
         &["move-leader", &format!("{id:x}")],
@@ -174,7 +177,7 @@ async fn etcdctl_lists_and_controls_a_cluster_of_three() {
 }
 
 #[tokio::test]
-async fn members_start_in_any_order_and_a_minority_answers_serializable_reads() {
+async fn members_start_in_any_order_and_a_minority_serves_serializable_reads() {
     let mut cluster = Cluster::prepare(Kind::Keystead, 3, &[])
         .await
         .expect("only etcd may be missing");
@@ -205,7 +208,7 @@ async fn members_start_in_any_order_and_a_minority_answers_serializable_reads() 
     let begin = Instant::now();
     let found = loop {
         match serializable.clone().send(cluster.channel(2)).await {
-            Ok(answer) => break answer,
+            Ok(response) => break response,
             Err(status) => assert!(begin.elapsed() < TIMEOUT, "{status}"),
         }
         sleep(Duration::from_millis(50)).await;
@@ -245,7 +248,7 @@ async fn members_are_added_and_removed_through_any_member() {
         };
         let added = addition.clone().send(cluster.channel(member)).await;
         let added = added.expect("the change succeeds through every member");
-        let learner = added.member.expect("the answer has the new member").id;
+        let learner = added.member.expect("the response has the new member").id;
         assert_eq!(added.members.len(), 4, "through m{member}");
         let again = addition.send(cluster.channel(member)).await;
         let again = again.expect_err("a member with this URL exists");

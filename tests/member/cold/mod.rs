@@ -1,4 +1,4 @@
-//! A store that is not in the system's cache. Its file is on `lossyfs`, where the tests decide when a read is answered, so
+//! A store that is not in the system's cache. Its file is on `lossyfs`, where the tests decide when a read gets a response, so
 //! none of them measures time.
 
 mod neighbours;

@@ -26,16 +26,16 @@ type ColdRead = fn(Channel, usize) -> LocalBoxFuture<'static, KeyValue>;
 /// Reads that a shard makes.
 const READS: [(&str, ColdRead); 6] = [
     ("a range", |channel, number| {
-        let answer = get(&key(number)).send(channel);
-        Box::pin(answer.map(|it| it.expect("read").kvs.remove(0)))
+        let response = get(&key(number)).send(channel);
+        Box::pin(response.map(|it| it.expect("read").kvs.remove(0)))
     }),
     ("a range stream", |channel, number| {
         Box::pin(async move {
             let request = range(&key(number), &key(number + 2));
             let opened = KvClient::new(channel).range_stream(request).await;
             let message = opened.expect("opened").into_inner().message().await;
-            let answer = message.expect("read").and_then(|it| it.range_response);
-            answer.expect("a message").kvs.remove(0)
+            let response = message.expect("read").and_then(|it| it.range_response);
+            response.expect("a message").kvs.remove(0)
         })
     }),
     ("a transaction that only reads", |channel, number| {
@@ -44,8 +44,8 @@ const READS: [(&str, ColdRead); 6] = [
     }),
     ("the leader of an election", |channel, number| {
         let name = format!("election{number}").into();
-        let answer = LeaderRequest { name }.send(channel);
-        Box::pin(answer.map(|it| it.expect("read").kv.expect("a leader")))
+        let response = LeaderRequest { name }.send(channel);
+        Box::pin(response.map(|it| it.expect("read").kv.expect("a leader")))
     }),
     ("a watch of the past", |channel, number| {
         Box::pin(async move {
@@ -76,16 +76,16 @@ const WRITES: [(&str, ColdRead); 4] = [
             prev_kv: true,
             ..put(&key(number), "new")
         };
-        let answer = request.send(channel);
-        Box::pin(answer.map(|it| it.expect("written").prev_kv.expect("the key existed")))
+        let response = request.send(channel);
+        Box::pin(response.map(|it| it.expect("written").prev_kv.expect("the key existed")))
     }),
     ("a deletion with previous values", |channel, number| {
         let request = DeleteRangeRequest {
             prev_kv: true,
             ..delete(&key(number))
         };
-        let answer = request.send(channel);
-        Box::pin(answer.map(|it| it.expect("deleted").prev_kvs.remove(0)))
+        let response = request.send(channel);
+        Box::pin(response.map(|it| it.expect("deleted").prev_kvs.remove(0)))
     }),
     ("a compare of values", |channel, number| {
         let (key, value) = (key(number), value(number));
@@ -93,8 +93,8 @@ const WRITES: [(&str, ColdRead); 4] = [
         let equal = compare(&key, CompareResult::Equal, operand);
         let request = txn(vec![equal], vec![op(put(&key, &value))], vec![]);
         Box::pin(async move {
-            let answer = request.send(channel.clone()).await;
-            assert!(answer.expect("applied").succeeded);
+            let response = request.send(channel.clone()).await;
+            assert!(response.expect("applied").succeeded);
             get(&key).send(channel).await.expect("read").kvs.remove(0)
         })
     }),
@@ -122,8 +122,8 @@ async fn a_read_that_waits_for_the_disk_delays_no_other_call_of_its_shard() {
             let written = put("warm", what).send(channel.clone()).await;
             written.expect("written");
             assert_eq!(next_message(&mut stream).await.events.len(), 1);
-            let answer = get("warm").send(channel.clone()).await;
-            assert_eq!(answer.expect("read").kvs[0].value, what);
+            let response = get("warm").send(channel.clone()).await;
+            assert_eq!(response.expect("read").kvs[0].value, what);
         })
         .await;
     }
@@ -173,7 +173,7 @@ async fn a_warm_store_turns_cold_again_after_one_wait() {
     while_waiting(&member, what, read, 500, async {}).await;
 }
 
-/// Starts `read`, and keeps it waiting for the disk until a keepalive, a count and `meanwhile` are answered.
+/// Starts `read`, and keeps it waiting for the disk until a keepalive, a count and `meanwhile` get a response.
 async fn while_waiting(
     member: &ColdMember,
     what: &str,
@@ -200,14 +200,16 @@ async fn while_waiting(
         served = timeout(TIMEOUT, neighbours) => served.unwrap_or_else(|_| panic!("{what} stalled its neighbours")),
     }
     drop(held);
-    let found = timeout(TIMEOUT, read).await.expect("the disk has answered");
+    let found = timeout(TIMEOUT, read)
+        .await
+        .expect("the disk has responded");
     assert_eq!(found.value, value(number), "{what}");
 }
 
-/// The first key of a transaction's first answer, which must be that of a range.
+/// The first key of a transaction's first response, which must be that of a range.
 async fn first_read(request: TxnRequest, channel: Channel) -> KeyValue {
-    let mut answer = request.send(channel).await.expect("answered");
-    match answer.responses.remove(0).response {
+    let mut response = request.send(channel).await.expect("completed");
+    match response.responses.remove(0).response {
         Some(Response::ResponseRange(mut range)) => range.kvs.remove(0),
         other => panic!("{other:?}"),
     }

@@ -26,8 +26,8 @@ async fn a_page_of_scattered_values_is_read_together_and_nothing_beside_it() {
     };
     member.cool().await;
     let page = async {
-        let answer = range(&key(0), &key(100)).send(member.channel()).await;
-        let values = answer.expect("read").kvs.into_iter().map(|kv| kv.value);
+        let response = range(&key(0), &key(100)).send(member.channel()).await;
+        let values = response.expect("read").kvs.into_iter().map(|kv| kv.value);
         assert!(values.eq((0..100).map(value)));
     };
     let read_bytes = reads_ahead("a page", member.hold_reads(), page).await;
@@ -113,7 +113,7 @@ async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
     .await;
 }
 
-/// Runs `work` on a disk that answers in rounds. Requires that one round has many pages, and returns the bytes of all rounds.
+/// Runs `work` on a disk that responds in rounds. Requires that one round has many pages, and returns the bytes of all rounds.
 async fn reads_ahead(what: &str, held: HeldReads, work: impl Future<Output = ()>) -> u64 {
     reads_ahead_after(0, what, held, work).await
 }
@@ -131,7 +131,7 @@ async fn reads_ahead_after(
         tokio::select! {
             done = &mut work => break done.unwrap_or_else(|_| panic!("{what} did not end")),
             () = sleep(Duration::from_millis(2)) => {
-                let bytes = held.answer();
+                let bytes = held.respond();
                 all_bytes += bytes;
                 if all_bytes > head_bytes {
                     most_bytes = most_bytes.max(bytes);

@@ -478,7 +478,7 @@ async fn locks(s: &mut Session) {
     note_code(s, "lock with a lease of its own", locked);
     let own = range("a/own/", "a/own0");
     let held = own.send_as(s.channel(), s.token()).await;
-    for kv in held.into_iter().flat_map(|answer| answer.kvs) {
+    for kv in held.into_iter().flat_map(|response| response.kvs) {
         let unlocked = UnlockRequest { key: kv.key };
         let unlocked = unlocked.send_as(s.channel(), s.token()).await;
         note_code(s, "unlock", unlocked);

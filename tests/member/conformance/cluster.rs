@@ -1,4 +1,4 @@
-//! Cluster, and Maintenance.MoveLeader, as far as a single member can answer.
+//! Cluster, and Maintenance.MoveLeader, as far as a single member can respond.
 
 use std::collections::BTreeMap;
 
@@ -45,9 +45,9 @@ async fn ids(s: &Session) -> (u64, u64) {
 /// Calls an RPC whose request has an id that differs between servers, and records `what` instead of the request.
 async fn call<R: Unary>(s: &mut Session, what: &str, request: R) {
     match request.send(s.channel()).await {
-        Ok(mut answer) => {
-            R::mask(&mut answer);
-            s.note(format!("{what}\n    => {answer:?}"));
+        Ok(mut response) => {
+            R::mask(&mut response);
+            s.note(format!("{what}\n    => {response:?}"));
         }
         Err(status) => s.refusal(what, &status),
     }

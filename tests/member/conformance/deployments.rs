@@ -203,7 +203,7 @@ fn tls_for(url: &str) -> &'static str {
     }
 }
 
-/// Waits until a GET request succeeds, and returns the answer.
+/// Waits until a GET request succeeds, and returns the response.
 async fn get(host: &mut Host, url: &str) -> String {
     let options = "--silent --fail --globoff --noproxy * --max-time 20";
     host.insist("curl", &format!("{options} {} {url}", tls_for(url)))

@@ -75,7 +75,7 @@ async fn candidates(s: &Session) -> i64 {
     range("e/", "e0")
         .send(s.channel())
         .await
-        .map_or(0, |answer| answer.count)
+        .map_or(0, |response| response.count)
 }
 
 #[tokio::test]
@@ -127,12 +127,12 @@ async fn an_observer_sees_the_leader_and_each_change() {
             .expect("the stream opens")
             .into_inner();
         for value in ["two", "three"] {
-            let answer = seen
+            let response = seen
                 .message()
                 .await
                 .expect("a leader")
                 .expect("the stream is open");
-            s.note(format!("observed {:?}", answer.kv));
+            s.note(format!("observed {:?}", response.kv));
             s.call(ProclaimRequest {
                 leader: first.clone(),
                 value: value.into(),
@@ -140,12 +140,12 @@ async fn an_observer_sees_the_leader_and_each_change() {
             .await
             .ok();
         }
-        let answer = seen
+        let response = seen
             .message()
             .await
             .expect("a leader")
             .expect("the stream is open");
-        s.note(format!("observed {:?}", answer.kv));
+        s.note(format!("observed {:?}", response.kv));
     })
     .await;
 }

@@ -3,10 +3,10 @@
 use keystead_tests::{Kind, Server, Session, mask_json, on_both, post};
 use serde_json::Value;
 
-/// Records the answer. Of a refusal it records only the code, because each server has its own words.
+/// Records the response. Of a refusal it records only the code, because each server has its own words.
 async fn read(s: &mut Session, path: &str, body: &str) {
-    let answer = post(s.server().address(), &format!("/v3/{path}"), body).await;
-    let (head, text) = (answer.head(), answer.text().await);
+    let response = post(s.server().address(), &format!("/v3/{path}"), body).await;
+    let (head, text) = (response.head(), response.text().await);
     let document: Value = serde_json::from_str(&text).expect("JSON");
     let shown = match document.get("code") {
         Some(code) => code.to_string(),
@@ -97,14 +97,14 @@ async fn names_enums_nulls_and_lists_are_read_as_protojson_reads_them() {
     .await;
 }
 
-/// Sends `depth` transactions, each in the previous one. Returns the status and the answer without its header.
+/// Sends `depth` transactions, each in the previous one. Returns the status and the response without its header.
 async fn nest(server: &Server, depth: usize) -> String {
     let (open, close) = (r#"{"success":[{"request_txn":"#, "}]}");
     let innermost = r#"{"success":[{"request_range":{"key":"YQ=="}}]}"#;
     let txn = [&open.repeat(depth - 1), innermost, &close.repeat(depth - 1)].concat();
-    let answer = post(server.address(), "/v3/kv/txn", &txn).await;
+    let response = post(server.address(), "/v3/kv/txn", &txn).await;
     // The text is too deep for `mask_json`.
-    let (head, text) = (answer.head(), answer.text().await.replace(' ', ""));
+    let (head, text) = (response.head(), response.text().await.replace(' ', ""));
     let below_header = text
         .split_once(r#""succeeded""#)
         .map_or(&*text, |(_, rest)| rest);
@@ -116,13 +116,13 @@ async fn transactions_in_json_can_be_nested_up_to_the_operation_limit() {
     on_both(async |s| {
         read(s, "kv/put", r#"{"key":"YQ==","value":"Yg=="}"#).await;
         for depth in [1, 42, 43, 50, 51, 128, 129, 256, 257, 3000] {
-            let answer = nest(s.server(), depth).await;
+            let response = nest(s.server(), depth).await;
             assert_eq!(
-                answer.starts_with("200 "),
+                response.starts_with("200 "),
                 depth <= 128,
-                "{depth}: {answer}"
+                "{depth}: {response}"
             );
-            s.note(format!("{depth}: {answer}"));
+            s.note(format!("{depth}: {response}"));
         }
     })
     .await;
@@ -133,7 +133,7 @@ async fn the_deepest_transaction_in_json_fits_the_stack() {
     let server = Server::start(Kind::Keystead, &["--max-txn-ops", "1000000"], &[]).await;
     let server = server.expect("only etcd may be missing");
     for (depth, status) in [(256, "200 "), (257, "400 "), (100_000, "400 ")] {
-        let answer = nest(&server, depth).await;
-        assert!(answer.starts_with(status), "{depth}: {answer}");
+        let response = nest(&server, depth).await;
+        assert!(response.starts_with(status), "{depth}: {response}");
     }
 }

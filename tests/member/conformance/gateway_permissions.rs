@@ -161,13 +161,14 @@ async fn add_users(s: &mut Session) {
 
 async fn token(s: &mut Session, name: &str) -> String {
     let login = format!(r#"{{"name":"{name}","password":"{name}"}}"#);
-    let answer = call_as(s, &[], "auth/authenticate", &login).await;
-    let answer: serde_json::Value = serde_json::from_str(&answer).expect("the answer is JSON");
-    answer["token"].as_str().expect("a token").to_owned()
+    let response = call_as(s, &[], "auth/authenticate", &login).await;
+    let response: serde_json::Value =
+        serde_json::from_str(&response).expect("the response is JSON");
+    response["token"].as_str().expect("a token").to_owned()
 }
 
 #[tokio::test]
-async fn every_method_is_answered_alike_for_every_kind_of_user() {
+async fn every_method_is_handled_alike_for_every_kind_of_user() {
     on_both_with(&CHEAP, async |s| {
         add_users(s).await;
         let mut callers = vec![None, Some("nonsense".to_owned())];

@@ -43,7 +43,7 @@ fn handshake(path: &str, headers: &[(&'static str, &str)]) -> Builder {
 
 /// Opens a WebSocket and records the handshake.
 async fn open(s: &mut Session, path: &str, headers: &[(&'static str, &str)]) -> Socket {
-    let answer = http(s.server().address(), handshake(path, headers), "").await;
+    let response = http(s.server().address(), handshake(path, headers), "").await;
     let agreed = [
         "upgrade",
         "connection",
@@ -52,9 +52,9 @@ async fn open(s: &mut Session, path: &str, headers: &[(&'static str, &str)]) -> 
     ];
     s.note(format!(
         "{path} {:?}",
-        agreed.map(|name| answer.headers().get(name))
+        agreed.map(|name| response.headers().get(name))
     ));
-    let upgraded = TokioIo::new(answer.upgraded().await);
+    let upgraded = TokioIo::new(response.upgraded().await);
     Socket(WebSocketStream::from_raw_socket(upgraded, Role::Client, None).await)
 }
 
@@ -134,13 +134,13 @@ async fn invalid_handshakes_are_refused() {
             handshake("/v3/watch", &[]).method("POST"),
             handshake("/nothing", &[]),
         ] {
-            let answer = http(s.server().address(), request, "").await;
+            let response = http(s.server().address(), request, "").await;
             let head = format!(
                 "{} {:?}",
-                answer.head(),
-                answer.headers().get("sec-websocket-version")
+                response.head(),
+                response.headers().get("sec-websocket-version")
             );
-            s.note(format!("{head} {}", mask_json(&answer.text().await)));
+            s.note(format!("{head} {}", mask_json(&response.text().await)));
         }
     })
     .await;
@@ -186,7 +186,7 @@ async fn the_token_comes_in_the_subprotocols_or_a_cookie() {
 
 /// etcd waits for the end of the body before it makes such a call, and a WebSocket's body has none.
 #[tokio::test]
-async fn a_call_with_one_request_is_answered_after_its_first_document() {
+async fn a_call_with_one_request_gets_a_response_after_its_first_document() {
     let s = &mut Session::new(Server::keystead().await);
     let mut put = open(s, "/v3/kv/put", &[]).await;
     put.send(r#"{"key":"YQ=="}"#).await;
@@ -217,8 +217,8 @@ async fn foreign_pages_and_large_messages_are_refused_and_idle_sockets_end_with_
         ("http://a.example:81", "200 "),
     ] {
         let put = Request::post("/v3/kv/put").header("origin", origin);
-        let answer = http(address, put, r#"{"key":"YQ=="}"#).await;
-        assert!(answer.head().starts_with(status), "{origin}");
+        let response = http(address, put, r#"{"key":"YQ=="}"#).await;
+        assert!(response.head().starts_with(status), "{origin}");
     }
     let read = post(address, "/v3/kv/range", r#"{"key":"YQ=="}"#).await;
     assert!(read.text().await.contains(r#""version":"1""#));

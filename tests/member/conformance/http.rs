@@ -16,16 +16,16 @@ use super::users::CHEAP;
 /// How long a server may take to close a connection.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Sends a request without a body and records the answer.
+/// Sends a request without a body and records the response.
 async fn ask(s: &mut Session, request: http::request::Builder) {
     let call = format!("{:?} {:?}", request.method_ref(), request.uri_ref());
-    let answer = http(s.server().address(), request, "").await;
-    let head = answer.head();
-    let body = answer.text().await;
+    let response = http(s.server().address(), request, "").await;
+    let head = response.head();
+    let body = response.text().await;
     s.note(format!("{call}\n    => {head}\n    {}", mask_json(&body)));
 }
 
-/// Sends JSON with these headers to the gateway and records the answer.
+/// Sends JSON with these headers to the gateway and records the response.
 pub(super) async fn call_as(
     s: &mut Session,
     headers: &[(&str, &str)],
@@ -36,9 +36,9 @@ pub(super) async fn call_as(
     for (name, value) in headers {
         request = request.header(*name, *value);
     }
-    let answer = http(s.server().address(), request, body).await;
-    let head = answer.head();
-    let text = answer.text().await;
+    let response = http(s.server().address(), request, body).await;
+    let head = response.head();
+    let text = response.text().await;
     // A stream has one JSON document per line. The number of lines of a snapshot differs between the servers, so only
     // the last is recorded.
     let first = match path {
@@ -58,7 +58,7 @@ async fn call(s: &mut Session, path: &str, body: &str) -> String {
 }
 
 #[tokio::test]
-async fn pages_and_health_checks_return_the_same_answers() {
+async fn pages_and_health_checks_return_the_same_responses() {
     on_both(async |s| {
         for path in [
             "/health",
@@ -232,25 +232,25 @@ async fn malformed_requests_and_deadlines_have_the_same_status() {
             r#"{"limit":"x"}"#,
             r#"{"limit":1.5}"#,
         ] {
-            let answer = post(s.server().address(), "/v3/kv/range", body).await;
-            s.note(format!("{body} => {}", answer.head()));
+            let response = post(s.server().address(), "/v3/kv/range", body).await;
+            s.note(format!("{body} => {}", response.head()));
         }
         for timeout in ["soon", "", "5S"] {
             let headers = [("grpc-timeout", timeout)];
             call_as(s, &headers, "kv/range", r#"{"key":"YQ=="}"#).await;
         }
         let observe = Request::post("/v3/election/observe").header("grpc-timeout", "1S");
-        let answer = http(s.server().address(), observe, r#"{"name":"bm9wZQ=="}"#).await;
-        let head = answer.head();
+        let response = http(s.server().address(), observe, r#"{"name":"bm9wZQ=="}"#).await;
+        let head = response.head();
         // etcd's text depends on whether the timer of its gateway or that of its gRPC server fires first.
         let reset = "stream terminated by RST_STREAM with error code: CANCEL";
-        let text = mask_json(&answer.text().await).replace(reset, "context deadline exceeded");
+        let text = mask_json(&response.text().await).replace(reset, "context deadline exceeded");
         s.note(format!("{head} {text}"));
         let value = "A".repeat(4 << 19);
         let put = format!(r#"{{"key":"YQ==","value":"{value}"}}"#);
-        let answer = post(s.server().address(), "/v3/kv/put", &put).await;
-        let head = answer.head();
-        s.note(format!("{head} {}", mask_json(&answer.text().await)));
+        let response = post(s.server().address(), "/v3/kv/put", &put).await;
+        let head = response.head();
+        s.note(format!("{head} {}", mask_json(&response.text().await)));
     })
     .await;
 }
@@ -284,9 +284,9 @@ async fn the_gateway_accepts_auth_tokens() {
         let mut tokens = Vec::new();
         for (name, password) in [("root", "r"), ("ann", "b")] {
             let login = format!(r#"{{"name":"{name}","password":"{password}"}}"#);
-            let answer = call(s, "auth/authenticate", &login).await;
-            let answer: serde_json::Value = serde_json::from_str(&answer).expect("JSON");
-            tokens.push(answer["token"].as_str().expect("a token").to_owned());
+            let response = call(s, "auth/authenticate", &login).await;
+            let response: serde_json::Value = serde_json::from_str(&response).expect("JSON");
+            tokens.push(response["token"].as_str().expect("a token").to_owned());
         }
         let (root, ann) = (&tokens[0], format!("Bearer {}", tokens[1]));
         for headers in [
@@ -337,7 +337,7 @@ async fn streams_send_one_line_per_message() {
         let first = leaders.chunk().await.expect("there is a leader");
         s.note(mask_json(&first));
         let mut seen = Vec::new();
-        // Two answers to the create requests and one event, in any order.
+        // Two responses to the create requests and one event, in any order.
         while seen.len() < 3 {
             let chunk = changes.chunk().await.expect("the watch continues");
             seen.extend(chunk.lines().map(mask_json));
@@ -373,8 +373,8 @@ async fn separate_ports_for_http_and_metrics_serve_nothing_else() {
             ("/health", "200 "),
             ("/version", "404 "),
         ] {
-            let answer = http(metrics_port, Request::get(path), "").await;
-            let head = answer.head();
+            let response = http(metrics_port, Request::get(path), "").await;
+            let head = response.head();
             assert!(head.starts_with(status), "{kind:?} {path}: {head}");
             assert!(!head.contains("access-control"), "{kind:?} {path}: {head}");
         }
@@ -389,11 +389,11 @@ async fn separate_ports_for_http_and_metrics_serve_nothing_else() {
     }
 }
 
-/// Sends `begin` on a new connection. Returns whether the server closes it without an HTTP/1.1 answer of status 200.
+/// Sends `begin` on a new connection. Returns whether the server closes it without an HTTP/1.1 response of status 200.
 async fn closes(address: SocketAddr, begin: &[u8]) -> bool {
     let mut socket = TcpStream::connect(address).await.expect("the port listens");
     socket.write_all(begin).await.expect("sent");
-    let mut answer = Vec::new();
-    let read = timeout(TIMEOUT, socket.read_to_end(&mut answer)).await;
-    read.is_ok() && !answer.starts_with(b"HTTP/1.1 200")
+    let mut response = Vec::new();
+    let read = timeout(TIMEOUT, socket.read_to_end(&mut response)).await;
+    read.is_ok() && !response.starts_with(b"HTTP/1.1 200")
 }

@@ -40,10 +40,10 @@ async fn a_lease_id_can_be_granted_once_and_short_ttls_are_raised() {
             s.call(ttl(id)).await.ok();
         }
         let chosen = LeaseGrantRequest { ttl: 60, id: 0 };
-        let answer = keystead_tests::Unary::send(chosen, s.channel()).await;
+        let response = keystead_tests::Unary::send(chosen, s.channel()).await;
         s.note(format!(
             "the id that the server chose is positive: {:?}",
-            answer.map(|lease| lease.id > 0)
+            response.map(|lease| lease.id > 0)
         ));
     })
     .await;
@@ -111,7 +111,7 @@ async fn puts_in_a_txn_attach_and_detach() {
 }
 
 #[tokio::test]
-async fn keepalives_are_answered_in_order_with_ttl_zero_for_an_expired_lease() {
+async fn keepalives_get_a_response_in_order_with_ttl_zero_for_an_expired_lease() {
     on_both(async |s| {
         s.call(grant(30, 600)).await.ok();
         s.call(grant(31, 300)).await.ok();
@@ -130,25 +130,25 @@ async fn keep_alive(s: &mut Session, ids: &[i64]) {
             .expect("the receiver exists");
     }
     let mut client = LeaseClient::new(s.channel());
-    let mut answers = client
+    let mut responses = client
         .lease_keep_alive(outgoing)
         .await
         .expect("the stream opens")
         .into_inner();
     for _ in ids {
-        let answer = answers
+        let response = responses
             .message()
             .await
-            .expect("an answer")
+            .expect("a response")
             .expect("the stream is open");
-        let revision = answer.header.map(|header| header.revision);
+        let revision = response.header.map(|header| header.revision);
         s.note(format!(
             "keepalive {} => ttl {} revision {revision:?}",
-            answer.id, answer.ttl
+            response.id, response.ttl
         ));
     }
     drop(requests);
-    let end = answers.message().await.map_err(|status| status.code());
+    let end = responses.message().await.map_err(|status| status.code());
     s.note(format!("after half-close => {end:?}"));
 }
 

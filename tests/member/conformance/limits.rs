@@ -15,10 +15,10 @@ async fn requests_above_the_request_limit_and_above_the_message_limit_get_differ
     on_both(async |s| {
         for size in [1_572_000, 1_572_864, 2_000_000, 2_097_152, 3_000_000] {
             let value = "v".repeat(size);
-            let answer = s.call(put("k", &value)).await;
+            let response = s.call(put("k", &value)).await;
             s.note(format!(
                 "{size} bytes: {:?}",
-                answer
+                response
                     .map(|_| ())
                     .map_err(|status| (status.code(), status.message().to_owned()))
             ));
@@ -29,7 +29,7 @@ async fn requests_above_the_request_limit_and_above_the_message_limit_get_differ
     .await;
 }
 
-/// A transaction's answer whose nested answers stay encoded, because prost decodes at most 50 levels.
+/// A transaction's response whose nested responses stay encoded, because prost decodes at most 50 levels.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Outline {
     #[prost(bool, tag = "2")]
@@ -55,7 +55,7 @@ async fn transactions_can_be_nested_up_to_the_operation_limit() {
                 let codec = tonic_prost::ProstCodec::<TxnRequest, Outline>::default();
                 let path = PathAndQuery::from_static("/etcdserverpb.KV/Txn");
                 match client.unary(tonic::Request::new(nested), path, codec).await {
-                    Ok(answer) => s.note(format!("depth {depth}: {:?}", answer.into_inner())),
+                    Ok(response) => s.note(format!("depth {depth}: {:?}", response.into_inner())),
                     Err(status) => s.refusal("a nested txn", &status),
                 }
                 s.call(get("deep")).await.ok();
@@ -68,11 +68,11 @@ async fn transactions_can_be_nested_up_to_the_operation_limit() {
 #[tokio::test]
 async fn auth_is_off_until_it_is_enabled() {
     on_both(async |s| {
-        let answer = AuthClient::new(s.channel())
+        let response = AuthClient::new(s.channel())
             .auth_status(AuthStatusRequest {})
             .await;
-        match answer {
-            Ok(answer) => s.note(format!("auth enabled: {}", answer.into_inner().enabled)),
+        match response {
+            Ok(response) => s.note(format!("auth enabled: {}", response.into_inner().enabled)),
             Err(status) => s.refusal("auth status", &status),
         }
     })
@@ -117,7 +117,7 @@ async fn unknown_methods_and_services_are_reported_as_unimplemented_with_their_n
 }
 
 #[tokio::test]
-async fn the_metadata_for_leader_and_version_does_not_change_answers() {
+async fn the_metadata_for_leader_and_version_does_not_change_responses() {
     on_both(async |s| {
         for (name, value) in [
             ("hasleader", "true"),
@@ -128,11 +128,11 @@ async fn the_metadata_for_leader_and_version_does_not_change_answers() {
             request
                 .metadata_mut()
                 .insert(name, value.parse().expect("plain text"));
-            let answer = KvClient::new(s.channel()).range(request).await;
+            let response = KvClient::new(s.channel()).range(request).await;
             s.note(format!(
                 "{name} {value}: {:?}",
-                answer
-                    .map(|answer| answer.into_inner().count)
+                response
+                    .map(|response| response.into_inner().count)
                     .map_err(|e| e.code())
             ));
         }
@@ -141,13 +141,13 @@ async fn the_metadata_for_leader_and_version_does_not_change_answers() {
 }
 
 #[tokio::test]
-async fn the_server_still_answers_after_ten_thousand_cancelled_calls() {
+async fn the_server_still_responds_after_ten_thousand_cancelled_calls() {
     on_both(async |s| {
         for batch in 0..100 {
             let calls = (0..100).map(|number| {
                 let mut client = KvClient::new(s.channel());
                 let request = put(&format!("cancelled-{batch}-{number}"), "v");
-                // The deadline is long enough to send the call and too short to get its answer. Dropping the call
+                // The deadline is long enough to send the call and too short to get its response. Dropping the call
                 // resets its stream.
                 async move {
                     tokio::time::timeout(std::time::Duration::from_micros(200), client.put(request))
@@ -159,13 +159,13 @@ async fn the_server_still_answers_after_ten_thousand_cancelled_calls() {
         }
         let mut client = KvClient::new(s.channel());
         eventually("an answer", async || {
-            let answer = client.put(put("after", "v")).await;
-            // h2's client closes its connection after many late answers to cancelled calls. That error has a source; a
+            let response = client.put(put("after", "v")).await;
+            // h2's client closes its connection after many late responses to cancelled calls. That error has a source; a
             // server's refusal has none.
-            if let Err(status) = &answer {
+            if let Err(status) = &response {
                 assert!(status.source().is_some(), "{status:?}");
             }
-            answer.ok()
+            response.ok()
         })
         .await;
     })

@@ -57,7 +57,7 @@ async fn queue_length(s: &Session) -> i64 {
     range("l/", "l0")
         .send(s.channel())
         .await
-        .map_or(0, |answer| answer.count)
+        .map_or(0, |response| response.count)
 }
 
 #[tokio::test]

@@ -87,7 +87,7 @@ async fn the_hashes_of_the_last_ten_compactions_are_remembered() {
     .await;
 }
 
-/// A compaction that is answered only after the old revisions were deleted.
+/// A compaction that gets a response only after the old revisions were deleted.
 fn physical_compaction(revision: i64) -> CompactionRequest {
     CompactionRequest {
         revision,
@@ -138,7 +138,7 @@ async fn a_downgrade_is_validated_started_and_cancelled() {
         s.call(request(ENABLE, "3.4")).await.ok();
         s.call(request(ENABLE, "3.5")).await.ok();
         s.call(StatusRequest {}).await.ok();
-        // The version in this answer depends on time in etcd.
+        // The version in this response depends on time in etcd.
         let cancelled = request(CANCEL, "").send(s.channel()).await;
         cancelled.expect("cancelled");
         s.call(StatusRequest {}).await.ok();
@@ -320,7 +320,7 @@ async fn exceeding_the_quota_raises_the_alarm_and_compaction_frees_space() {
             member_id: 0,
         })
         .await
-        .expect("the call is answered");
+        .expect("the call gets a response");
         let alarms = s
             .call(AlarmRequest {
                 action: GET,
@@ -359,7 +359,7 @@ async fn exceeding_the_quota_raises_the_alarm_and_compaction_frees_space() {
 }
 
 #[tokio::test]
-async fn answers_are_the_same_after_a_defragmentation() {
+async fn responses_are_the_same_after_a_defragmentation() {
     on_both(async |s| {
         history(s).await;
         s.call(compact(12)).await.ok();

@@ -69,12 +69,12 @@ async fn scrape(kind: Kind) -> Option<BTreeMap<String, Family>> {
     grant(7, 600).send(channel.clone()).await.expect("a lease");
     compact(2).send(channel).await.expect("a compaction");
     for probe in ["/health", "/livez", "/readyz"] {
-        let answer = http(server.address(), Request::get(probe), "").await;
-        assert!(answer.head().starts_with("200 "), "{}", answer.head());
+        let response = http(server.address(), Request::get(probe), "").await;
+        assert!(response.head().starts_with("200 "), "{}", response.head());
     }
-    let answer = http(server.address(), Request::get("/metrics"), "").await;
-    assert!(answer.head().starts_with("200 "), "{}", answer.head());
-    Some(families(&answer.text().await))
+    let response = http(server.address(), Request::get("/metrics"), "").await;
+    assert!(response.head().starts_with("200 "), "{}", response.head());
+    Some(families(&response.text().await))
 }
 
 #[tokio::test]

@@ -1,5 +1,5 @@
 //! Random programs of nested transactions, ranges with every option, puts with leases, deletes, compactions and
-//! watches. Both servers must return the same answers, events and HashKV hashes. `KEYSTEAD_PROGRAMS` sets how many
+//! watches. Both servers must return the same responses, events and HashKV hashes. `KEYSTEAD_PROGRAMS` sets how many
 //! programs run.
 
 use keystead_proto::etcdserverpb::compare::{CompareResult, TargetUnion};
@@ -33,7 +33,7 @@ const LONG_PROGRAMS: u64 = 100;
 const STEPS: u64 = 300;
 
 #[tokio::test]
-async fn random_programs_produce_the_same_answers_events_and_hash() {
+async fn random_programs_produce_the_same_responses_events_and_hash() {
     let first = seed();
     for seed in first..first + times("KEYSTEAD_PROGRAMS", PROGRAMS, LONG_PROGRAMS) {
         println!("program of KEYSTEAD_SEED={seed}");
@@ -41,7 +41,7 @@ async fn random_programs_produce_the_same_answers_events_and_hash() {
     }
 }
 
-/// What the generator knows about the store. Both servers answer alike, so the same seed generates the same program for
+/// What the generator knows about the store. Both servers respond alike, so the same seed generates the same program for
 /// both.
 pub struct Program {
     random: Random,
@@ -77,7 +77,7 @@ impl Program {
         let last = s
             .call(everything())
             .await
-            .expect("a range of everything answers");
+            .expect("a range of everything completes");
         let revision = last.header.expect("a header").revision;
         s.call(HashKvRequest { revision: 0 }).await.ok();
         s.note("events as they happened");
@@ -100,11 +100,16 @@ impl Program {
         match self.random.below(20) {
             0..6 => {
                 let put = self.put();
-                self.learn(s.call(put).await.ok().and_then(|answer| answer.header));
+                self.learn(s.call(put).await.ok().and_then(|response| response.header));
             }
             6..8 => {
                 let delete = self.delete();
-                self.learn(s.call(delete).await.ok().and_then(|answer| answer.header));
+                self.learn(
+                    s.call(delete)
+                        .await
+                        .ok()
+                        .and_then(|response| response.header),
+                );
             }
             8..12 => {
                 let range = self.range();
@@ -112,7 +117,7 @@ impl Program {
             }
             12..16 => {
                 let txn = self.txn(3);
-                self.learn(s.call(txn).await.ok().and_then(|answer| answer.header));
+                self.learn(s.call(txn).await.ok().and_then(|response| response.header));
             }
             16 => self.compact(s).await,
             17 => {
@@ -136,7 +141,7 @@ impl Program {
             0 => self.some_revision(),
             _ => self.compacted + self.random.below(span.div_ceil(3)) as i64,
         };
-        // After a compaction at revision 0, etcd answers every HashKV of the newest revision with the hash of that
+        // After a compaction at revision 0, etcd responds to every HashKV of the newest revision with the hash of that
         // time.
         let revision = revision.max(1);
         if s.call(CompactionRequest {
@@ -155,8 +160,8 @@ impl Program {
         match self.random.below(4) {
             0 | 1 => drop(s.call(LeaseGrantRequest { ttl: 5000, id }).await),
             2 => {
-                let answer = s.call(LeaseRevokeRequest { id }).await;
-                self.learn(answer.ok().and_then(|answer| answer.header));
+                let response = s.call(LeaseRevokeRequest { id }).await;
+                self.learn(response.ok().and_then(|response| response.header));
             }
             _ => drop(s.call(LeaseTimeToLiveRequest { id, keys: true }).await),
         }

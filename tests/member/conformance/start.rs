@@ -294,8 +294,8 @@ async fn a_unix_socket_is_replaced_after_a_crash_and_removed_after_a_stop() {
             server.restart().await;
             let value = round.to_string();
             etcdctl(&url, &["put", "greeting", &value]);
-            if let Some(answer) = etcdctl(&url, &["get", "greeting", "--print-value-only"]) {
-                assert_eq!(answer.trim(), value, "{kind:?}");
+            if let Some(response) = etcdctl(&url, &["get", "greeting", "--print-value-only"]) {
+                assert_eq!(response.trim(), value, "{kind:?}");
             }
             server.kill();
             assert!(

@@ -119,8 +119,8 @@ async fn with_signed_tokens(kind: Kind, keys: &str) -> Option<Session> {
 }
 
 async fn token_of(s: &Session, name: &str, password: &str) -> Result<String, Status> {
-    let answer = login(name, password).send(s.channel()).await;
-    answer.map(|answer| answer.token)
+    let response = login(name, password).send(s.channel()).await;
+    response.map(|response| response.token)
 }
 
 #[tokio::test]
@@ -256,7 +256,7 @@ async fn a_token_is_valid_on_every_member() {
                 let begin = Instant::now();
                 while let Err(status) = put("a/k", "v").send_as(channel.clone(), alice).await {
                     // An etcd member refuses a token until it has applied the login. Keystead waits for the login
-                    // before it answers.
+                    // before it responds.
                     let unknown = status.message() == "etcdserver: invalid auth token";
                     let behind = kind == Kind::Etcd && unknown && begin.elapsed() < TIMEOUT;
                     assert!(behind, "{kind:?} {member} {other}: {status}");
@@ -299,7 +299,7 @@ async fn a_token_is_valid_on_every_member() {
                 Code::Unauthenticated
             );
         }
-        // A member that answers a linearizable read has applied everything before it, including the new password.
+        // A member that responds to a linearizable read has applied everything before it, including the new password.
         let root = login("root", "rootpw").send(cluster.channel(1)).await;
         let root = root.expect("the password is right").token;
         let given = login("alice", "alicepw").send(cluster.channel(0)).await;
@@ -344,22 +344,22 @@ async fn a_member_that_missed_enabling_authentication_refuses_watches_without_a_
         assert!(begin.elapsed() < TIMEOUT, "{status}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
-    let first_answer = tokio::spawn(first_of_watch(channel.clone()));
-    // Gives the member time for a wrong answer. On a slow machine the test may miss one, but it cannot fail by mistake.
+    let first_response = tokio::spawn(first_of_watch(channel.clone()));
+    // Gives the member time for a wrong response. On a slow machine the test may miss one, but it cannot fail by mistake.
     tokio::time::sleep(Duration::from_millis(500)).await;
     for member in [leader, other] {
         cluster.member(member).resume();
     }
-    match first_answer.await.expect("no panic") {
-        Ok(Some(answer)) => assert!(
-            answer.canceled && answer.cancel_reason.ends_with("user name is empty"),
-            "{answer:?}"
+    match first_response.await.expect("no panic") {
+        Ok(Some(response)) => assert!(
+            response.canceled && response.cancel_reason.ends_with("user name is empty"),
+            "{response:?}"
         ),
         Ok(None) => panic!("the stream ended without an error"),
         Err(status) => assert_eq!(status.code(), Code::Unavailable, "{status}"),
     }
     cluster.ready().await;
-    let refused = first_of_watch(channel).await.expect("the member answers");
+    let refused = first_of_watch(channel).await.expect("the member responds");
     let refused = refused.expect("the stream is open");
     assert!(
         refused.cancel_reason.ends_with("user name is empty"),
@@ -367,15 +367,15 @@ async fn a_member_that_missed_enabling_authentication_refuses_watches_without_a_
     );
 }
 
-/// The first answer to a client without a token that creates a watcher for every key.
+/// The first response to a client without a token that creates a watcher for every key.
 async fn first_of_watch(channel: Channel) -> Result<Option<WatchResponse>, Status> {
     let request = WatchRequest {
         request_union: Some(RequestUnion::CreateRequest(watch("\0", FROM_KEY, 1))),
     };
     let requests = stream::iter([request]).chain(stream::pending());
-    let mut answers = WatchClient::new(channel)
+    let mut responses = WatchClient::new(channel)
         .watch(requests)
         .await?
         .into_inner();
-    answers.message().await
+    responses.message().await
 }

@@ -81,7 +81,7 @@ async fn spans(kind: Kind) -> Option<Vec<String>> {
             for span in of_service.scope_spans.iter().flat_map(|scope| &scope.spans) {
                 let trace = span.trace_id.iter().map(|byte| format!("{byte:02x}"));
                 let is_traced = trace.collect::<String>() == TRACE;
-                // The test harness has made other calls until the server answered.
+                // The test harness has made other calls until the server responded.
                 if !is_traced && span.name != "etcdserverpb.KV/Put" {
                     continue;
                 }

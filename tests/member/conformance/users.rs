@@ -99,8 +99,8 @@ pub(super) fn login(name: &str, password: &str) -> AuthenticateRequest {
 
 /// Logs in as a user and uses the new token for later calls.
 pub(super) async fn log_in(s: &mut Session, name: &str, password: &str) {
-    let answer = login(name, password).send(s.channel()).await;
-    let token = answer.map(|answer| answer.token);
+    let response = login(name, password).send(s.channel()).await;
+    let token = response.map(|response| response.token);
     s.note(format!(
         "as {name}: {:?}",
         token.as_ref().map(|token| !token.is_empty())
@@ -133,9 +133,9 @@ pub(super) async fn enable(s: &mut Session) {
     s.call(AuthEnableRequest {}).await.ok();
 }
 
-/// Records only the code of an error, because the successful answers differ between two servers.
-pub(super) fn note_code<T>(s: &mut Session, call: &str, answer: Result<T, Status>) {
-    match answer {
+/// Records only the code of an error, because the successful responses differ between two servers.
+pub(super) fn note_code<T>(s: &mut Session, call: &str, response: Result<T, Status>) {
+    match response {
         Ok(_) => s.note(format!("{call}\n    => ok")),
         Err(status) => s.refusal(call, &status),
     }

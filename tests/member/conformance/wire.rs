@@ -30,9 +30,9 @@ async fn send(server: &mut Server, path: &str, headers: &[(&str, &str)], body: &
         .await
         .expect("it speaks HTTP/2");
     let connection = tokio::spawn(connection);
-    let answer = timeout(TIMEOUT, call(requests, path, headers, body)).await;
+    let response = timeout(TIMEOUT, call(requests, path, headers, body)).await;
     connection.abort();
-    answer.unwrap_or_else(|_| "the stream stays open".to_owned())
+    response.unwrap_or_else(|_| "the stream stays open".to_owned())
 }
 
 async fn call(
@@ -52,7 +52,7 @@ async fn call(
     let (response, mut stream) = requests
         .send_request(request, false)
         .expect("the connection is open");
-    // The server may have answered already, before the body was sent.
+    // The server may have responded already, before the body was sent.
     stream.send_data(Bytes::copy_from_slice(body), true).ok();
     match response.await {
         Ok(response) => describe(response).await,
@@ -107,13 +107,13 @@ async fn malformed_request_bodies_get_the_same_errors() {
     on_both(async |session| {
         for (what, body) in bodies {
             for path in [PUT, GRANT, STATUS, WATCH] {
-                let answer = send(session.server(), path, &[GRPC], body).await;
-                session.note(format!("{path}, {what}: {answer}"));
+                let response = send(session.server(), path, &[GRPC], body).await;
+                session.note(format!("{path}, {what}: {response}"));
             }
         }
         for body in [&[], &put[..3]] {
-            let answer = send(session.server(), SNAPSHOT, &[GRPC], body).await;
-            session.note(format!("{SNAPSHOT}, {body:?}: {answer}"));
+            let response = send(session.server(), SNAPSHOT, &[GRPC], body).await;
+            session.note(format!("{SNAPSHOT}, {body:?}: {response}"));
         }
     })
     .await;
@@ -137,8 +137,8 @@ async fn every_method_refuses_an_invalid_message_with_the_same_error() {
     assert!(paths.iter().any(|path| path == STATUS));
     on_both(async |session| {
         for path in &paths {
-            let answer = send(session.server(), path, &[GRPC], INVALID_MESSAGE).await;
-            session.note(format!("{path}: {answer}"));
+            let response = send(session.server(), path, &[GRPC], INVALID_MESSAGE).await;
+            session.note(format!("{path}: {response}"));
         }
     })
     .await;
@@ -162,8 +162,8 @@ async fn invalid_headers_get_the_same_errors() {
     ];
     on_both(async |session| {
         for headers in headers {
-            let answer = send(session.server(), PUT, headers, put).await;
-            session.note(format!("{headers:?}: {answer}"));
+            let response = send(session.server(), PUT, headers, put).await;
+            session.note(format!("{headers:?}: {response}"));
         }
         for path in [
             "/",
@@ -172,8 +172,8 @@ async fn invalid_headers_get_the_same_errors() {
             "//",
             "/etcdserverpb.KV/Put/",
         ] {
-            let answer = send(session.server(), path, &[GRPC], put).await;
-            session.note(format!("{path}: {answer}"));
+            let response = send(session.server(), path, &[GRPC], put).await;
+            session.note(format!("{path}: {response}"));
         }
     })
     .await;

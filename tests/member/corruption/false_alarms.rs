@@ -16,7 +16,7 @@ use super::{alarms, eventually};
 /// Enough for one crash and one clean restart.
 const ROUNDS: usize = 17;
 const LONG_ROUNDS: usize = 1000;
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 const KEYS: u64 = 50;
 const CHECKS: [&str; 16] = [
     "--corrupt-check-time",
@@ -60,7 +60,7 @@ async fn load_compactions_defragmentations_and_restarts_raise_no_alarm() {
         let member = round % 3;
         let defragment = DefragmentRequest {}.send(cluster.channel(member));
         // This fails if the member is still starting, which does not matter.
-        timeout(ANSWER_TIMEOUT, defragment).await.ok();
+        timeout(RESPONSE_TIMEOUT, defragment).await.ok();
         if round % 8 == 0 {
             if round % 16 == 0 {
                 cluster.member(member).kill();
@@ -117,8 +117,8 @@ async fn write(channel: Channel, seed: u64, done: Arc<AtomicBool>, written: Arc<
                     key: key.into(),
                     ..DeleteRangeRequest::default()
                 };
-                let answer = timeout(ANSWER_TIMEOUT, request.send(channel.clone())).await;
-                answer.ok().and_then(Result::ok).and_then(|it| it.header)
+                let response = timeout(RESPONSE_TIMEOUT, request.send(channel.clone())).await;
+                response.ok().and_then(Result::ok).and_then(|it| it.header)
             }
             _ => {
                 let request = PutRequest {
@@ -126,8 +126,8 @@ async fn write(channel: Channel, seed: u64, done: Arc<AtomicBool>, written: Arc<
                     value: vec![b'v'; 200].into(),
                     ..PutRequest::default()
                 };
-                let answer = timeout(ANSWER_TIMEOUT, request.send(channel.clone())).await;
-                answer.ok().and_then(Result::ok).and_then(|it| it.header)
+                let response = timeout(RESPONSE_TIMEOUT, request.send(channel.clone())).await;
+                response.ok().and_then(Result::ok).and_then(|it| it.header)
             }
         };
         let Some(header) = header else {
@@ -142,7 +142,7 @@ async fn write(channel: Channel, seed: u64, done: Arc<AtomicBool>, written: Arc<
                 physical: random.one_in(2),
             };
             // This fails if another writer has compacted further, which does not matter.
-            timeout(ANSWER_TIMEOUT, request.send(channel.clone()))
+            timeout(RESPONSE_TIMEOUT, request.send(channel.clone()))
                 .await
                 .ok();
         }

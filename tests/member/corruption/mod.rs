@@ -49,8 +49,8 @@ async fn stored(cluster: &Cluster, member: usize) -> Result<Bytes, Status> {
         serializable: true,
         ..RangeRequest::default()
     };
-    let mut answer = request.send(cluster.channel(member)).await?;
-    Ok(answer.kvs.pop().expect("the key is there").value)
+    let mut response = request.send(cluster.channel(member)).await?;
+    Ok(response.kvs.pop().expect("the key is there").value)
 }
 
 /// The alarms that a member lists, as member id and alarm type.
@@ -79,7 +79,10 @@ async fn expect_alarm(cluster: &Cluster, member: usize, corrupt_id: u64) {
 
 async fn id_of(cluster: &Cluster, member: usize) -> u64 {
     let status = cluster.status(member).await.expect("the member runs");
-    status.header.expect("every answer has a header").member_id
+    status
+        .header
+        .expect("every response has a header")
+        .member_id
 }
 
 /// Writes a value, stops a follower and alters the value on its disk. Returns the index of the other follower, then the index and id of
@@ -251,7 +254,7 @@ async fn the_compaction_hash_check_names_the_corrupt_member() {
         cluster.ready().await;
         let status = cluster.status(other).await.expect("the member runs");
         let request = CompactionRequest {
-            revision: status.header.expect("every answer has a header").revision,
+            revision: status.header.expect("every response has a header").revision,
             physical: false,
         };
         let compacted = request.send(cluster.channel(other)).await;

@@ -156,17 +156,17 @@ async fn read(server: &Server, prefix: &str) -> (HashMap<String, i64>, i64) {
         keys_only: true,
         ..Default::default()
     };
-    let answer = all
+    let response = all
         .send(server.channel())
         .await
-        .expect("a restarted member answers");
+        .expect("a restarted member responds");
     let key = |bytes: &[u8]| String::from_utf8(bytes.to_vec()).expect("the keys are text");
-    let stored = answer
+    let stored = response
         .kvs
         .iter()
         .map(|kv| (key(&kv.key), kv.mod_revision))
         .collect();
-    (stored, answer.header.expect("a header").revision)
+    (stored, response.header.expect("a header").revision)
 }
 
 /// Runs writers and kills the member after a random number of writes. Returns the acknowledged writes.
@@ -238,12 +238,14 @@ async fn write(
                 success: both.into(),
                 ..Default::default()
             };
-            txn.send(channel.clone()).await.map(|answer| answer.header)
+            txn.send(channel.clone())
+                .await
+                .map(|response| response.header)
         } else {
             put(&key)
                 .send(channel.clone())
                 .await
-                .map(|answer| answer.header)
+                .map(|response| response.header)
         };
         // A failed write may have been applied or not, so it is not recorded. The next write uses another key.
         let Ok(Some(header)) = revision else { continue };

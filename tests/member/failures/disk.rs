@@ -1,5 +1,5 @@
 //! Members with slow disks, and power cuts of all members. These tests run on Keystead only, because an etcd member
-//! answers only after its own disk has synced.
+//! responds only after its own disk has synced.
 
 use std::time::{Duration, Instant};
 
@@ -63,7 +63,7 @@ async fn a_leader_with_a_slow_disk_stays_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_follower_with_a_slow_disk_delays_no_write_and_answers_current_reads() {
+async fn a_follower_with_a_slow_disk_delays_no_write_and_serves_current_reads() {
     let Some((disks, cluster)) = cluster_on_disks().await else {
         return;
     };
@@ -79,7 +79,7 @@ async fn a_follower_with_a_slow_disk_delays_no_write_and_answers_current_reads()
             .expect("the other two disks are a majority");
         longest = longest.max(begin.elapsed());
         let read = get(cluster.channel(slow), "k", false).await;
-        assert_eq!(read.expect("the follower answers"), Some(value));
+        assert_eq!(read.expect("the follower responds"), Some(value));
     }
     println!("longest put beside a slow follower: {longest:?}");
     disks[slow].disk.slow_syncs(Duration::ZERO);

@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use tonic::Status;
 use tonic::transport::Channel;
 
-use super::{ANSWER_LIMIT, eventually, get, leader_among, on_each, put, put_eventually, within};
+use super::{RESPONSE_LIMIT, eventually, get, leader_among, on_each, put, put_eventually, within};
 
 pub(super) const TTL_SECS: i64 = 8;
 /// The number of reads that wait in the sockets of the paused leader.
@@ -41,7 +41,7 @@ pub(super) async fn time_to_live(channel: Channel, id: i64) -> Result<i64, Statu
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_resumed_old_leader_answers_no_stale_read_and_neither_revokes_nor_renews_leases() {
+async fn a_resumed_old_leader_responds_to_no_stale_read_and_neither_revokes_nor_renews_leases() {
     on_each(async |cluster| {
         let old = cluster.leader().await;
         let others: Vec<usize> = (0..3).filter(|it| *it != old).collect();
@@ -69,23 +69,23 @@ async fn a_resumed_old_leader_answers_no_stale_read_and_neither_revokes_nor_rene
         .await;
         let ttl = time_to_live(cluster.channel(new), renewed).await;
         assert!(
-            ttl.expect("an answer") > 0,
+            ttl.expect("a response") > 0,
             "the new leader did not renew the lease"
         );
         // These calls wait in the sockets of the paused leader. It handles them first when it is resumed.
         let pending_reads: Vec<_> = channels
             .iter()
-            .map(|channel| tokio::spawn(timeout(ANSWER_LIMIT, read(channel.clone()))))
+            .map(|channel| tokio::spawn(timeout(RESPONSE_LIMIT, read(channel.clone()))))
             .collect();
         let pending_renewal = tokio::spawn(timeout(
-            ANSWER_LIMIT,
+            RESPONSE_LIMIT,
             keep_alive(channels[0].clone(), expiring),
         ));
         sleep(Duration::from_millis(100)).await;
         cluster.member(old).resume();
-        for answer in pending_reads {
-            let answer = answer.await.expect("the task does not panic");
-            if let Ok(Ok(read)) = answer {
+        for response in pending_reads {
+            let response = response.await.expect("the task does not panic");
+            if let Ok(Ok(read)) = response {
                 assert_eq!(read.as_deref(), Some("new"), "a stale read");
             }
         }
@@ -107,7 +107,7 @@ async fn a_resumed_old_leader_answers_no_stale_read_and_neither_revokes_nor_rene
                 "member {member} reports a TTL of {ttl} s; member {old} was paused"
             );
             let ttl = time_to_live(cluster.channel(member), expiring).await;
-            assert_eq!(ttl.expect("an answer"), -1);
+            assert_eq!(ttl.expect("a response"), -1);
         }
         renewals.abort();
         cluster.assert_equal().await;
@@ -208,7 +208,7 @@ async fn leadership_is_not_moved_to_an_unreachable_member() {
         }
         let mut client = MaintenanceClient::new(cluster.channel(leader));
         let moving = client.move_leader(MoveLeaderRequest { target_id });
-        // etcd answers only after the deadline of the client.
+        // etcd responds only after the deadline of the client.
         let moved = timeout(Duration::from_secs(5), moving).await;
         assert!(
             !matches!(moved, Ok(Ok(_))),

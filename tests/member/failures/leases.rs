@@ -18,7 +18,11 @@ async fn a_lease_can_be_renewed_through_any_member() {
         for round in 0..3 * TTL_SECS as usize {
             let member = round % 3;
             let ttl = keep_alive(cluster.channel(member), lease).await;
-            assert_eq!(ttl.expect("an answer"), TTL_SECS, "through member {member}");
+            assert_eq!(
+                ttl.expect("a response"),
+                TTL_SECS,
+                "through member {member}"
+            );
             sleep(Duration::from_millis(500)).await;
         }
         let value = get(cluster.channel(1), "kept", false).await;
@@ -123,7 +127,7 @@ async fn a_new_leader_continues_from_a_checkpoint_until_the_lease_is_renewed() {
         .await;
         let renewed_at = Instant::now();
         let ttl = keep_alive(cluster.channel(0), lease).await;
-        assert_eq!(ttl.expect("an answer"), LONG_TTL_SECS);
+        assert_eq!(ttl.expect("a response"), LONG_TTL_SECS);
         let ttl = ttl_after_leader_change(&cluster, lease).await + secs_since(renewed_at);
         assert!(ttl >= LONG_TTL_SECS - 1, "{ttl} s of {LONG_TTL_SECS}");
     }
@@ -179,5 +183,5 @@ async fn the_time_in_which_a_single_member_is_frozen_does_not_count_for_leases()
     sleep(Duration::from_millis(5500)).await;
     server.resume();
     let renewed = keep_alive(server.channel(), id).await;
-    assert_eq!(renewed.expect("an answer"), ttl);
+    assert_eq!(renewed.expect("a response"), ttl);
 }

@@ -90,7 +90,7 @@ async fn assert_silence_is_not_lateness(leader: &Server) {
     let timeouts = count(leader, DIAL_TIMED_OUT);
     let before = late_heartbeats(leader).await;
     logs_more(leader, DIAL_TIMED_OUT, timeouts).await;
-    // On a busy machine, the heartbeats after the last two answers may really be late.
+    // On a busy machine, the heartbeats after the last two responses may really be late.
     assert!(late_heartbeats(leader).await <= before + 2);
 }
 

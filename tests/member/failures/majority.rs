@@ -1,4 +1,4 @@
-//! Without a majority, a member accepts no writes but still answers serializable reads.
+//! Without a majority, a member accepts no writes but still responds to serializable reads.
 
 use std::time::Duration;
 
@@ -89,7 +89,7 @@ async fn an_isolated_leader_commits_nothing_and_follows_the_new_leader() {
         })
         .await;
         let stale = get(cluster.channel(old), "k", false).await;
-        stale.expect_err("an isolated member cannot answer a linearizable read");
+        stale.expect_err("an isolated member cannot respond to a linearizable read");
         cluster.network().heal();
         cluster.ready().await;
         // The write to the old leader may still succeed now, but it must not replace the committed value.

@@ -28,7 +28,7 @@ use tonic::transport::Channel;
 /// The time limit of each step, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// Longer than the timeout of a request on the member: 5 s and two election timeouts.
-const ANSWER_LIMIT: Duration = Duration::from_secs(15);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(15);
 
 /// Short timers, so that an election takes less than a second.
 const TIMING: [&str; 4] = ["--heartbeat-interval", "50", "--election-timeout", "500"];
@@ -49,8 +49,8 @@ async fn put(channel: Channel, key: &str, value: &str) -> Result<i64, Status> {
         value: value.to_owned().into(),
         ..Default::default()
     };
-    let answer = within(request.send(channel)).await?;
-    Ok(answer.header.map_or(0, |it| it.revision))
+    let response = within(request.send(channel)).await?;
+    Ok(response.header.map_or(0, |it| it.revision))
 }
 
 /// Reads the value of a key, linearizably or only from this member (serializable).
@@ -60,15 +60,15 @@ async fn get(channel: Channel, key: &str, serializable: bool) -> Result<Option<S
         serializable,
         ..Default::default()
     };
-    let mut answer = within(request.send(channel)).await?;
-    let value = answer.kvs.pop().map(|kv| kv.value);
+    let mut response = within(request.send(channel)).await?;
+    let value = response.kvs.pop().map(|kv| kv.value);
     Ok(value.map(|it| String::from_utf8_lossy(&it).into_owned()))
 }
 
-/// Waits for an answer and fails the test if there is none in time.
-async fn within<T>(answer: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
-    let answer = timeout(ANSWER_LIMIT, answer).await;
-    answer.expect("a member answers every request, at the latest with a timeout")
+/// Waits for a response and fails the test if there is none in time.
+async fn within<T>(response: impl Future<Output = Result<T, Status>>) -> Result<T, Status> {
+    let response = timeout(RESPONSE_LIMIT, response).await;
+    response.expect("a member responds to every request, at the latest with a timeout")
 }
 
 /// Waits until the log of a server contains a text.

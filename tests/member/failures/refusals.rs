@@ -113,7 +113,10 @@ async fn a_removed_member_exits_with_the_reason_and_cannot_restart() {
         let leader = cluster.leader().await;
         let (removed, other) = ((leader + 1) % 3, (leader + 2) % 3);
         let status = cluster.status(removed).await.expect("the member runs");
-        let id = status.header.expect("every answer has a header").member_id;
+        let id = status
+            .header
+            .expect("every response has a header")
+            .member_id;
         // etcd refuses membership changes for five seconds after an election.
         eventually("the removal", async || {
             let removal = MemberRemoveRequest { id };

@@ -13,9 +13,9 @@ use crate::power::disk::{LossyDirectory, OnLossyDisk};
 /// Waits until a page has the status `code`, and returns its text.
 async fn page(server: &Server, path: &str, code: &str) -> String {
     eventually(&format!("{code} at {path}"), async || {
-        let answer = http(server.address(), Request::get(path), "").await;
-        match answer.head().starts_with(code) {
-            true => Some(answer.text().await),
+        let response = http(server.address(), Request::get(path), "").await;
+        match response.head().starts_with(code) {
+            true => Some(response.text().await),
             false => None,
         }
     })

@@ -42,8 +42,8 @@ pub(super) async fn watch(
         request_union: Some(RequestUnion::CreateRequest(create)),
     };
     let mut client = WatchClient::new(channel);
-    let answer = client.watch(request_stream(message, requires_leader)).await;
-    Ok(answer?.into_inner())
+    let response = client.watch(request_stream(message, requires_leader)).await;
+    Ok(response?.into_inner())
 }
 
 async fn keep_alive(
@@ -52,8 +52,8 @@ async fn keep_alive(
 ) -> Result<Streaming<LeaseKeepAliveResponse>, Status> {
     let message = LeaseKeepAliveRequest { id };
     let mut client = LeaseClient::new(channel);
-    let answer = client.lease_keep_alive(request_stream(message, true)).await;
-    Ok(answer?.into_inner())
+    let response = client.lease_keep_alive(request_stream(message, true)).await;
+    Ok(response?.into_inner())
 }
 
 /// Reads a stream to its end, ignoring the messages. Returns the error if it ends with one.
@@ -86,10 +86,10 @@ async fn only_streams_that_require_a_leader_end_when_there_is_none() {
         let mut lenient = watch(channel(), false).await.expect("a stream");
         let mut keep_alives = keep_alive(channel(), lease).await.expect("a leader");
         let renewal = keep_alives.message().await.expect("the stream is open");
-        assert!(renewal.expect("an answer").ttl > 0);
+        assert!(renewal.expect("a response").ttl > 0);
         for stream in [&mut strict, &mut lenient] {
             let created = stream.message().await.expect("the stream is open");
-            assert!(created.expect("an answer").created);
+            assert!(created.expect("a response").created);
         }
         let stopped = [leader, (leader + 2) % 3];
         for member in stopped {

@@ -42,8 +42,8 @@ async fn wait_for_servers(proxy: SocketAddr, expected: &[(&str, &str)]) {
     eventually(&format!("{expected:?}"), has_them).await;
 }
 
-/// The ports of the servers that answer some requests.
-async fn answering(proxy: SocketAddr) -> BTreeSet<String> {
+/// The ports of the servers that respond to some requests.
+async fn responding(proxy: SocketAddr) -> BTreeSet<String> {
     let mut ports = BTreeSet::new();
     for _ in 0..12 {
         ports.insert(get(proxy, "/").await.1);
@@ -88,7 +88,7 @@ frontend endpoints
         add(client, "api", one, json!({"weight": 3})).await;
         add(client, "api", &format!("http://{two}/"), json!({})).await;
         wait_for_servers(proxy, &[(one, "3"), (two, "1")]).await;
-        let are_used = async |ports: &[String]| answering(proxy).await.iter().eq(ports);
+        let are_used = async |ports: &[String]| responding(proxy).await.iter().eq(ports);
         let mut sorted = ports.clone();
         sorted.sort();
         eventually("both to answer", async || {

@@ -40,7 +40,7 @@ impl Nameserver {
         nameserver
     }
 
-    /// Waits until the answers include `revision`.
+    /// Waits until the responses include `revision`.
     pub async fn reaches(&self, revision: i64) {
         eventually("the revision", async || {
             let reached = self.json("/health").await["revision"].as_i64();
@@ -56,7 +56,7 @@ impl Nameserver {
     }
 
     pub async fn json(&self, path: &str) -> Value {
-        serde_json::from_str(&get(self.http, path).await.1).expect("the answer is JSON")
+        serde_json::from_str(&get(self.http, path).await.1).expect("the response is JSON")
     }
 
     /// The value of a series, which is named without the common prefix.
@@ -65,9 +65,9 @@ impl Nameserver {
     }
 }
 
-/// The status and the body of the answer.
+/// The status and the body of the response.
 pub async fn get(server: SocketAddr, path: &str) -> (u16, String) {
-    let answer = http(server, Request::get(path), "").await;
-    let status = answer.head()[..3].parse().expect("a status");
-    (status, answer.text().await)
+    let response = http(server, Request::get(path), "").await;
+    let status = response.head()[..3].parse().expect("a status");
+    (status, response.text().await)
 }

@@ -87,8 +87,8 @@ async fn prometheus_finds_a_target_and_scrapes_it() {
 
         let series = eventually("a scrape", async || {
             let (_, body) = get(web, "/api/v1/query?query=keystead_dns_services").await;
-            let answer: Value = serde_json::from_str(&body).ok()?;
-            answer["data"]["result"].get(0).cloned()
+            let response: Value = serde_json::from_str(&body).ok()?;
+            response["data"]["result"].get(0).cloned()
         })
         .await;
         let labels = json!({"__name__": "keystead_dns_services", "instance": target, "job": "dns", "zone": "a"});

@@ -1,5 +1,5 @@
 //! Flips one bit in a file of a stopped member. Then the member must refuse to start and name the file, or refuse to serve the damaged
-//! rows, or give only correct answers. `KEYSTEAD_FLIPS` sets the number of flipped bits per test.
+//! rows, or give only correct responses. `KEYSTEAD_FLIPS` sets the number of flipped bits per test.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;

@@ -104,7 +104,7 @@ async fn fail_and_check(errno: Errno, lasting: bool) {
 /// Disarms all alarms, as an operator does when the disk has space again.
 pub(super) async fn disarm(channel: &Channel) {
     let raised = AlarmRequest::default().send(channel.clone()).await;
-    for AlarmMember { member_id, alarm } in raised.expect("a healthy member answers").alarms {
+    for AlarmMember { member_id, alarm } in raised.expect("a healthy member responds").alarms {
         let disarm = AlarmRequest {
             action: AlarmAction::Deactivate.into(),
             member_id,

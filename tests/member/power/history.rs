@@ -31,12 +31,12 @@ pub struct History {
     pub hashes_compared: u64,
 }
 
-/// The behaviour of a member with damaged files, if it gave no wrong answer.
+/// The behaviour of a member with damaged files, if it gave no wrong response.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Finding {
-    /// All answers were correct.
+    /// All responses were correct.
     Harmless,
-    /// The member refused some requests with DATA_LOSS. All answers were correct.
+    /// The member refused some requests with DATA_LOSS. All responses were correct.
     Reported,
 }
 
@@ -69,9 +69,9 @@ impl History {
             .0
     }
 
-    /// Checks a restarted member against the history and the answers of the last round, and adds the round to the history.
+    /// Checks a restarted member against the history and the responses of the last round, and adds the round to the history.
     pub async fn check(&mut self, round: Round, channel: &Channel, random: &mut Random) {
-        let (found, newest) = read(channel, 0).await.expect("a restarted member answers");
+        let (found, newest) = read(channel, 0).await.expect("a restarted member responds");
         self.add_revisions(&round, newest, channel).await;
         let expected = &self.states[&newest];
         assert!(
@@ -105,7 +105,7 @@ impl History {
             let acknowledged = round
                 .acknowledged
                 .iter()
-                .filter(|(_, answered)| *answered == revision);
+                .filter(|(_, responded)| *responded == revision);
             let mut after = None;
             for (operation, _) in acknowledged {
                 if let Some(next) = operation.after(after.as_ref().unwrap_or(before), revision) {
@@ -129,7 +129,7 @@ impl History {
             operation.apply_to_leases(&mut self.leases);
         }
         let listed = LeaseLeasesRequest {}.send(channel.clone()).await;
-        let listed = listed.expect("a restarted member answers").leases;
+        let listed = listed.expect("a restarted member responds").leases;
         let found: BTreeSet<i64> = listed.iter().map(|lease| lease.id).collect();
         // An unanswered grant or revocation may have taken effect; the member's list decides.
         for operation in &round.unanswered {
@@ -149,7 +149,7 @@ impl History {
         let hash = hash(channel, newest)
             .await
             .expect("the newest revision exists");
-        let acknowledged = round.compactions.iter().filter(|(_, answered)| *answered);
+        let acknowledged = round.compactions.iter().filter(|(_, responded)| *responded);
         let least = acknowledged
             .map(|(at, _)| *at)
             .fold(self.compacted, i64::max);
@@ -222,10 +222,10 @@ impl History {
         self.hash = Some(now);
     }
 
-    /// Reads everything from a member whose files may be damaged. It must answer correctly or with DATA_LOSS.
+    /// Reads everything from a member whose files may be damaged. It must respond correctly or with DATA_LOSS.
     ///
     /// # Errors
-    /// A description of the first wrong answer.
+    /// A description of the first wrong response.
     pub async fn check_damaged(
         &self,
         channel: &Channel,
@@ -236,8 +236,8 @@ impl History {
         revisions.push(self.newest());
         for revision in revisions {
             let expected = &self.states[&revision];
-            let answer = read(channel, revision).await;
-            let Some((found, newest)) = unless_lost(answer)? else {
+            let response = read(channel, revision).await;
+            let Some((found, newest)) = unless_lost(response)? else {
                 finding = Finding::Reported;
                 self.check_single_keys(expected, revision, channel).await?;
                 continue;
@@ -275,10 +275,10 @@ impl History {
                 revision,
                 ..Default::default()
             };
-            let Some(answer) = unless_lost(single.send(channel.clone()).await)? else {
+            let Some(response) = unless_lost(single.send(channel.clone()).await)? else {
                 continue;
             };
-            let found = answer.kvs.first().map(version_of);
+            let found = response.kvs.first().map(version_of);
             if found.as_ref() != Some(version) {
                 return Err(format!(
                     "{key} at revision {revision}: {found:?}, not {version:?}"
@@ -295,14 +295,14 @@ impl History {
                 id: lease,
                 keys: true,
             };
-            let Some(answer) = unless_lost(request.send(channel.clone()).await)? else {
+            let Some(response) = unless_lost(request.send(channel.clone()).await)? else {
                 continue;
             };
             let attached = newest.keys.iter().filter(|(_, key)| key.lease == lease);
             let expected: BTreeSet<_> = attached.map(|(key, _)| key.clone().into_bytes()).collect();
-            let found: BTreeSet<_> = answer.keys.iter().map(|key| key.to_vec()).collect();
-            if answer.granted_ttl != super::model::TTL_SECS || expected != found {
-                return Err(format!("lease {lease}: {answer:?}"));
+            let found: BTreeSet<_> = response.keys.iter().map(|key| key.to_vec()).collect();
+            if response.granted_ttl != super::model::TTL_SECS || expected != found {
+                return Err(format!("lease {lease}: {response:?}"));
             }
         }
         Ok(())
@@ -341,14 +341,17 @@ async fn read(channel: &Channel, revision: i64) -> Result<(State, i64), Status> 
         revision,
         ..Default::default()
     };
-    let answer = all.send(channel.clone()).await?;
+    let response = all.send(channel.clone()).await?;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let keys = answer
+    let keys = response
         .kvs
         .iter()
         .map(|kv| (text(&kv.key), version_of(kv)))
         .collect();
-    let newest = answer.header.expect("every answer has a header").revision;
+    let newest = response
+        .header
+        .expect("every response has a header")
+        .revision;
     Ok((State { keys }, newest))
 }
 
@@ -367,9 +370,9 @@ async fn hash(channel: &Channel, revision: i64) -> Result<HashKvResponse, Status
 }
 
 /// Returns `None` if the member refused with DATA_LOSS, and an error for any other refusal.
-fn unless_lost<T>(answer: Result<T, Status>) -> Result<Option<T>, String> {
-    match answer {
-        Ok(answer) => Ok(Some(answer)),
+fn unless_lost<T>(response: Result<T, Status>) -> Result<Option<T>, String> {
+    match response {
+        Ok(response) => Ok(Some(response)),
         Err(status) if status.code() == Code::DataLoss => Ok(None),
         Err(status) => Err(format!("refused with another error: {status}")),
     }

@@ -19,7 +19,7 @@ const KEYS_PER_WRITER: u64 = 12;
 /// The number of recent revisions that a compaction keeps, so that the effects of unanswered writes can still be read.
 const KEPT_REVISIONS: i64 = 60;
 
-/// The requests and answers between two restarts of the member.
+/// The requests and responses between two restarts of the member.
 #[derive(Default)]
 pub struct Round {
     /// Acknowledged writes with their revisions. The writes of one writer are in order.
@@ -213,8 +213,8 @@ async fn maintenance(channel: Channel, newest: Arc<AtomicI64>, mut random: Rando
             revision,
             physical: true,
         };
-        let answered = compaction.send(channel.clone()).await.is_ok();
-        round.compactions.push((revision, answered));
+        let responded = compaction.send(channel.clone()).await.is_ok();
+        round.compactions.push((revision, responded));
     }
     // These may fail without consequences for the data.
     if random.one_in(3) {

@@ -119,13 +119,13 @@ fn first_word(value: &str) -> &str {
 }
 
 impl Operation {
-    /// Sends the write and returns the revision of the answer.
+    /// Sends the write and returns the revision of the response.
     pub async fn send(&self, channel: Channel) -> Result<i64, Status> {
         let header = match self {
             Operation::Put { .. } => self.put().send(channel).await?.header,
             Operation::Delete { key } => {
-                let answer = delete(key).send(channel).await?;
-                answer.header
+                let response = delete(key).send(channel).await?;
+                response.header
             }
             Operation::Txn {
                 guard,
@@ -155,7 +155,7 @@ impl Operation {
         };
         Ok(header
             .map(|ResponseHeader { revision, .. }| revision)
-            .expect("every answer has a header"))
+            .expect("every response has a header"))
     }
 
     fn put(&self) -> PutRequest {

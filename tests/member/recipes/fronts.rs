@@ -97,8 +97,9 @@ impl Fronts {
         let Some(web) = self.prometheus else { return };
         let expected = BTreeSet::from_iter(instances.iter().map(|it| it.address.to_string()));
         eventually("Prometheus's targets", async || {
-            let answer: Value = serde_json::from_str(&get(web, "/api/v1/targets").await.1).ok()?;
-            let targets = answer["data"]["activeTargets"].as_array()?.iter();
+            let response: Value =
+                serde_json::from_str(&get(web, "/api/v1/targets").await.1).ok()?;
+            let targets = response["data"]["activeTargets"].as_array()?.iter();
             let targets =
                 targets.filter_map(|it| Some(it["labels"]["instance"].as_str()?.to_owned()));
             (BTreeSet::from_iter(targets) == expected).then_some(())

@@ -25,7 +25,7 @@ impl Instance {
         let shared = is_serving.clone();
         tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
-                tokio::spawn(answer(stream, address, shared.clone()));
+                tokio::spawn(respond(stream, address, shared.clone()));
             }
         });
         let mut instance = Instance {
@@ -64,13 +64,13 @@ impl Instance {
         assert!(registration.ended().await.success());
     }
 
-    /// A stopped instance answers with an error. Proxies would hide a refused connection by trying another instance.
+    /// A stopped instance responds with an error. Proxies would hide a refused connection by trying another instance.
     pub fn set_serving(&self, is_serving: bool) {
         self.is_serving.store(is_serving, SeqCst);
     }
 }
 
-async fn answer(mut stream: TcpStream, address: SocketAddr, is_serving: Arc<AtomicBool>) {
+async fn respond(mut stream: TcpStream, address: SocketAddr, is_serving: Arc<AtomicBool>) {
     let mut lines = BufReader::new(&mut stream).lines();
     while lines
         .next_line()

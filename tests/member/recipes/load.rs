@@ -1,4 +1,4 @@
-//! Steady requests through each entrance, and a record of who answered them.
+//! Steady requests through each entrance, and a record of who responded to them.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -18,7 +18,7 @@ use load::Load;
 
 /// The default of `keystead register` with a program.
 const DRAIN: Duration = Duration::from_secs(5);
-/// Less than the 30 s for which HAProxy keeps an answer unless it is told otherwise.
+/// Less than the 30 s for which HAProxy keeps a response unless it is told otherwise.
 const LAST_WITHDRAWAL: Duration = Duration::from_secs(25);
 /// A value that ends its quotes or runs as a template in Traefik, unless it is quoted properly.
 const RELEASE: &str = r#"a "b"; } # 'c' \ {{ env "HOME" }}"#;

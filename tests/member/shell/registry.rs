@@ -32,17 +32,17 @@ pub(super) async fn json_of(server: &Server, line: &str) -> Value {
     serde_json::from_str(&output).expect(&errors)
 }
 
-/// What a health page answers, and how often it has answered so.
+/// What a health page returns, and how often it has responded so.
 #[derive(Default)]
 struct Health {
     status: AtomicU16,
-    answers: AtomicU32,
+    responses: AtomicU32,
 }
 
 impl Health {
     fn set(&self, status: u16) {
         self.status.store(status, Ordering::Relaxed);
-        self.answers.store(0, Ordering::Relaxed);
+        self.responses.store(0, Ordering::Relaxed);
     }
 }
 
@@ -54,9 +54,9 @@ async fn health_page(health: Arc<Health>) -> String {
         while let Ok((mut socket, _)) = listener.accept().await {
             let _ = socket.read(&mut [0; 4096]).await;
             let status = health.status.load(Ordering::Relaxed);
-            health.answers.fetch_add(1, Ordering::Relaxed);
-            let answer = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
-            let _ = socket.write_all(answer.as_bytes()).await;
+            health.responses.fetch_add(1, Ordering::Relaxed);
+            let response = format!("HTTP/1.1 {status} X\r\nContent-Length: 0\r\n\r\n");
+            let _ = socket.write_all(response.as_bytes()).await;
         }
     });
     format!("http://{address}/health")
@@ -91,14 +91,14 @@ async fn an_address_follows_its_check_and_the_reason_can_be_read() {
 
         health.set(200);
         register.reports("registered a:1 in svc/api").await;
-        assert!(health.answers.load(Ordering::Relaxed) >= 4);
+        assert!(health.responses.load(Ordering::Relaxed) >= 4);
         watch.prints(&["a:1", ""]).await;
         let endpoints = json!([{"address": "a:1", "metadata": {"zone": "a"}}]);
         assert_eq!(json_of(server, "resolve svc/api").await, endpoints);
 
         health.set(503);
         watch.prints(&[""]).await;
-        assert!(health.answers.load(Ordering::Relaxed) >= 6);
+        assert!(health.responses.load(Ordering::Relaxed) >= 6);
         let all = json_of(server, "resolve svc/api --all").await;
         assert_eq!(all[0]["reason"], reason);
         assert_eq!(all[0]["pid"], register.pid().as_raw_pid());

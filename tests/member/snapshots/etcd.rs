@@ -1,4 +1,4 @@
-//! Data of real etcd that move to Keystead and back. Every answer must stay equal.
+//! Data of real etcd that move to Keystead and back. Every response must stay equal.
 
 use std::path::PathBuf;
 
@@ -89,7 +89,7 @@ async fn add_users_and_an_alarm(s: &mut Session) {
 }
 
 #[tokio::test]
-async fn a_bumped_revision_gives_the_same_answers_as_in_etcd() {
+async fn a_bumped_revision_gives_the_same_responses_as_in_etcd() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;
     };
@@ -101,20 +101,20 @@ async fn a_bumped_revision_gives_the_same_answers_as_in_etcd() {
     let file = s.server().directory().join("backup.db");
     save(s.server(), &file);
     let bump = ["--bump-revision=1000", "--mark-compacted"];
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     for (program, kind) in [(etcdutl, Kind::Etcd), (keystead(), Kind::Keystead)] {
         let mut restored = start_restored(&program, stopped(kind), &file, &bump).await;
         let mut found = contents(&mut restored).await;
         restored.call(put("a", "3")).await.expect("a put");
         found.extend(contents(&mut restored).await);
-        answers.push(found);
+        responses.push(found);
     }
     assert!(
-        answers[0][0].contains("revision: 1005"),
+        responses[0][0].contains("revision: 1005"),
         "{}",
-        answers[0][0]
+        responses[0][0]
     );
-    compare_transcripts(&answers[0], &answers[1]);
+    compare_transcripts(&responses[0], &responses[1]);
 }
 
 #[tokio::test]

@@ -61,7 +61,7 @@ async fn with_history(server: Server) -> Session {
 /// The size of the data file. A session's own calls mask it.
 async fn size_bytes(s: &Session) -> i64 {
     let status = timeout(TIMEOUT, StatusRequest {}.send(s.channel())).await;
-    status.expect("an answer").expect("a status").db_size
+    status.expect("a response").expect("a status").db_size
 }
 
 async fn compact_physically(s: &mut Session, revision: i64) {

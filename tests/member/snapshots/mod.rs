@@ -70,7 +70,7 @@ async fn contents(s: &mut Session) -> Vec<String> {
         password: "pw".to_owned(),
     };
     // The login fails while authentication is off.
-    let token = login.send(s.channel()).await.map(|answer| answer.token);
+    let token = login.send(s.channel()).await.map(|response| response.token);
     s.set_token(token.ok());
     let newest = s.call(HashKvRequest { revision: 0 }).await.expect("a hash");
     s.take_transcript();

@@ -72,8 +72,8 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     let mut server = Server::keystead_at(&data, &[&LIMITS[..], &EAGER].concat());
     let held = directory.hold_store_reads();
     server.launch();
-    answer_until(&held, || environments(&data) == 2).await;
-    // A process cannot end while FUSE owes it an answer.
+    respond_until(&held, || environments(&data) == 2).await;
+    // A process cannot end while FUSE owes it a response.
     let pid = Pid::from_raw(server.pid() as i32).expect("it runs");
     kill_process(pid, Signal::KILL).expect("it runs");
     drop(held);
@@ -86,15 +86,15 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     let copies = |server: &Server| server.log().matches("starting automatic").count();
     let (held, earlier) = (directory.hold_store_reads(), copies(&server));
     server.launch();
-    answer_until(&held, || copies(&server) > earlier).await;
+    respond_until(&held, || copies(&server) > earlier).await;
     assert!(!leftover.exists());
     let requested = async {
-        server.answer_or_end().await.expect("it runs");
+        server.response_or_end().await.expect("it runs");
         DefragmentRequest {}.send(server.channel()).await
     };
     tokio::select! {
         done = requested => assert!(done.is_ok(), "{done:?}"),
-        () = answer_until(&held, || false) => {}
+        () = respond_until(&held, || false) => {}
     }
     drop(held);
     // On a slow machine the automatic copy may end before the request arrives.
@@ -104,10 +104,10 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     assert_eq!(retry_while_busy(&server, HashRequest {}).await.hash, hash);
 }
 
-/// Answers one read after the other until `is_done`. A copy needs many, so it cannot begin and end in between.
-async fn answer_until(held: &HeldReads, is_done: impl Fn() -> bool) {
+/// Responds to one read after the other until `is_done`. A copy needs many, so it cannot begin and end in between.
+async fn respond_until(held: &HeldReads, is_done: impl Fn() -> bool) {
     eventually("the member to go on", async || {
-        held.answer_first();
+        held.respond_to_first();
         is_done().then_some(())
     })
     .await;

@@ -1,4 +1,4 @@
-//! A member on a full disk keeps all acknowledged writes, answers reads and refuses writes that need space, also after
+//! A member on a full disk keeps all acknowledged writes, serves reads and refuses writes that need space, also after
 //! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
 
 mod auto_defrag;
@@ -119,7 +119,7 @@ async fn fill(server: &Server) -> Vec<i64> {
     for number in 0..5000 {
         let key = format!("k{:02}", number % KEYS);
         match put(&key, &value).send(server.channel()).await {
-            Ok(answer) => newest[number % KEYS] = answer.header.expect("a header").revision,
+            Ok(response) => newest[number % KEYS] = response.header.expect("a header").revision,
             Err(refused) if refused.message() == NO_SPACE => {
                 assert_eq!(refused.code(), Code::ResourceExhausted);
                 assert!(
@@ -135,11 +135,11 @@ async fn fill(server: &Server) -> Vec<i64> {
 }
 
 /// Repeats a request while it times out because too much data waits for the disk.
-async fn retry_while_busy<R: Unary + Clone>(server: &Server, request: R) -> R::Answer {
+async fn retry_while_busy<R: Unary + Clone>(server: &Server, request: R) -> R::Response {
     let begin = Instant::now();
     loop {
         match request.clone().send(server.channel()).await {
-            Ok(answer) => return answer,
+            Ok(response) => return response,
             Err(refused) => {
                 let wait = is_busy(&refused) && begin.elapsed() < TIMEOUT;
                 assert!(wait, "{request:?}: {refused}; the log:\n{}", server.log());

@@ -64,8 +64,8 @@ async fn client_certificates_are_checked_by_the_rules_of_etcd() {
                 // etcdctl repeats a refused handshake until its time limit.
                 put.extend(["--command-timeout=1s", "--dial-timeout=1s"]);
             }
-            let answer = etcdctl(&server, &certificates, &put).await;
-            assert_eq!(answer.is_some(), *expected, "{kind:?}: {name}");
+            let response = etcdctl(&server, &certificates, &put).await;
+            assert_eq!(response.is_some(), *expected, "{kind:?}: {name}");
         });
         join_all(attempts).await;
     }
@@ -93,8 +93,12 @@ async fn clients_can_trust_the_file_of_a_generated_certificate() {
             .expect("the client trusts the certificate");
         let read = ["get", "a", "--print-value-only"];
         for trust in [&["--cacert", ca][..], &["--insecure-skip-tls-verify"]] {
-            let answer = etcdctl(&server, trust, &read).await;
-            assert_eq!(answer.as_deref(), Some("from Rust\n"), "{kind:?} {trust:?}");
+            let response = etcdctl(&server, trust, &read).await;
+            assert_eq!(
+                response.as_deref(),
+                Some("from Rust\n"),
+                "{kind:?} {trust:?}"
+            );
         }
     }
 }

@@ -47,10 +47,10 @@ async fn ask(stream: TlsStream<TcpStream>, method: &str, path: &str, body: &'sta
     // Without this header, etcd's gateway calls the services as the user in the server's own certificate.
     let request = request.header("accept", "*/*");
     let request = request.body(()).expect("a valid request");
-    let (answer, mut sent) = requests.send_request(request, false).expect("sent");
+    let (response, mut sent) = requests.send_request(request, false).expect("sent");
     sent.send_data(Bytes::from_static(body.as_bytes()), true)
         .expect("sent");
-    let (head, mut received) = answer.await.expect("an answer").into_parts();
+    let (head, mut received) = response.await.expect("a response").into_parts();
     let mut text = Vec::new();
     while let Some(chunk) = received.data().await {
         let chunk = chunk.expect("the body is complete");
@@ -70,7 +70,7 @@ async fn ask(stream: TlsStream<TcpStream>, method: &str, path: &str, body: &'sta
 }
 
 #[tokio::test]
-async fn encrypted_ports_answer_http_requests_over_http2() {
+async fn encrypted_ports_serve_http_requests_over_http2() {
     let secured = Secured::new();
     let ca = &secured.authority.ca;
     let (root, unnamed) = (secured.authority.issue("root"), secured.authority.issue(""));

@@ -55,7 +55,7 @@ async fn a_cluster_forms_over_tls_and_forwards_calls_to_the_leader() {
     let issued = ["m0", "m1", "m2"].map(|name| secured.authority.issue(name));
     let mut servers = cluster(3, |index| peer_flags(&secured, &issued[index], "m0,m1,m2"));
     for server in &mut servers {
-        server.answer_or_end().await.expect("the member answers");
+        server.response_or_end().await.expect("the member responds");
     }
     // Two of the three members forward these calls to the leader.
     for (number, server) in servers.iter().enumerate() {
@@ -74,7 +74,7 @@ async fn a_member_without_an_allowed_certificate_cannot_join() {
     let issued = ["m0", "m1", "stranger"].map(|name| secured.authority.issue(name));
     let mut servers = cluster(3, |index| peer_flags(&secured, &issued[index], "m0,m1"));
     for server in &mut servers[..2] {
-        server.answer_or_end().await.expect("two are a majority");
+        server.response_or_end().await.expect("two are a majority");
     }
     eventually("the member to be rejected", async || {
         let log = servers[0].log() + &servers[1].log();
@@ -90,6 +90,6 @@ async fn a_member_without_an_allowed_certificate_cannot_join() {
 async fn members_can_use_generated_certificates() {
     let mut servers = cluster(2, |_| vec!["--peer-auto-tls".to_owned()]);
     for server in &mut servers {
-        server.answer_or_end().await.expect("the member answers");
+        server.response_or_end().await.expect("the member responds");
     }
 }

@@ -24,7 +24,7 @@ const BOTH: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
 /// The time limit of calls that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts a server that listens with TLS, and waits until it answers a client with the certificate `identity`. `None`
+/// Starts a server that listens with TLS, and waits until it responds to a client with the certificate `identity`. `None`
 /// if `kind` is etcd and etcd is not installed.
 async fn start(
     kind: Kind,

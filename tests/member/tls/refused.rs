@@ -74,7 +74,7 @@ async fn invalid_tls_flags_are_refused_with_the_errors_of_etcd() {
             server.listen_encrypted();
             server.launch();
             let ended = server
-                .answer_or_end()
+                .response_or_end()
                 .await
                 .expect_err("the flags are refused");
             // Quotes are escaped in the log.

@@ -20,8 +20,8 @@ async fn a_call_without_a_token_runs_as_the_user_in_the_common_name() {
         let run = async |Issued { certificate, key }: &Issued, words: &str| {
             let certificates = ["--cacert", ca, "--cert", certificate, "--key", key];
             let words: Vec<_> = words.split(' ').collect();
-            let answer = etcdctl(&server, &certificates, &words).await;
-            format!("{words:?}: {answer:?}")
+            let response = etcdctl(&server, &certificates, &words).await;
+            format!("{words:?}: {response:?}")
         };
         let mut transcript = Vec::new();
         for words in [
@@ -50,14 +50,14 @@ async fn a_call_without_a_token_runs_as_the_user_in_the_common_name() {
                 "user list",
                 "member list -w fields",
             ] {
-                let answered = run(user, words).await;
+                let responded = run(user, words).await;
                 // Ids differ between servers, so the output from there on is not compared.
-                let answered = answered
+                let responded = responded
                     .split("ClusterID")
                     .next()
                     .unwrap_or_default()
                     .to_owned();
-                transcript.push(format!("{name} {answered}"));
+                transcript.push(format!("{name} {responded}"));
             }
         }
         // A token takes precedence over the certificate.

@@ -15,7 +15,7 @@ use tonic::transport::Channel;
 
 /// The time limit of a call that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a member gets to answer a call that it must not answer.
+/// How long a member gets to respond to a call that it must not respond.
 const DEADLINE: Duration = Duration::from_secs(1);
 
 async fn demote(channel: Channel) {
@@ -26,8 +26,8 @@ async fn demote(channel: Channel) {
     .await;
 }
 
-/// Whether a member answers a linearizable read, a write and a keepalive.
-async fn answers(channel: Channel, lease: i64) -> [bool; 3] {
+/// Whether a member responds to a linearizable read, a write and a keepalive.
+async fn served_calls(channel: Channel, lease: i64) -> [bool; 3] {
     let (key, channel) = (|| "k".into(), || channel.clone());
     let read = RangeRequest {
         key: key(),
@@ -61,13 +61,14 @@ async fn after_a_demotion_no_member_serves_clients_not_even_a_leader_that_missed
     };
     let lease = eventually("a lease", grant).await.id;
     let old = cluster.leader().await;
-    let serves = async || (answers(cluster.channel(old), lease).await == [true; 3]).then_some(());
+    let serves =
+        async || (served_calls(cluster.channel(old), lease).await == [true; 3]).then_some(());
     eventually("the answers of a primary", serves).await;
     cluster.network().isolate(old, Link::Hold);
     demote(cluster.channel((old + 1) % 3)).await;
     for member in [old, (old + 1) % 3, (old + 2) % 3] {
         assert_eq!(
-            answers(cluster.channel(member), lease).await,
+            served_calls(cluster.channel(member), lease).await,
             [false; 3],
             "member {member}"
         );
@@ -134,13 +135,13 @@ async fn a_demoted_member_reports_its_role_and_its_clients_resume_after_a_promot
             "keystead_cluster_role{role=\"demoted\"} 1",
         ),
     ] {
-        let answer = http(server.address(), http::Request::get(path), "").await;
+        let response = http(server.address(), http::Request::get(path), "").await;
         assert!(
-            answer.head().starts_with(status),
+            response.head().starts_with(status),
             "{path}: {}",
-            answer.head()
+            response.head()
         );
-        assert!(answer.text().await.contains(text), "{path}");
+        assert!(response.text().await.contains(text), "{path}");
     }
     let json = post(server.address(), "/v3/kv/put", r#"{"key":"aw=="}"#)
         .await

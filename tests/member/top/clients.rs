@@ -52,10 +52,10 @@ async fn watch_until(
     let opened = WatchClient::new(channel)
         .watch(with_token(requests, token))
         .await;
-    let mut answers = opened.expect("a stream").into_inner();
-    let created = answers.message().await.expect("an answer");
+    let mut responses = opened.expect("a stream").into_inner();
+    let created = responses.message().await.expect("a response");
     assert!(created.is_some_and(|it| it.created && !it.canceled));
-    answers
+    responses
 }
 
 async fn renew(channel: Channel, token: &str, id: i64) -> Streaming<LeaseKeepAliveResponse> {
@@ -63,9 +63,9 @@ async fn renew(channel: Channel, token: &str, id: i64) -> Streaming<LeaseKeepAli
     let opened = LeaseClient::new(channel)
         .lease_keep_alive(with_token(requests, token))
         .await;
-    let mut answers = opened.expect("a stream").into_inner();
-    assert!(answers.message().await.expect("an answer").is_some());
-    answers
+    let mut responses = opened.expect("a stream").into_inner();
+    assert!(responses.message().await.expect("a response").is_some());
+    responses
 }
 
 async fn grant(server: &Server, token: &str, id: i64) {

@@ -73,7 +73,7 @@ async fn a_user_learns_the_space_only_of_prefixes_that_it_may_read() {
     for (prefix, is_permitted) in [("billing/", true), ("billing", false), ("", false)] {
         let prefix = prefix.into();
         let request = prost::Message::encode_to_vec(&keystead_proto::top::SpaceRequest { prefix });
-        let answer = relay.read("/keystead.top.Top/Space", &request).await;
-        assert_eq!(answer.is_ok(), is_permitted, "{answer:?}");
+        let response = relay.read("/keystead.top.Top/Space", &request).await;
+        assert_eq!(response.is_ok(), is_permitted, "{response:?}");
     }
 }

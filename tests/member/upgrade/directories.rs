@@ -33,12 +33,12 @@ async fn the_directories_of_earlier_releases_open_whole_below_member() {
                         .args(command.split(' ')),
                 )
             };
-            let answers = read("answers");
-            let commands = answers.lines().filter_map(|line| line.strip_prefix("$ "));
+            let responses = read("answers");
+            let commands = responses.lines().filter_map(|line| line.strip_prefix("$ "));
             let repeated: String = commands
                 .map(|command| format!("$ {command}\n{}", ask(command)))
                 .collect();
-            assert_eq!(repeated, answers, "{commit}");
+            assert_eq!(repeated, responses, "{commit}");
             assert_eq!(
                 ask("endpoint hashkv").split(',').nth(1),
                 read("hashkv").lines().next(),

@@ -26,8 +26,8 @@ impl Peer {
     pub async fn call(&mut self, what: ask::What) -> answer::What {
         let what = Some(what);
         self.send(&Ask { id: 1, what }).await;
-        let answer: Answer = self.receive().await.expect("an answer");
-        answer.what.expect("a known answer")
+        let response: Answer = self.receive().await.expect("a response");
+        response.what.expect("a known response")
     }
 
     /// Does nothing if the other side has closed the connection.

@@ -41,9 +41,9 @@ func main() {
 	call := put
 	if operation == "get" {
 		call = func(key string) {
-			answer, err := client.Get(context.Background(), key)
+			response, err := client.Get(context.Background(), key)
 			check(err)
-			if len(answer.Kvs) == 0 {
+			if len(response.Kvs) == 0 {
 				log.Fatal("the key is missing")
 			}
 		}

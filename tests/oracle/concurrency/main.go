@@ -380,11 +380,11 @@ func watchDuringRestarts(ctx context.Context, client *clientv3.Client, server *m
 	seen, last := map[string]bool{}, int64(0)
 	for len(seen) < written {
 		select {
-		case answer, open := <-events:
-			if !open || answer.Err() != nil {
-				return fmt.Errorf("the watch failed after %d of %d events: %v", len(seen), written, answer.Err())
+		case response, open := <-events:
+			if !open || response.Err() != nil {
+				return fmt.Errorf("the watch failed after %d of %d events: %v", len(seen), written, response.Err())
 			}
-			for _, event := range answer.Events {
+			for _, event := range response.Events {
 				if event.Kv.ModRevision <= last {
 					return fmt.Errorf("revision %d after %d", event.Kv.ModRevision, last)
 				}
@@ -432,11 +432,11 @@ func sessionDuringRestart(ctx context.Context, client *clientv3.Client, server *
 }
 
 func compactedWatch(ctx context.Context, client *clientv3.Client, _ *member) error {
-	answer, err := client.Put(ctx, "compacted", "v")
+	response, err := client.Put(ctx, "compacted", "v")
 	if err != nil {
 		return err
 	}
-	revision := answer.Header.Revision
+	revision := response.Header.Revision
 	if _, err := client.Compact(ctx, revision, clientv3.WithCompactPhysical()); err != nil {
 		return err
 	}
@@ -461,11 +461,11 @@ func retry(ctx context.Context, call func() error) error {
 }
 
 func number(ctx context.Context, client *clientv3.Client, key string) (int, error) {
-	answer, err := client.Get(ctx, key)
-	if err != nil || len(answer.Kvs) == 0 {
+	response, err := client.Get(ctx, key)
+	if err != nil || len(response.Kvs) == 0 {
 		return 0, err
 	}
-	return strconv.Atoi(string(answer.Kvs[0].Value))
+	return strconv.Atoi(string(response.Kvs[0].Value))
 }
 
 // all runs work in count goroutines and returns the first error.

@@ -350,7 +350,7 @@ impl Observer for Removal {
         self.0.lock().hosts[self.1].was_removed = true;
     }
 
-    fn answer_request(&self, _: Bytes) -> ResponseFuture {
+    fn respond_to_request(&self, _: Bytes) -> ResponseFuture {
         Box::pin(std::future::ready(None))
     }
 

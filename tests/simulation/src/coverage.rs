@@ -30,10 +30,10 @@ coverage! {
     writes,
     /// Writes that a follower acknowledged.
     writes_through_followers,
-    /// Answered linearizable reads.
+    /// Completed linearizable reads.
     reads,
     leases_granted,
-    /// Answered renewals.
+    /// Acknowledged renewals.
     leases_renewed,
     leases_expired,
     /// Checkpoints of leases that were written or cleared.

@@ -411,7 +411,7 @@ pub fn clear_alarms(world: &World) {
     }
 }
 
-/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host answers no dial.
+/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host responds to no dial.
 pub fn crash(
     world: &World,
     sim: &mut Sim<'_>,

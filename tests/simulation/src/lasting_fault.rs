@@ -55,7 +55,7 @@ impl LastingFault {
         fault
     }
 
-    /// Whether enough members have answered their final write and read.
+    /// Whether enough members have responded to their final write and read.
     pub fn is_served(&self, facts: &Facts) -> bool {
         let serves = |at: &&usize| facts.hosts[**at].final_write_done;
         match self.all_must_serve() {

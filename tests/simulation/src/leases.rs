@@ -1,6 +1,6 @@
 //! Simulates the hosts' lease clocks and clients that grant, renew and drop leases, and checks the rules of leases.
 //!
-//! When a grant or renewal is answered, the TTL counts from when the client sent the request. The lease must not end before, and after
+//! When a grant or renewal gets a response, the TTL counts from when the client sent the request. The lease must not end before, and after
 //! its end no renewal may succeed. Time is measured on the clock of the leader that ended the lease: clocks run at different speeds
 //! and jump forward, as after a freeze. A long jump must not count. A checkpoint carries time from one clock to another, so then
 //! the fastest clock counts, with the jumps of all.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
 use keystead_raft::{Consensus, Observer, ResponseFuture};
 use keystead_server::lease::{self, Checkpoints, Lessor, Revocations, RunningClock};
-use keystead_server::{Renewals, answer_about_leases};
+use keystead_server::{Renewals, respond_about_leases};
 use keystead_state::{Applied, Reader, Refusal};
 use keystead_storage::wal::EntryId;
 
@@ -226,8 +226,8 @@ impl Observer for Reporter {
             .note(|| format!("m{at} learns that it was removed"));
     }
 
-    fn answer_request(&self, request: Bytes) -> ResponseFuture {
-        Box::pin(answer_about_leases(self.lessor.clone(), request))
+    fn respond_to_request(&self, request: Bytes) -> ResponseFuture {
+        Box::pin(respond_about_leases(self.lessor.clone(), request))
     }
 
     fn leader_changed(&self, leading: bool, term: u64) {

@@ -23,7 +23,7 @@ use crate::world::{Command, Facts, Host, World};
 const STATUS_INTERVAL_MS: u64 = 20;
 /// The interval between two comparisons of all logs.
 const COMPARE_INTERVAL_MS: u64 = 500;
-/// The longest clean stop: the leader transfers its leadership, pending proposals are answered, and the disk may be slow.
+/// The longest clean stop: the leader transfers its leadership, pending proposals get a response, and the disk may be slow.
 const STOP_TIMEOUT_MS: u64 = 20_000;
 /// The time for service under a lasting fault: a write that was lost with its connection times out first.
 const SERVICE_TIMEOUT_MS: u64 = 20_000;

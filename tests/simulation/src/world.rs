@@ -91,7 +91,7 @@ pub struct Running {
 pub enum Command {
     MoveLeader(u64),
     ChangeMembers(MemberChange),
-    /// Repeat a write and a linearizable read until both are answered.
+    /// Repeat a write and a linearizable read until both get a response.
     Write,
     /// Append this many bytes to the log without growing the store. Completes like `Write`.
     FillLog(u64),
@@ -265,7 +265,7 @@ impl Facts {
         running.member = Some((consensus, reader));
         let durable = std::mem::take(&mut host.durable);
         self.note(|| format!("m{at} has started with {:?}", found.last()));
-        // Within a term a vote changes only to the elected leader, and the crash may have come between that write and its answer.
+        // Within a term a vote changes only to the elected leader, and the crash may have come between that write and its response.
         let is_kept = match (found.vote, durable.vote) {
             (Some((term, chosen)), Some((saved_term, saved))) if term == saved_term => {
                 chosen == saved || self.history.leaders.get(&term) == Some(&chosen)

@@ -17,7 +17,7 @@ use crate::server::{Kind, Server};
 /// How long a cluster may take to agree once no fault is left.
 const TIMEOUT: Duration = Duration::from_secs(90);
 /// The time limit of a request to a single member.
-const ANSWER_LIMIT: Duration = Duration::from_secs(10);
+const RESPONSE_LIMIT: Duration = Duration::from_secs(10);
 
 /// Members that know each other from a static `--initial-cluster`.
 pub struct Cluster {
@@ -33,7 +33,7 @@ enum Route {
 }
 
 impl Cluster {
-    /// Starts a new cluster and waits until every member answers a linearizable read. Returns `None` if etcd is not
+    /// Starts a new cluster and waits until every member responds to a linearizable read. Returns `None` if etcd is not
     /// installed.
     pub async fn start(kind: Kind, members: usize, arguments: &[&str]) -> Option<Cluster> {
         let cluster = Cluster::prepare(kind, members, arguments).await?;
@@ -148,11 +148,11 @@ impl Cluster {
         self.members[member].channel()
     }
 
-    /// Waits until every started member answers a linearizable read.
+    /// Waits until every started member responds to a linearizable read.
     pub async fn ready(&mut self) {
         for (member, server) in self.members.iter_mut().enumerate() {
             if server.is_started()
-                && let Err(ended) = server.answer_or_end().await
+                && let Err(ended) = server.response_or_end().await
             {
                 panic!(
                     "member {member} exited unexpectedly ({ended}):\n{}",
@@ -199,10 +199,14 @@ impl Cluster {
         let mut hashes = Vec::new();
         for member in (0..self.size()).filter(|it| self.members[*it].is_started()) {
             let request = HashKvRequest { revision };
-            let answer =
+            let response =
                 within(MaintenanceClient::new(self.channel(member)).hash_kv(request)).await;
-            let answer = answer.unwrap_or_else(|status| panic!("member {member}: {status}"));
-            hashes.push((answer.hash, answer.compact_revision, answer.hash_revision));
+            let response = response.unwrap_or_else(|status| panic!("member {member}: {status}"));
+            hashes.push((
+                response.hash,
+                response.compact_revision,
+                response.hash_revision,
+            ));
         }
         assert!(
             hashes.iter().all(|it| it.0 == hashes[0].0),
@@ -221,8 +225,8 @@ impl Cluster {
                     serializable: true,
                     ..Default::default()
                 };
-                let answer = within(KvClient::new(self.channel(member)).range(read)).await;
-                revisions.push(answer.ok().and_then(|it| it.header).map(|it| it.revision));
+                let response = within(KvClient::new(self.channel(member)).range(read)).await;
+                revisions.push(response.ok().and_then(|it| it.header).map(|it| it.revision));
             }
             if let Some(revision) = revisions[0]
                 && revisions.iter().all(|it| *it == Some(revision))
@@ -247,7 +251,7 @@ fn name(member: usize) -> String {
 }
 
 async fn within<T>(call: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, Status> {
-    match timeout(ANSWER_LIMIT, call).await {
+    match timeout(RESPONSE_LIMIT, call).await {
         Ok(response) => response.map(Response::into_inner),
         Err(_) => Err(Status::deadline_exceeded("no answer from the member")),
     }

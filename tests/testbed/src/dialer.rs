@@ -49,12 +49,12 @@ fn inode(near: SocketAddrV4, far: SocketAddrV4) -> Option<u32> {
     );
     let kernel = kernel.expect("the kernel has sock_diag");
     rustix::io::write(&kernel, &request.concat()).ok()?;
-    // The answer is an nlmsghdr and an inet_diag_msg, whose last field is the inode. If the socket does not exist,
+    // The response is an nlmsghdr and an inet_diag_msg, whose last field is the inode. If the socket does not exist,
     // the header's type is NLMSG_ERROR.
-    let mut answer = [0; 88];
-    rustix::io::read(&kernel, &mut answer).ok()?;
-    let inode = u32::from_ne_bytes(*answer.last_chunk()?);
-    (answer[4..6] == SOCK_DIAG_BY_FAMILY).then_some(inode)
+    let mut response = [0; 88];
+    rustix::io::read(&kernel, &mut response).ok()?;
+    let inode = u32::from_ne_bytes(*response.last_chunk()?);
+    (response[4..6] == SOCK_DIAG_BY_FAMILY).then_some(inode)
 }
 
 #[cfg(test)]

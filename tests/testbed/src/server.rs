@@ -160,7 +160,7 @@ impl Server {
     }
 
     /// Uses TLS for clients from the next start on; the arguments must name the certificates. Start the server only
-    /// with [`Server::launch`] then, because the other methods wait for an answer without TLS.
+    /// with [`Server::launch`] then, because the other methods wait for a response without TLS.
     pub fn listen_encrypted(&mut self) {
         let (plain, encrypted) = (
             format!("http://{}", self.client),
@@ -228,7 +228,7 @@ impl Server {
         self.resolv_conf = Some(resolv_conf.to_owned());
     }
 
-    /// Starts the stopped server on its existing data and waits until it answers a linearizable read.
+    /// Starts the stopped server on its existing data and waits until it responds to a linearizable read.
     pub async fn restart(&mut self) {
         if let Err(ended) = self.try_restart().await {
             panic!(
@@ -243,13 +243,13 @@ impl Server {
     /// the reason.
     pub async fn try_restart(&mut self) -> Result<(), ExitStatus> {
         self.launch();
-        self.answer_or_end().await
+        self.response_or_end().await
     }
 
-    /// Waits until the started server answers a linearizable read. Returns its exit status if it exits instead.
-    pub async fn answer_or_end(&mut self) -> Result<(), ExitStatus> {
+    /// Waits until the started server responds to a linearizable read. Returns its exit status if it exits instead.
+    pub async fn response_or_end(&mut self) -> Result<(), ExitStatus> {
         let begin = Instant::now();
-        while let Err(status) = self.answers().await {
+        while let Err(status) = self.try_read().await {
             if let Some(ended) = self.ended() {
                 return Err(ended);
             }
@@ -264,7 +264,7 @@ impl Server {
         Ok(())
     }
 
-    /// Starts the stopped server without waiting until it answers.
+    /// Starts the stopped server without waiting until it responds.
     pub fn launch(&mut self) {
         self.launch_with(&[], &BTreeMap::new());
     }
@@ -307,7 +307,7 @@ impl Server {
         self.stop(Signal::TERM).expect("the server was running")
     }
 
-    /// Pauses the server (SIGSTOP). Its connections stay open but get no answers.
+    /// Pauses the server (SIGSTOP). Its connections stay open but get no responses.
     pub fn pause(&mut self) {
         self.process
             .as_ref()
@@ -357,7 +357,7 @@ impl Server {
     }
 
     /// Tries one linearizable read.
-    pub fn answers(&self) -> impl Future<Output = Result<(), tonic::Status>> + use<> {
+    pub fn try_read(&self) -> impl Future<Output = Result<(), tonic::Status>> + use<> {
         let mut client = KvClient::new(self.channel());
         async move {
             let read = client.range(RangeRequest {

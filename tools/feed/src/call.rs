@@ -9,8 +9,8 @@ pub(crate) async fn read<A: Message + Default>(
     path: &'static str,
     request: impl Message,
 ) -> Result<A, Error> {
-    let answer = relay.read(path, &request.encode_to_vec()).await?;
-    A::decode(answer).map_err(|error| Error {
+    let response = relay.read(path, &request.encode_to_vec()).await?;
+    A::decode(response).map_err(|error| Error {
         kind: Kind::Internal,
         code: Code::Internal,
         message: format!("the response to {path} is malformed: {error}"),

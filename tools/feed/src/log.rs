@@ -167,7 +167,7 @@ impl Log {
     }
 }
 
-/// Why the member that gave this answer cannot continue. `None` for other errors.
+/// Why the member that gave this response cannot continue. `None` for other errors.
 fn gap(error: &Error) -> Option<GapReason> {
     match error.code {
         Code::OutOfRange if error.message.contains("was restored") => Some(GapReason::Restored),

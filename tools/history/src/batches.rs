@@ -27,8 +27,8 @@ pub(crate) async fn read(
             })
         });
         match client.txn(Txn::default().then(reads)).await {
-            Ok(answer) => {
-                found.extend(answer.results.into_iter().map(|result| match result {
+            Ok(response) => {
+                found.extend(response.results.into_iter().map(|result| match result {
                     OpResult::Range(mut range) => range.kvs.pop(),
                     _ => None,
                 }));

@@ -30,10 +30,10 @@ pub async fn revision_at(
         serializable,
     };
     let client = for_reads(client, serializable);
-    let answer: RevisionAtResponse = read(&client, REVISION_AT, &request).await?;
-    match (answer.revision, answer.known_from_ms) {
-        (1.., _) => Ok(answer.revision),
-        _ if !answer.enabled => Err(Error::Disabled),
+    let response: RevisionAtResponse = read(&client, REVISION_AT, &request).await?;
+    match (response.revision, response.known_from_ms) {
+        (1.., _) => Ok(response.revision),
+        _ if !response.enabled => Err(Error::Disabled),
         (_, 0) => Err(Error::TooEarly(None)),
         (_, known) => Err(Error::TooEarly(DateTime::from_timestamp_millis(known))),
     }
@@ -73,9 +73,9 @@ async fn read<A: Message + Default>(
     decode(relay.read(method, &request).await)
 }
 
-fn decode<A: Message + Default>(answer: keystead_client::Result<Bytes>) -> Result<A, Error> {
-    match answer {
+fn decode<A: Message + Default>(response: keystead_client::Result<Bytes>) -> Result<A, Error> {
+    match response {
         Err(error) if error.kind == Kind::Unimplemented => Err(Error::Unsupported),
-        answer => Ok(A::decode(answer?)?),
+        response => Ok(A::decode(response?)?),
     }
 }

@@ -15,7 +15,7 @@ use crate::member::{Member, whenever};
 
 /// The pause between two rounds. The shortest TTL is two seconds.
 const PAUSE: Duration = Duration::from_millis(250);
-/// The additional pause while etcd does not answer, as after its retirement.
+/// The additional pause while etcd does not respond, as after its retirement.
 const UNREACHABLE_PAUSE: Duration = Duration::from_millis(750);
 /// How many leases are read and renewed at the same time.
 const CONCURRENT_RENEWALS: usize = 64;
@@ -68,7 +68,7 @@ async fn renew_due(member: &Member, next_checks: &mut HashMap<i64, Instant>, now
     }
 }
 
-/// Returns the lease and the time until it is due again, or `None` if etcd did not answer.
+/// Returns the lease and the time until it is due again, or `None` if etcd did not respond.
 async fn renew(member: &Member, id: i64) -> Option<(i64, Duration)> {
     let remote = member.source.client().time_to_live(id).await.ok()?;
     if remote

@@ -154,14 +154,14 @@ impl Source {
         });
         let path = "/keystead.replication.Replication/HandOver";
         let request = HandOverRequest { promotion, ticket };
-        let answer = match stage {
+        let response = match stage {
             // A repetition could reach another cluster.
             Stage::Begun => self.call_once(path, request).await,
             _ => self.call(path, request).await,
         };
-        match answer {
+        match response {
             Err(Problem::Unreachable(error)) if error.kind == Kind::Unimplemented => Ok(None),
-            answer => answer.map(Some),
+            response => response.map(Some),
         }
     }
 

@@ -83,7 +83,7 @@ impl Cluster {
 
     /// The id of the leader. `None` also if it is down, because its followers still report it for a while.
     pub fn leader(&self) -> Option<u64> {
-        let id = self.status.answer.leader;
+        let id = self.status.response.leader;
         let is_down = |it: &Member| it.id == id && it.state == State::Down;
         (id != 0 && !self.members.iter().any(is_down)).then_some(id)
     }
@@ -103,16 +103,16 @@ impl Cluster {
 
     /// The space of the fullest member.
     pub fn space(&self) -> Space {
-        let mut fullest = &self.status.answer;
-        for Status { answer, .. } in self.members.iter().flat_map(|it| &it.status) {
-            if answer.db_size_bytes > fullest.db_size_bytes {
-                fullest = answer;
+        let mut fullest = &self.status.response;
+        for Status { response, .. } in self.members.iter().flat_map(|it| &it.status) {
+            if response.db_size_bytes > fullest.db_size_bytes {
+                fullest = response;
             }
         }
         let file_bytes = fullest.db_size_bytes.unsigned_abs();
         let used_bytes = fullest.db_size_in_use_bytes.unsigned_abs();
         let metrics = self.metrics().next();
-        let quota_bytes = match self.status.answer.db_size_quota_bytes {
+        let quota_bytes = match self.status.response.db_size_quota_bytes {
             // etcd 3.5 has it only in its metrics.
             0 => metrics.and_then(|it| Some(it.value("etcd_server_quota_backend_bytes")? as u64)),
             bytes => u64::try_from(bytes).ok(),
@@ -146,7 +146,7 @@ impl Member {
         Some(match metrics.samples("keystead_build_info").next() {
             Some(info) => format!("Keystead {}", info.label("version")),
             None if metrics.are_of_keystead() => "Keystead".to_owned(),
-            None => format!("etcd {}", status.answer.version),
+            None => format!("etcd {}", status.response.version),
         })
     }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn cluster_state(
     let (mut probes, mut failures) = probe_all(&options.endpoints, options).await;
     // The endpoints may also list the standby of a cluster, or a member that has left it.
     probes.sort_by_key(|Probe { found, .. }| {
-        let has_no_leader = found.status.answer.leader == 0;
+        let has_no_leader = found.status.response.leader == 0;
         (found.members.is_none(), !found.is_primary(), has_no_leader)
     });
     let Some(first) = probes.first().map(|it| it.found.clone()) else {
@@ -66,8 +66,8 @@ pub(crate) async fn cluster_state(
 
     let mut own = probes.iter().map(|it| &it.found);
     let leader =
-        own.find(|it| it.id() == first.status.answer.leader && first.shares_cluster_with(it));
-    let committed = leader.unwrap_or(&first).status.answer.raft_index;
+        own.find(|it| it.id() == first.status.response.leader && first.shares_cluster_with(it));
+    let committed = leader.unwrap_or(&first).status.response.raft_index;
     // Entries that were committed between two visits must not count as lag.
     join_all(probes.iter_mut().map(Probe::refresh)).await;
     if depth == Depth::Data {
@@ -94,15 +94,15 @@ pub(crate) async fn cluster_state(
 /// Asks the members of each cluster for their hash at the highest revision that all of them have.
 async fn add_hashes(probes: &mut [Probe]) {
     let can_hash = |it: &Endpoint| {
-        let Status { answer, role, .. } = &it.status;
-        !answer.is_learner
+        let Status { response, role, .. } = &it.status;
+        !response.is_learner
             && *role != Role::Loading
-            && answer.db_size_in_use_bytes <= MAX_HASHED_BYTES
+            && response.db_size_in_use_bytes <= MAX_HASHED_BYTES
     };
     let common_revision = |own: &Endpoint| {
         let all = probes.iter().map(|it| &it.found);
         let peers = Vec::from_iter(all.filter(|it| can_hash(it) && own.shares_cluster_with(it)));
-        let revisions = peers.iter().map(|it| it.status.answer.header.revision);
+        let revisions = peers.iter().map(|it| it.status.response.header.revision);
         revisions.min().filter(|_| can_hash(own) && peers.len() > 1)
     };
     let revisions = Vec::from_iter(probes.iter().map(|it| common_revision(&it.found)));
@@ -154,7 +154,7 @@ fn members(endpoint: &Endpoint) -> Vec<keystead_client::Member> {
 
 fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64) -> Member {
     let probe = probes.iter().find(|it| it.id() == listed.id);
-    let applied = probe.map(|it| it.status.answer.raft_applied_index);
+    let applied = probe.map(|it| it.status.response.raft_applied_index);
     Member {
         id: listed.id,
         state: match probe {
@@ -174,14 +174,14 @@ fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64)
     }
 }
 
-/// Decides about a member that did not answer. This machine may only lack a route to it, so its peers' view counts.
+/// Decides about a member that did not respond. This machine may only lack a route to it, so its peers' view counts.
 fn state_by_peers(id: u64, probes: &[&Endpoint]) -> State {
     let remote = format!("{id:x}");
     let is_linked = probes.iter().any(|probe| match &probe.metrics {
         Some(metrics) => metrics
             .samples("etcd_network_active_peers")
             .any(|it| it.label("Remote") == remote && it.value > 0.0),
-        None => probe.status.answer.leader == id,
+        None => probe.status.response.leader == id,
     });
     // A frozen process keeps its connections open.
     let reaches_several = probes.windows(2).any(|two| two[0].id() != two[1].id());
@@ -202,7 +202,7 @@ impl Probe {
         })
         .await?;
         let status = Status::from(client.status().await?);
-        let members = match status.answer.is_learner {
+        let members = match status.response.is_learner {
             true => None,
             false => Some(client.members_of_one().await?.members),
         };
@@ -235,8 +235,8 @@ impl Probe {
 /// With `--listen-client-http-urls`, a client URL serves no metrics.
 async fn metrics(address: &str, options: &ConnectOptions) -> Option<Metrics> {
     let dialler = HttpDialler::new(address, options.tls.clone()).ok()?;
-    let answer = timeout(options.call.deadline, scrape(&dialler)).await;
-    let (status, body) = answer.ok()?.ok()?;
+    let response = timeout(options.call.deadline, scrape(&dialler)).await;
+    let (status, body) = response.ok()?.ok()?;
     let text = String::from_utf8_lossy(&body);
     status.is_success().then(|| Metrics::parse(&text))
 }

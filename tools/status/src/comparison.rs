@@ -29,7 +29,7 @@ pub struct Endpoint {
 
 impl Endpoint {
     pub(crate) fn id(&self) -> u64 {
-        self.status.answer.header.member_id
+        self.status.response.header.member_id
     }
 
     /// Whether its cluster is a primary that no promotion has stopped.
@@ -55,11 +55,11 @@ impl Endpoint {
     }
 
     fn cluster_id(&self) -> u64 {
-        self.status.answer.header.cluster_id
+        self.status.response.header.cluster_id
     }
 
     fn leader(&self) -> u64 {
-        self.status.answer.leader
+        self.status.response.leader
     }
 
     fn own_entry(&self) -> Option<&Member> {
@@ -122,7 +122,7 @@ pub(crate) fn split_brain(clusters: &[Vec<&Endpoint>]) -> Option<Finding> {
     for cluster in writers {
         let (id, revision) = (
             cluster[0].cluster_id(),
-            cluster[0].status.answer.header.revision,
+            cluster[0].status.response.header.revision,
         );
         advice += &format!(
             "{}: cluster {id:x}, revision {revision}\n",
@@ -166,7 +166,7 @@ fn further_cluster(first: &[&Endpoint], other: &[&Endpoint]) -> Option<Finding> 
 fn data(cluster: &[&Endpoint]) -> Option<Finding> {
     let hashed = Vec::from_iter(cluster.iter().filter_map(|it| Some((*it, it.hash?))));
     let scope = |(endpoint, hash): &(&Endpoint, Hash)| {
-        let version = endpoint.status.answer.version.clone();
+        let version = endpoint.status.response.version.clone();
         (hash.compact_revision, hash.revision, version)
     };
     distinct(hashed.iter().map(scope))
@@ -197,7 +197,7 @@ fn leaders(cluster: &[&Endpoint]) -> Option<Finding> {
         "{} and {} report different leaders.",
         led[0].address, other.address
     );
-    Some(match other.status.answer.raft_term == led[0].status.answer.raft_term {
+    Some(match other.status.response.raft_term == led[0].status.response.raft_term {
         true => Finding::new(Bad, sentence).advise(
             "One cluster has only one leader in a term, so these are copies of a cluster. Stop one of them.",
         ),

@@ -10,7 +10,7 @@ use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use keystead_client::relay::HttpDialler;
 
-/// The largest answer. etcd's has less than 1 MiB with all histograms.
+/// The largest response. etcd's has less than 1 MiB with all histograms.
 const MAX_METRICS_BYTES: usize = 16 << 20;
 
 /// Returns the status and the body of the response. Follows no redirect, and has no time limit.

@@ -8,7 +8,7 @@ const FENCE: u64 = 0x6b65_7973;
 #[derive(Clone, Debug)]
 pub struct Status {
     /// The unmodified status response.
-    pub answer: keystead_client::Status,
+    pub response: keystead_client::Status,
     /// The role of its cluster. That of etcd is always primary.
     pub role: Role,
     /// The alarms of its cluster. Asking for them would add an entry to etcd's log, and needs a quorum.
@@ -54,8 +54,8 @@ impl Alarm {
 }
 
 impl From<keystead_client::Status> for Status {
-    fn from(answer: keystead_client::Status) -> Status {
-        let errors = || answer.errors.iter();
+    fn from(response: keystead_client::Status) -> Status {
+        let errors = || response.errors.iter();
         let alarm = |error: &String| {
             let member = field(error, "memberID:").and_then(|id| id.parse().ok());
             Some(Alarm {
@@ -73,7 +73,7 @@ impl From<keystead_client::Status> for Status {
             },
             alarms: errors().filter_map(alarm).collect(),
             stalled_disks: stalled.map(str::to_owned).collect(),
-            answer,
+            response,
         }
     }
 }

@@ -69,7 +69,7 @@ fn all_well(cluster: &Cluster) -> Finding {
             "This member is a learner, which does not report the state of the other members.";
         return Finding::new(Neutral, sentence).advise("Ask a voting member.");
     }
-    let leader = cluster.name_of(cluster.status.answer.leader);
+    let leader = cluster.name_of(cluster.status.response.leader);
     let up = match cluster.members.len() {
         1 => "the only member is up".to_owned(),
         all => format!("all {all} members are up, {leader} leads"),
@@ -114,7 +114,7 @@ fn leadership(cluster: &Cluster) -> Option<Finding> {
     let knowing = |knows: bool| {
         let fits = move |it: &&Member| {
             let status = it.status.as_ref();
-            status.is_some_and(|status| (status.answer.leader != 0) == knows)
+            status.is_some_and(|status| (status.response.leader != 0) == knows)
         };
         cluster.members.iter().filter(fits).map(|it| &it.name)
     };
@@ -215,7 +215,7 @@ fn down(cluster: &Cluster) -> Option<Finding> {
         let advice = "If most members have lost their data, restore a backup, or run `keystead recover` on one that has its data.";
         return Some(Finding::new(Bad, sentence).advise(advice));
     }
-    let effect = match (cluster.status.answer.leader, working - quorum) {
+    let effect = match (cluster.status.response.leader, working - quorum) {
         (0, _) => "",
         (_, 0) => "; one more failure would stop the cluster",
         _ => "; the cluster still works",
@@ -267,7 +267,7 @@ fn history(cluster: &Cluster) -> Option<Finding> {
 }
 
 fn shrink(finding: Finding, cluster: &Cluster) -> Finding {
-    let revision = cluster.status.answer.header.revision;
+    let revision = cluster.status.response.header.revision;
     finding
         .run(format!("keystead compaction --physical {revision}"))
         .run("keystead defrag --cluster")
@@ -284,7 +284,7 @@ fn lag(member: &Member) -> Option<Finding> {
 fn versions(cluster: &Cluster) -> Option<Finding> {
     let members = || cluster.members.iter();
     let releases = distinct(members().filter_map(Member::release));
-    let reported = members().filter_map(|it| Some(it.status.as_ref()?.answer.version.clone()));
+    let reported = members().filter_map(|it| Some(it.status.as_ref()?.response.version.clone()));
     let mut kinds = [releases, distinct(reported)].into_iter();
     let running = list(kinds.find(|versions| versions.len() > 1)?);
     let sentence = format!("The members run different versions: {running}.");

@@ -42,9 +42,9 @@ impl Snapshot {
     ) -> Result<String, Error> {
         let (asking, mut requests) = mpsc::channel(1);
         let source: Source = Arc::new(move |range| {
-            let (reply, answer) = oneshot::channel();
+            let (reply, response) = oneshot::channel();
             asking.blocking_send((range, reply)).ok()?;
-            answer.blocking_recv().ok()
+            response.blocking_recv().ok()
         });
         let mut rendering = spawn_blocking(move || template.render(&source));
         loop {
@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_cluster_that_does_not_answer_gives_no_empty_list() {
+    async fn a_cluster_that_does_not_respond_gives_no_empty_list() {
         let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let address = silent.local_addr().expect("its address");
         let mut options = ConnectOptions::new([address.to_string()]);

@@ -100,7 +100,7 @@ impl<'a> Members<'a> {
             client.ready().await?;
             let status = Status::from(client.status().await?);
             Ok(Responder {
-                id: status.answer.header.member_id,
+                id: status.response.header.member_id,
                 role: status.role,
                 client,
             })

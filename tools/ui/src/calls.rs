@@ -23,7 +23,7 @@ const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
 /// A repeated release renews that lease. A stream with one request and one response is sent like a unary call.
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 
-/// The paths whose answers differ between members.
+/// The paths whose responses differ between members.
 pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
     STATUS,
     "/v3/keystead/top/load",
@@ -32,7 +32,7 @@ pub(crate) const OF_ONE_MEMBER: [&str; 3] = [
 
 const DISCONNECT: &str = "/keystead.top.Top/Disconnect";
 
-/// etcd does not have this method. The web UI then gets an empty answer, and shows no authors.
+/// etcd does not have this method. The web UI then gets an empty response, and shows no authors.
 const CHANGES: &str = "/keystead.history.History/Changes";
 
 /// The path in the gateway, and the gRPC method. Nothing else is passed on.
@@ -87,7 +87,7 @@ impl Call {
         })
     }
 
-    /// Makes the call, and returns its answer as JSON.
+    /// Makes the call, and returns its response as JSON.
     pub(crate) async fn make(
         &self,
         client: &Client,
@@ -96,17 +96,17 @@ impl Call {
         // Fails once all endpoints have failed. The call itself would wait for one until its deadline.
         client.ready().await?;
         let relay = Relay::new(client, token);
-        let answer = match self.changes {
+        let response = match self.changes {
             true => relay.write(self.method, &self.request).await?,
             false => match relay.read(self.method, &self.request).await {
                 Err(error) if self.method == CHANGES && error.code == Code::Unimplemented => {
                     Bytes::new()
                 }
-                answer => answer?,
+                response => response?,
             },
         };
         let mut json = Vec::new();
-        write::message(descriptor(self.method).output(), answer, &mut json)
+        write::message(descriptor(self.method).output(), response, &mut json)
             .map_err(|error| Refusal::new(Code::Internal, error))?;
         Ok(json.into())
     }

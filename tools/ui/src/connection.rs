@@ -12,15 +12,15 @@ use crate::watch;
 /// Serves a connection until it ends.
 pub(crate) async fn serve(socket: TcpStream, routes: &Routes) {
     let upgrade = &Cell::new(None);
-    let answer = move |mut request| async move {
+    let response = move |mut request| async move {
         let offered = hyper::upgrade::on(&mut request);
-        let mut answer = routes.answer(request).await;
-        if let Some(WatchAccepted { token }) = answer.extensions_mut().remove() {
+        let mut response = routes.respond(request).await;
+        if let Some(WatchAccepted { token }) = response.extensions_mut().remove() {
             upgrade.set(Some((offered, token)));
         }
-        answer.map(Full::new)
+        response.map(Full::new)
     };
-    serve_http(socket, answer).await;
+    serve_http(socket, response).await;
     if let Some((offered, token)) = upgrade.take()
         && let Ok(upgraded) = offered.await
     {

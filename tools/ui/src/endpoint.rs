@@ -40,7 +40,7 @@ impl Endpoint {
         })
     }
 
-    /// Asks which member answers here.
+    /// Asks which member responds here.
     pub(crate) async fn member_id(&self, token: Option<HeaderValue>) -> Result<u64, Refusal> {
         self.client.ready().await?;
         let relay = Relay::new(&self.client, token);
@@ -58,10 +58,10 @@ impl Endpoint {
             let message = format!("cannot read the metrics of {}: {error}", self.http.host());
             Refusal::new(Code::Unavailable, message)
         })?;
-        let mut answer = Response::new(body);
-        *answer.status_mut() = status;
+        let mut response = Response::new(body);
+        *response.status_mut() = status;
         let text = HeaderValue::from_static("text/plain; charset=utf-8");
-        answer.headers_mut().insert(CONTENT_TYPE, text);
-        Ok(answer)
+        response.headers_mut().insert(CONTENT_TYPE, text);
+        Ok(response)
     }
 }

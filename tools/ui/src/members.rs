@@ -46,7 +46,7 @@ impl Members {
         })
     }
 
-    /// Returns the address at which a member answers. The caller must [`Members::forget`] it when it stops answering.
+    /// Returns the address at which a member responds. The caller must [`Members::forget`] it when it stops responding.
     pub(crate) async fn find(
         &self,
         id: u64,
@@ -56,7 +56,7 @@ impl Members {
             return Ok(endpoint.clone());
         }
         let member = self.listed(id, token.clone()).await?;
-        let ask = |candidates| answering_as(id, candidates, token.as_ref());
+        let ask = |candidates| responding_as(id, candidates, token.as_ref());
         let endpoint = match timeout(HEAD_START, ask(self.given.clone())).await {
             Ok(Err(refusal)) if !concerns_user(&refusal) => ask(self.advertised(&member)).await?,
             Ok(given) => given?,
@@ -68,12 +68,12 @@ impl Members {
 
     /// The metrics of the first endpoint that serves them. They need no login, so they also tell why none succeeds.
     pub(crate) async fn any_metrics(&self) -> Result<Response<Bytes>, Refusal> {
-        let mut answers = FuturesUnordered::from_iter(self.given.iter().map(|it| it.metrics()));
+        let mut responses = FuturesUnordered::from_iter(self.given.iter().map(|it| it.metrics()));
         let mut last = Err(Refusal::not_served());
         while last.is_err()
-            && let Some(answer) = answers.next().await
+            && let Some(response) = responses.next().await
         {
-            last = answer;
+            last = response;
         }
         last
     }
@@ -104,21 +104,21 @@ impl Members {
 }
 
 /// Asks all candidates at once, and returns the first that is the member.
-async fn answering_as(
+async fn responding_as(
     id: u64,
     candidates: Vec<Arc<Endpoint>>,
     token: Option<&HeaderValue>,
 ) -> Result<Arc<Endpoint>, Refusal> {
-    let mut answers = FuturesUnordered::new();
+    let mut responses = FuturesUnordered::new();
     for endpoint in candidates {
-        answers.push(async move { (endpoint.member_id(token.cloned()).await, endpoint) });
+        responses.push(async move { (endpoint.member_id(token.cloned()).await, endpoint) });
     }
     let mut last = Refusal::new(
         Code::Unavailable,
         "the member advertises no address that keystead ui can reach; add one to --endpoints",
     );
-    while let Some((answer, endpoint)) = answers.next().await {
-        match answer {
+    while let Some((response, endpoint)) = responses.next().await {
+        match response {
             Ok(found) if found == id => return Ok(endpoint),
             Ok(_) => {}
             Err(refusal) if concerns_user(&refusal) => return Err(refusal),

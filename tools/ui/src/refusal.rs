@@ -28,7 +28,7 @@ impl Refusal {
         Refusal::new(Code::NotFound, "keystead ui does not serve this request")
     }
 
-    pub(crate) fn answer(&self) -> Response<Bytes> {
+    pub(crate) fn to_response(&self) -> Response<Bytes> {
         status::refuse(self.code, &self.message).map(Bytes::from)
     }
 }

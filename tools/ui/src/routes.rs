@@ -39,7 +39,7 @@ pub(crate) struct Routes {
     pub connect: ConnectOptions,
 }
 
-/// The extension of an answer after which the connection is a WebSocket for watches.
+/// The extension of a response after which the connection is a WebSocket for watches.
 #[derive(Clone)]
 pub(crate) struct WatchAccepted {
     /// The web UI's own auth token.
@@ -47,24 +47,24 @@ pub(crate) struct WatchAccepted {
 }
 
 impl Routes {
-    pub(crate) async fn answer(&self, request: Request<Incoming>) -> Response<Bytes> {
+    pub(crate) async fn respond(&self, request: Request<Incoming>) -> Response<Bytes> {
         let (head, body) = request.into_parts();
-        let mut answer = match self.secret.admit(&head) {
+        let mut response = match self.secret.admit(&head) {
             Ok(path) => {
                 let routed = self.route(path, &head, body).await;
-                routed.unwrap_or_else(|refusal| refusal.answer())
+                routed.unwrap_or_else(|refusal| refusal.to_response())
             }
             Err(rejection) => {
-                let mut answer = typed("text/plain", format!("{rejection}\n").into());
-                *answer.status_mut() = StatusCode::FORBIDDEN;
-                answer
+                let mut response = typed("text/plain", format!("{rejection}\n").into());
+                *response.status_mut() = StatusCode::FORBIDDEN;
+                response
             }
         };
-        let headers = answer.headers_mut();
+        let headers = response.headers_mut();
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         let caching = headers.entry(CACHE_CONTROL);
         caching.or_insert(HeaderValue::from_static("no-store"));
-        answer
+        response
     }
 
     async fn route(
@@ -82,14 +82,14 @@ impl Routes {
             return accept_watch(head);
         }
         if let Some((id, path)) = of_member(path) {
-            let answer = self.ask_member(id, path, head, body).await;
-            if answer
+            let response = self.ask_member(id, path, head, body).await;
+            if response
                 .as_ref()
                 .is_err_and(|it| it.code == Code::Unavailable)
             {
                 self.members.forget(id);
             }
-            return answer;
+            return response;
         }
         match head.method {
             Method::GET if path == "/metrics" => self.members.any_metrics().await,
@@ -162,11 +162,11 @@ fn token(head: &Parts) -> Option<HeaderValue> {
 
 /// Unlike a member, this ignores the cookie `token`: it would be that of another program on localhost.
 fn accept_watch(head: &Parts) -> Result<Response<Bytes>, Refusal> {
-    let mut answer = handshake::accept(head).map_err(|(_, cause)| Refusal::invalid(cause))?;
+    let mut response = handshake::accept(head).map_err(|(_, cause)| Refusal::invalid(cause))?;
     let token = handshake::token_in_subprotocols(&head.headers).map(HeaderValue::from_str);
     let token = token.transpose().map_err(Refusal::invalid)?;
-    answer.extensions_mut().insert(WatchAccepted { token });
-    Ok(answer.map(|()| Bytes::new()))
+    response.extensions_mut().insert(WatchAccepted { token });
+    Ok(response.map(|()| Bytes::new()))
 }
 
 async fn read_body(body: Incoming) -> Result<Bytes, Refusal> {
@@ -184,8 +184,8 @@ async fn read_body(body: Incoming) -> Result<Bytes, Refusal> {
 }
 
 fn typed(content_type: &'static str, body: Bytes) -> Response<Bytes> {
-    let mut answer = Response::new(body);
+    let mut response = Response::new(body);
     let content_type = HeaderValue::from_static(content_type);
-    answer.headers_mut().insert(CONTENT_TYPE, content_type);
-    answer
+    response.headers_mut().insert(CONTENT_TYPE, content_type);
+    response
 }

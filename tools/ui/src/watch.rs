@@ -59,7 +59,7 @@ async fn relay(
         tokio::select! {
             message = socket.next() => match message.transpose().map_err(Refusal::invalid)? {
                 None | Some(Message::Close(_)) => return Ok(()),
-                // The answers to pings would pile up if the browser did not read them.
+                // The responses to pings would pile up if the browser did not read them.
                 Some(Message::Ping(_) | Message::Pong(_)) => socket.flush().await.map_err(Refusal::invalid)?,
                 Some(message) => {
                     stream.send(&from_json(&method, &message.into_data())?);

@@ -30,16 +30,16 @@ pub fn is_handshake(head: &Parts) -> bool {
 /// The status with which to refuse an invalid handshake, and the cause.
 pub fn accept(head: &Parts) -> Result<Response<()>, (StatusCode, &'static str)> {
     let proof = check(head)?;
-    let mut answer = Response::new(());
-    *answer.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
-    let headers = answer.headers_mut();
+    let mut response = Response::new(());
+    *response.status_mut() = StatusCode::SWITCHING_PROTOCOLS;
+    let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     headers.insert(SEC_WEBSOCKET_ACCEPT, proof);
     if subprotocols(&head.headers).starts_with(BEARER) {
         headers.insert(SEC_WEBSOCKET_PROTOCOL, HeaderValue::from_static(BEARER));
     }
-    Ok(answer)
+    Ok(response)
 }
 
 /// Checks a handshake, and returns the proof that the server has understood it.

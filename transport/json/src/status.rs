@@ -15,18 +15,18 @@ struct Refusal<'a> {
 
 /// Returns the response to a call that failed.
 pub fn refuse(code: Code, message: &str) -> Response<String> {
-    let mut answer = answer(code, document(code, message));
+    let mut response = json_response(code, document(code, message));
     if code == Code::Unauthenticated
         && let Ok(text) = HeaderValue::from_str(message)
     {
-        answer.headers_mut().insert(WWW_AUTHENTICATE, text);
+        response.headers_mut().insert(WWW_AUTHENTICATE, text);
     }
-    answer
+    response
 }
 
 /// Returns the response to a streaming call that failed before its first message.
 pub fn refuse_stream(code: Code, message: &str) -> Response<String> {
-    answer(code, last_line(code, message))
+    json_response(code, last_line(code, message))
 }
 
 /// Returns the last line of a stream that failed after its first message.
@@ -34,12 +34,12 @@ pub fn last_line(code: Code, message: &str) -> String {
     format!("{{\"error\":{}}}\n", document(code, message))
 }
 
-fn answer(code: Code, body: String) -> Response<String> {
-    let mut answer = Response::new(body);
-    *answer.status_mut() = http_status(code);
+fn json_response(code: Code, body: String) -> Response<String> {
+    let mut response = Response::new(body);
+    *response.status_mut() = http_status(code);
     let json = HeaderValue::from_static("application/json");
-    answer.headers_mut().insert(CONTENT_TYPE, json);
-    answer
+    response.headers_mut().insert(CONTENT_TYPE, json);
+    response
 }
 
 fn document(code: Code, message: &str) -> String {

@@ -26,8 +26,8 @@ pub fn message(
     Ok(())
 }
 
-/// Decodes the answer to more than 50 nested transactions, which prost refuses. The recursion is
-/// limited, because an answer is as deep as its request.
+/// Decodes the response to more than 50 nested transactions, which prost refuses. The recursion is
+/// limited, because a response is as deep as its request.
 fn decode_deep(kind: MessageDescriptor, mut message: Bytes) -> Result<DynamicMessage, DecodeError> {
     let mut decoded = DynamicMessage::new(kind.clone());
     while message.has_remaining() {

@@ -73,7 +73,7 @@ def start_thread(runner: Any, function: Callable[[], object]) -> None:
 
 def _run_blocking(runner: Any, function: Callable[[], object]) -> None:
     while runner.wait():
-        runner.answer(_reason(_call(function)))
+        runner.respond(_reason(_call(function)))
 
 
 def _run_green(runner: Any, function: Callable[[], object]) -> None:
@@ -84,7 +84,7 @@ def _run_green(runner: Any, function: Callable[[], object]) -> None:
             # Signal handlers raise these in the green thread that happens to run.
             if isinstance(result, KeyboardInterrupt | SystemExit):
                 raise result
-            runner.answer(_reason(result))
+            runner.respond(_reason(result))
 
 
 class CheckTask:
@@ -106,7 +106,7 @@ async def _run_on_loop(runner: Any, function: Callable[[], object]) -> None:
     with contextlib.suppress(Closed, Forked):
         while (timeout := await OnLoop._run(runner.next())) is not None:
             result = _call(function) if inspect.iscoroutinefunction(function) else await _call_on_thread(function)
-            runner.answer(_reason(await _await(result, timeout) if inspect.isawaitable(result) else result))
+            runner.respond(_reason(await _await(result, timeout) if inspect.isawaitable(result) else result))
 
 
 async def _call_on_thread(function: Callable[[], object]) -> object:

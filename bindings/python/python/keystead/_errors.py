@@ -20,7 +20,7 @@ class KeysteadError(Exception):
 
     `outcome` tells whether the call changed data. `retryable` is true if the same call may be sent again: it could
     succeed, and it cannot be applied twice. `code` is the gRPC status code as a number. `endpoint` is the one that
-    answered, or "".
+    responded, or "".
     """
 
     outcome: Outcome = Outcome.NOT_APPLIED

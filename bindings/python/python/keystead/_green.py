@@ -124,7 +124,7 @@ class _Future:
 
     def __init__(self, ended: Any, waiting: set["_Future"]) -> None:
         self.ended = ended
-        self.answer: Any = None
+        self.response: Any = None
         self.error: BaseException | None = None
         self._waiting = waiting
         waiting.add(self)
@@ -132,8 +132,8 @@ class _Future:
     def done(self) -> bool:
         return self not in self._waiting
 
-    def set_result(self, answer: Any) -> None:
-        self.answer = answer
+    def set_result(self, response: Any) -> None:
+        self.response = response
         self._waiting.discard(self)
         self.ended.release()
 
@@ -164,10 +164,10 @@ class _Calls:
             future.ended.acquire()
             if future.error is not None:
                 raise future.error
-            return future.answer
+            return future.response
         finally:
             # A traceback keeps this frame, and must not keep a lock that arrived together with a timeout.
-            future.answer = future.error = None
+            future.response = future.error = None
             if not future.done():
                 self._waiting.discard(future)
                 if tokens and self._pid == os.getpid():

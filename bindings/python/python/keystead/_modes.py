@@ -58,8 +58,8 @@ class Blocking:
 
     @staticmethod
     def _run(call, wrap=None):
-        answer = wait(call)
-        return answer if wrap is None else wrap(answer)
+        response = wait(call)
+        return response if wrap is None else wrap(response)
 
     _open = _run
 
@@ -131,14 +131,14 @@ async def _complete(call, wrap=None):
     try:
         # One native call, so that no signal handler can separate the call from its token.
         tokens.extend(map(queue.submit, [call], [future]))
-        answer = await future
+        response = await future
     except BaseException:
         # The traceback keeps this frame, and must not keep a lock that arrived together with the cancellation.
         del future
         if tokens:
             queue.cancel(tokens[0])
         raise
-    return answer if wrap is None else wrap(answer)
+    return response if wrap is None else wrap(response)
 
 
 async def _take(call, wrap, demand=None, request=None):

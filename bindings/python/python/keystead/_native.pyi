@@ -65,7 +65,7 @@ class Launcher:
 
 @final
 class Header:
-    """The member and cluster that answered, with the store's revision."""
+    """The member and cluster that responded, with the store's revision."""
 
     __match_args__: tuple[str, ...]
     def __new__(cls, cluster_id: int, member_id: int, revision: int, raft_term: int) -> Self: ...
@@ -75,7 +75,7 @@ class Header:
     def member_id(self) -> int: ...
     @property
     def revision(self) -> int:
-        """The store's revision when the server answered."""
+        """The store's revision when the server responded."""
 
     @property
     def raft_term(self) -> int: ...

@@ -1,4 +1,4 @@
-"""A client with several endpoints, one of which stops answering without closing its connections."""
+"""A client with several endpoints, one of which stops responding without closing its connections."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def test_a_client_leaves_an_unresponsive_endpoint_and_reports_every_outcome_corr
         through = open_ones.enter_context(keystead.Client([way.endpoint for way in ways], deadline=5))
         ledger: dict[str, keystead.Outcome] = {}
 
-        def write_until_answered() -> None:
+        def write_until_acknowledged() -> None:
             while True:
                 key = f"k{len(ledger)}"
                 try:
@@ -33,15 +33,15 @@ def test_a_client_leaves_an_unresponsive_endpoint_and_reports_every_outcome_corr
                     ledger[key] = keystead.Outcome.APPLIED
                     return
 
-        write_until_answered()
+        write_until_acknowledged()
         # Block each in turn, because the client uses one of the two.
         for way in ways:
             way.set("discard")
             begin = time.monotonic()
-            write_until_answered()
+            write_until_acknowledged()
             assert time.monotonic() - begin < BLACK_HOLE_LIMIT
             way.set("open")
-            write_until_answered()
+            write_until_acknowledged()
 
         for key, outcome in ledger.items():
             kv = client.get(key)

@@ -17,6 +17,6 @@ client.watch("config/color").on_event(print)
 
 def application(environ: dict[str, Any], start: Callable[..., object]) -> list[bytes]:
     with client.lock("x"):
-        answer = [os.getpid(), config["config/color"].value.decode(), [each.address for each in peers.endpoints()]]
+        response = [os.getpid(), config["config/color"].value.decode(), [each.address for each in peers.endpoints()]]
     start("200 OK", [])
-    return [json.dumps(answer).encode()]
+    return [json.dumps(response).encode()]

@@ -195,8 +195,8 @@ impl Balancer {
     }
 
     /// A call of the method at `path` got a response on `connection`.
-    pub(super) fn answered(&self, connection: &Connection, path: &'static str) {
-        connection.record_answer();
+    pub(super) fn record_response(&self, connection: &Connection, path: &'static str) {
+        connection.record_response();
         self.routes.worked(path);
     }
 
@@ -353,9 +353,9 @@ impl State {
         if !self.pool.contains(connection) {
             return;
         }
-        if connection.has_answered() && connection.age() >= STABLE_AGE {
+        if connection.has_responded() && connection.age() >= STABLE_AGE {
             self.policy.worked(connection.address());
-        } else if !connection.has_answered() && connection.age() < HEDGE_DELAY {
+        } else if !connection.has_responded() && connection.age() < HEDGE_DELAY {
             self.policy.failed(connection.address(), Instant::now());
         }
         self.pool.retain(|it| !Arc::ptr_eq(it, connection));
@@ -371,7 +371,7 @@ impl State {
             return false;
         }
         let address = connection.address();
-        if connection.has_answered()
+        if connection.has_responded()
             && (fault == Fault::Interrupted || connection.age() >= STABLE_AGE)
         {
             self.policy.worked(address);

@@ -135,8 +135,8 @@ impl Claim {
         let validity = self.session.validity();
         let revision = validity.revision();
         match self.client.time_to_live(validity.lease()).await {
-            Ok(answer) if answer.remaining.is_none() => {
-                validity.unknown(answer.header, revision, BootInstant::now())
+            Ok(response) if response.remaining.is_none() => {
+                validity.unknown(response.header, revision, BootInstant::now())
             }
             Err(error) if is_transient(&error) => return Err(error),
             Ok(_) | Err(_) => {}

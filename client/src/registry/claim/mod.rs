@@ -320,19 +320,19 @@ impl Claim {
         let txn = Txn::when(slots().map(Slot::unchanged))
             .then(writes.into_iter().chain(slots().map(Slot::read)))
             .otherwise(slots().map(Slot::read));
-        let mut answer = self.send(txn).await?;
+        let mut response = self.send(txn).await?;
         let slots = [&mut self.plain, &mut self.further].into_iter();
         for slot in slots.chain(&mut self.marks.slots).rev() {
-            let Some(OpResult::Range(mut read)) = answer.results.pop() else {
+            let Some(OpResult::Range(mut read)) = response.results.pop() else {
                 return Err(Error::invalid_response(
                     "a transaction did not return its reads",
                 ));
             };
             slot.seen = read.kvs.pop();
         }
-        let read_before = std::mem::replace(&mut self.revision, answer.header.revision);
+        let read_before = std::mem::replace(&mut self.revision, response.header.revision);
         self.stale = false;
-        if answer.succeeded && self.hold != Hold::Removed {
+        if response.succeeded && self.hold != Hold::Removed {
             // No other client has changed the slots, so a missing key is one that this claim has deleted.
             self.hold = Hold::None;
         }
@@ -340,28 +340,28 @@ impl Claim {
             held: held.clone(),
             seen_at: read_before.max(held.mod_revision),
         });
-        Ok(answer.succeeded)
+        Ok(response.succeeded)
     }
 
-    /// Sends a transaction. A write counts as unknown until it is answered, because the future may be dropped.
+    /// Sends a transaction. A write counts as unknown until it gets a response, because the future may be dropped.
     async fn send(&mut self, txn: Txn) -> Result<TxnResult> {
         let before = (self.unknown_write, self.stale);
         let writes = !txn.only_reads();
         if writes {
             (self.unknown_write, self.stale) = (Some(Instant::now()), true);
         }
-        let answer = self.client.txn(txn).await;
-        match &answer {
+        let response = self.client.txn(txn).await;
+        match &response {
             Err(error) if writes && error.outcome != Outcome::NotApplied => {
                 self.unknown_write = Some(Instant::now())
             }
             _ => (self.unknown_write, self.stale) = before,
         }
-        let answer = answer?;
+        let response = response?;
         self.session
             .validity()
-            .observe_revision(answer.header.revision);
-        Ok(answer)
+            .observe_revision(response.header.revision);
+        Ok(response)
     }
 
     /// Overwrites or deletes the plain key. The deletion spares the key of another lease if the user may read it.

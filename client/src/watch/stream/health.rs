@@ -65,7 +65,7 @@ impl WatchStream {
     /// Leaves a member of another cluster. When every endpoint reports the same other cluster id, the cluster was
     /// restored under a new id and the watches continue there. The endpoints of a demoted cluster have no say.
     pub(super) fn met_other_cluster(&mut self, stream: &OpenStream, cluster: u64) {
-        let endpoint = stream.answers.endpoint();
+        let endpoint = stream.responses.endpoint();
         let before = self
             .other_clusters
             .insert(endpoint.to_owned(), Some(cluster));
@@ -79,7 +79,7 @@ impl WatchStream {
                      endpoints do, or when the program restarts"
                 );
             }
-            stream.answers.skip_endpoint();
+            stream.responses.skip_endpoint();
             self.failed(other_cluster(cluster, endpoint));
             return;
         }
@@ -97,7 +97,7 @@ impl WatchStream {
         if stream.check.is_some() {
             return Ok(now + timeouts.silence);
         }
-        if stream.awaits_answer() {
+        if stream.awaits_response() {
             let due = stream.awaiting_since + self.handle.call.deadline;
             if now < due {
                 return Ok(due.min(now + timeouts.silence));
@@ -119,7 +119,7 @@ impl WatchStream {
         if now < due {
             return Ok(due);
         }
-        // A missing answer is normal when a watch begins above the store's revision, as every watch of an idle store
+        // A missing response is normal when a watch begins above the store's revision, as every watch of an idle store
         // does after it has resumed. A read of the store's revision tells that case from a hung stream.
         if let Some(slot) = self.slots.values().find(|slot| slot.active.is_some()) {
             let read = read(self.handle.clone(), slot.feed.key().clone());
@@ -164,9 +164,13 @@ impl WatchStream {
 
 /// Reports the endpoint of a stream that did not respond in time.
 fn hung(stream: &OpenStream) -> End {
-    stream.answers.eject_endpoint();
+    stream.responses.eject_endpoint();
     let failure = Failure::Broken("the server stopped responding on the watch stream".to_owned());
-    End::Broken(Error::new(failure, Effect::Read, stream.answers.endpoint()))
+    End::Broken(Error::new(
+        failure,
+        Effect::Read,
+        stream.responses.endpoint(),
+    ))
 }
 
 fn other_cluster(cluster: u64, endpoint: &str) -> Error {
@@ -197,9 +201,9 @@ async fn read(handle: Arc<StreamHandle>, key: Bytes) -> Result<Header> {
         keys_only: true,
         ..Default::default()
     };
-    let answer = handle
+    let response = handle
         .channel
         .call(&rpc::RANGE, &request, &handle.call)
         .await?;
-    Ok(answer.header.into())
+    Ok(response.header.into())
 }

@@ -1,4 +1,4 @@
-//! The state of one open watch stream: the watches on it by id, the requests that are not answered yet, and when the
+//! The state of one open watch stream: the watches on it by id, the requests that are not completed yet, and when the
 //! last message arrived. Only the stream task uses it.
 
 use std::collections::{HashMap, VecDeque};
@@ -18,13 +18,13 @@ use crate::header::Header;
 /// An open watch stream.
 pub(super) struct OpenStream {
     requests: Sender<WatchRequest>,
-    pub(super) answers: Receiver<WatchResponse>,
+    pub(super) responses: Receiver<WatchResponse>,
     /// The watches' numbers by their ids on this stream.
     pub(super) ids: HashMap<i64, u64>,
     pub(super) newest_id: i64,
-    /// Ids of creation requests that are not answered yet, oldest first.
+    /// Ids of creation requests that are not completed yet, oldest first.
     pub(super) unanswered: VecDeque<i64>,
-    /// Watches that left because their buffer is full and whose cancellation is not answered yet, by id.
+    /// Watches that left because their buffer is full and whose cancellation is not acknowledged yet, by id.
     pub(super) leaving: HashMap<i64, u64>,
     pub(super) opened: Instant,
     /// When the last message arrived.
@@ -38,7 +38,7 @@ pub(super) struct OpenStream {
     pub(super) progress_newest_id: Option<i64>,
     /// The read that checks whether the stream hangs.
     pub(super) check: Option<Check>,
-    /// Whether progress answers follow all earlier events. `None` until the server has told its version.
+    /// Whether progress responses follow all earlier events. `None` until the server has told its version.
     pub(super) progress_in_order: Option<bool>,
     pub(super) version: Pin<Box<dyn Future<Output = bool> + Send>>,
     /// A cache waits until the response to a progress request shows that it is up to date.
@@ -54,13 +54,13 @@ pub(super) struct Check {
 impl OpenStream {
     pub(super) fn new(
         requests: Sender<WatchRequest>,
-        answers: Receiver<WatchResponse>,
+        responses: Receiver<WatchResponse>,
         progress_in_order: impl Future<Output = bool> + Send + 'static,
     ) -> OpenStream {
         let now = Instant::now();
         OpenStream {
             requests,
-            answers,
+            responses,
             ids: HashMap::new(),
             newest_id: 0,
             unanswered: VecDeque::new(),
@@ -89,29 +89,29 @@ impl OpenStream {
         !self.ids.is_empty() && self.unanswered.is_empty()
     }
 
-    /// The server has not yet answered a creation or a cancellation.
-    pub(super) fn awaits_answer(&self) -> bool {
+    /// The server has not yet responded to a creation or a cancellation.
+    pub(super) fn awaits_response(&self) -> bool {
         !self.unanswered.is_empty() || !self.leaving.is_empty()
     }
 
     /// Requests a watch, whose id must be the newest.
     pub(super) fn create(&mut self, number: u64, request: WatchCreateRequest) {
-        self.start_answer_timeout();
+        self.start_response_timeout();
         self.ids.insert(request.watch_id, number);
         self.unanswered.push_back(request.watch_id);
         self.send(RequestUnion::CreateRequest(request));
     }
 
-    /// Cancels a watch that is created again after the server has answered the cancellation.
+    /// Cancels a watch that is created again after the server has responded to the cancellation.
     pub(super) fn leave(&mut self, watch_id: i64, number: u64) {
-        self.start_answer_timeout();
+        self.start_response_timeout();
         self.leaving.insert(watch_id, number);
         self.cancel(watch_id);
     }
 
     /// Starts the timeout for responses unless it is running already.
-    fn start_answer_timeout(&mut self) {
-        if !self.awaits_answer() {
+    fn start_response_timeout(&mut self) {
+        if !self.awaits_response() {
             self.awaiting_since = Instant::now();
         }
     }

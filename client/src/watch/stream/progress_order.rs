@@ -10,7 +10,7 @@ use crate::channel::rpc;
 use crate::options::CallOptions;
 
 /// Asks the cluster for its version. Servers that do not tell it are newer than the ones with this fault.
-pub(super) async fn answers_follow_events(handle: Arc<StreamHandle>) -> bool {
+pub(super) async fn responses_follow_events(handle: Arc<StreamHandle>) -> bool {
     let options = CallOptions {
         requires_leader: false,
         ..handle.call
@@ -19,10 +19,10 @@ pub(super) async fn answers_follow_events(handle: Arc<StreamHandle>) -> bool {
         .channel
         .call(&rpc::STATUS, &StatusRequest {}, &options)
         .await;
-    !status.is_ok_and(|status| answers_early(&status.version))
+    !status.is_ok_and(|status| responds_early(&status.version))
 }
 
-fn answers_early(version: &str) -> bool {
+fn responds_early(version: &str) -> bool {
     let mut parts = version.split(['.', '-']).map(str::parse);
     let mut part = || parts.next().and_then(Result::ok).unwrap_or(u32::MAX);
     let version = (part(), part(), part());
@@ -31,15 +31,15 @@ fn answers_early(version: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::answers_early;
+    use super::responds_early;
 
     #[test]
-    fn only_old_patch_releases_answer_early() {
+    fn only_old_patch_releases_respond_early() {
         for version in ["3.3.27", "3.4.24", "3.5.0", "3.5.0-rc.1", "3.5.7"] {
-            assert!(answers_early(version), "{version}");
+            assert!(responds_early(version), "{version}");
         }
         for version in ["3.4.25", "3.4.40", "3.5.8", "3.5.21", "3.6.0", "4.0.0", ""] {
-            assert!(!answers_early(version), "{version}");
+            assert!(!responds_early(version), "{version}");
         }
     }
 }

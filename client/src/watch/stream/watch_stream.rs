@@ -10,7 +10,7 @@ use keystead_proto::etcdserverpb::WatchResponse;
 use tokio::time::{Instant, sleep_until};
 
 use super::open_stream::{OpenStream, checked};
-use super::progress_order::answers_follow_events;
+use super::progress_order::responses_follow_events;
 use super::{StreamHandle, closed};
 use crate::channel::{DEMOTED, Effect, Failure, Pacer, rpc};
 use crate::error::{Error, Kind};
@@ -60,7 +60,7 @@ pub(super) struct Slot {
     /// The watch's id on the stream, and the reassembly of its events.
     pub(super) active: Option<(i64, Reassembler)>,
     /// The watch has left the stream, and the server has not confirmed it. etcd may send a watch's whole history before
-    /// it answers the creation; once it confirms the cancellation, no older events follow.
+    /// it responds to the creation; once it confirms the cancellation, no older events follow.
     leaving: bool,
     /// The server denied the watch, which is created once more with a new token.
     denied: bool,
@@ -140,7 +140,7 @@ impl WatchStream {
                 continue;
             }
             if feed.take_gap_closed() {
-                // The cluster has just answered a read, so the last failure is outdated.
+                // The cluster has just responded to a read, so the last failure is outdated.
                 self.not_before = None;
             } else if stream.is_none()
                 && let Some(failure) = &self.failure
@@ -180,9 +180,9 @@ impl WatchStream {
             }
         };
         match opened {
-            Ok((requests, answers)) => {
-                let in_order = answers_follow_events(self.handle.clone());
-                Some(OpenStream::new(requests, answers, in_order))
+            Ok((requests, responses)) => {
+                let in_order = responses_follow_events(self.handle.clone());
+                Some(OpenStream::new(requests, responses, in_order))
             }
             Err(error) => {
                 self.failed(error);
@@ -202,9 +202,9 @@ impl WatchStream {
             tokio::select! {
                 // Received messages are processed before timeouts are checked.
                 biased;
-                answer = stream.answers.next() => {
-                    let end = match answer {
-                        Ok(Some(answer)) => self.answer(stream, answer),
+                response = stream.responses.next() => {
+                    let end = match response {
+                        Ok(Some(response)) => self.on_response(stream, response),
                         Ok(None) => Some(End::Broken(ended(stream))),
                         Err(error) => Some(End::Broken(error)),
                     };
@@ -333,10 +333,10 @@ impl WatchStream {
         None
     }
 
-    fn answer(&mut self, stream: &mut OpenStream, answer: WatchResponse) -> Option<End> {
+    fn on_response(&mut self, stream: &mut OpenStream, response: WatchResponse) -> Option<End> {
         stream.last_received = Instant::now();
         let asked = stream.progress_asked.take();
-        let header = Header::from(answer.header);
+        let header = Header::from(response.header);
         if header.cluster_id != 0 && self.cluster != 0 && header.cluster_id != self.cluster {
             return Some(End::OtherCluster(header.cluster_id));
         }
@@ -349,16 +349,16 @@ impl WatchStream {
         if header.raft_term >= self.term {
             (self.term, self.term_member) = (header.raft_term, header.member_id);
         }
-        if answer.created {
-            return self.created(stream, answer, header);
+        if response.created {
+            return self.created(stream, response, header);
         }
-        if answer.watch_id == NO_WATCH {
+        if response.watch_id == NO_WATCH {
             let when = asked.unwrap_or(stream.last_received);
             self.progress(stream, header.revision, when);
             return None;
         }
-        if answer.canceled
-            && let Some(number) = stream.leaving.remove(&answer.watch_id)
+        if response.canceled
+            && let Some(number) = stream.leaving.remove(&response.watch_id)
         {
             stream.awaiting_since = stream.last_received;
             let slot = self.slots.get_mut(&number)?;
@@ -368,17 +368,17 @@ impl WatchStream {
             return None;
         }
         // Ignore further events of a watch that has left the stream.
-        let number = *stream.ids.get(&answer.watch_id)?;
-        if answer.canceled {
-            return self.cancelled(stream, number, answer.watch_id, &answer);
+        let number = *stream.ids.get(&response.watch_id)?;
+        if response.canceled {
+            return self.cancelled(stream, number, response.watch_id, &response);
         }
         let slot = self.slots.get_mut(&number)?;
         let (id, reassembler) = slot.active.as_mut()?;
-        if answer.events.is_empty() && !answer.fragment && reassembler.is_empty() {
+        if response.events.is_empty() && !response.fragment && reassembler.is_empty() {
             slot.feed.progress(header.revision, stream.last_received);
             return None;
         }
-        let chunks = reassembler.push(answer.events, answer.fragment);
+        let chunks = reassembler.push(response.events, response.fragment);
         if !slot.feed.accept(chunks) {
             let id = *id;
             slot.active = None;
@@ -425,7 +425,7 @@ impl WatchStream {
     fn created(
         &mut self,
         stream: &mut OpenStream,
-        answer: WatchResponse,
+        response: WatchResponse,
         header: Header,
     ) -> Option<End> {
         let id = stream.unanswered.pop_front()?;
@@ -433,18 +433,18 @@ impl WatchStream {
         if self.failure.take().is_some() {
             self.report(WatchEvent::Resumed, "");
         }
-        self.other_clusters.remove(stream.answers.endpoint());
+        self.other_clusters.remove(stream.responses.endpoint());
         let number = *stream.ids.get(&id)?;
-        if answer.canceled {
-            return self.cancelled(stream, number, id, &answer);
+        if response.canceled {
+            return self.cancelled(stream, number, id, &response);
         }
         let slot = self.slots.get_mut(&number)?;
-        if answer.watch_id != id {
+        if response.watch_id != id {
             // A proxy between client and server may assign its own watch ids.
             stream.ids.remove(&id);
-            stream.ids.insert(answer.watch_id, number);
+            stream.ids.insert(response.watch_id, number);
             if let Some((id, _)) = &mut slot.active {
-                *id = answer.watch_id;
+                *id = response.watch_id;
             }
         }
         if header.revision < slot.feed.confirmed() && !self.lag_expected {
@@ -461,24 +461,26 @@ impl WatchStream {
         stream: &mut OpenStream,
         number: u64,
         id: i64,
-        answer: &WatchResponse,
+        response: &WatchResponse,
     ) -> Option<End> {
         stream.ids.remove(&id);
         let slot = self.slots.get_mut(&number)?;
         slot.active = None;
-        if answer.compact_revision > 0 {
+        if response.compact_revision > 0 {
             slot.feed.gap(ResetCause::Compacted {
-                revision: answer.compact_revision,
+                revision: response.compact_revision,
             });
         } else {
-            let (code, message) = reason(&answer.cancel_reason, answer.created);
-            let error = stream.answers.refusal(Failure::Status { code, message });
+            let (code, message) = reason(&response.cancel_reason, response.created);
+            let error = stream.responses.refusal(Failure::Status { code, message });
             if is_transient(&error) {
                 return Some(End::Broken(error));
             }
-            // etcd 3.4.0 to 3.4.21 and 3.5.0 to 3.5.5 also answer "permission denied" to a token that a restarted
+            // etcd 3.4.0 to 3.4.21 and 3.5.0 to 3.5.5 also return "permission denied" to a token that a restarted
             // member does not know, so try once more with a new token.
-            if error.kind == Kind::PermissionDenied && !slot.denied && stream.answers.forget_token()
+            if error.kind == Kind::PermissionDenied
+                && !slot.denied
+                && stream.responses.forget_token()
             {
                 slot.denied = true;
                 return Some(End::Recreate);
@@ -519,5 +521,5 @@ impl Slot {
 
 fn ended(stream: &OpenStream) -> Error {
     let failure = Failure::Broken("the server ended the watch stream".to_owned());
-    Error::new(failure, Effect::Read, stream.answers.endpoint())
+    Error::new(failure, Effect::Read, stream.responses.endpoint())
 }

@@ -79,8 +79,8 @@ impl RegistryClient {
             .authenticate(request)
             .await
         {
-            Ok(answer) => {
-                let token = answer.into_inner().token.parse();
+            Ok(response) => {
+                let token = response.into_inner().token.parse();
                 self.token = Some(token.map_err(|_| Status::internal("the token is not ASCII"))?);
                 Ok(())
             }
@@ -107,11 +107,11 @@ impl RegistryClient {
             range_end,
             ..RangeRequest::default()
         });
-        let answer = KvClient::new(self.channel.clone())
+        let response = KvClient::new(self.channel.clone())
             .range(request)
             .await?
             .into_inner();
-        Ok((answer.kvs, answer.header.unwrap_or_default().revision))
+        Ok((response.kvs, response.header.unwrap_or_default().revision))
     }
 
     pub(super) async fn put(&self, key: &str, value: &str) -> Result<(), Status> {
@@ -141,13 +141,13 @@ impl RegistryClient {
         let requests = stream::once(async { create }).chain(stream::pending());
         let mut request = Request::new(requests);
         self.authorize(&mut request);
-        let mut answers = WatchClient::new(self.channel.clone())
+        let mut responses = WatchClient::new(self.channel.clone())
             .watch(request)
             .await?
             .into_inner();
-        while let Some(answer) = answers.message().await? {
+        while let Some(response) = responses.message().await? {
             // A cancelled watch means that the revision was compacted, so there are changes.
-            if answer.canceled || !answer.events.is_empty() {
+            if response.canceled || !response.events.is_empty() {
                 return Ok(());
             }
         }

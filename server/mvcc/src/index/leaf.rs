@@ -71,9 +71,9 @@ impl Leaf {
     pub fn change<T>(&mut self, i: usize, change: impl FnOnce(&mut Entry) -> T) -> T {
         let entry = &mut self.entries[i];
         self.rare_bytes -= entry.heap_bytes();
-        let answer = change(entry);
+        let response = change(entry);
         self.rare_bytes += entry.heap_bytes();
-        answer
+        response
     }
 
     /// Inserts a key and its entry at position `i`, which the search returned.

@@ -40,7 +40,7 @@ impl<'a> ReadView<'a> {
         loop {
             match self.attempt(query) {
                 Err(ReadError::Compacted) if query.revision <= 0 && self.latest.is_none() => {}
-                answer => return answer,
+                response => return response,
             }
         }
     }

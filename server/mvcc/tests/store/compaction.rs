@@ -178,15 +178,15 @@ fn the_hashes_of_the_last_ten_compactions_are_kept_until_a_restart() {
     let compacted = harness.store.compacted();
     let repeated = harness.store.hash_kv(compacted).expect("hashed");
     assert!(repeated.compact_revision < compacted, "{repeated:?}");
-    let answered = |harness: &Harness| {
+    let responded = |harness: &Harness| {
         let revisions = 1..compacted;
         revisions
             .filter(|&revision| harness.store.hash_kv(revision).is_ok())
             .count()
     };
-    assert_eq!(answered(&harness), 9, "beside the one at {compacted}");
+    assert_eq!(responded(&harness), 9, "beside the one at {compacted}");
     harness = harness.crash();
-    assert_eq!(answered(&harness), 0);
+    assert_eq!(responded(&harness), 0);
     let anew = harness.store.hash_kv(compacted).expect("hashed");
     assert_eq!(anew.compact_revision, compacted);
 }

@@ -1,4 +1,4 @@
-//! A store under test together with its model. Each operation runs on both, and their answers are compared.
+//! A store under test together with its model. Each operation runs on both, and their responses are compared.
 
 use std::path::{Path, PathBuf};
 
@@ -127,13 +127,13 @@ impl Harness {
     }
 
     pub fn compact(&mut self, revision: i64) {
-        let answer = self.writer.compact(revision);
+        let response = self.writer.compact(revision);
         if revision <= self.model.compacted {
-            assert!(matches!(answer, Err(ReadError::Compacted)));
+            assert!(matches!(response, Err(ReadError::Compacted)));
         } else if revision > self.model.revision() {
-            assert!(matches!(answer, Err(ReadError::Future)));
+            assert!(matches!(response, Err(ReadError::Future)));
         } else {
-            answer.expect("compacted");
+            response.expect("compacted");
             self.model.compacted = revision;
             self.model.first_compaction.get_or_insert(revision);
         }
@@ -252,7 +252,7 @@ impl Harness {
         check(&opened.store, &self.sealed[0], &[]);
     }
 
-    /// Compares all answers of the store with the model.
+    /// Compares all responses of the store with the model.
     pub fn check(&self) {
         let through = self.flusher.physically_compacted();
         let kept = self
@@ -287,8 +287,8 @@ pub enum Edit {
 }
 
 /// Replaces an error by its name, for comparison.
-pub fn named<T>(answer: Result<T, ReadError>) -> Result<T, &'static str> {
-    answer.map_err(|error| match error {
+pub fn named<T>(response: Result<T, ReadError>) -> Result<T, &'static str> {
+    response.map_err(|error| match error {
         ReadError::Compacted => "compacted",
         ReadError::Future => "future",
         ReadError::Corrupt(_) => "corrupt",
@@ -335,18 +335,18 @@ pub fn check(store: &Store, model: &Model, kept: &[HashKv]) {
         if kept.iter().any(|hash| hash.hash_revision == revision) {
             continue;
         }
-        let answer = named(store.hash_kv(revision));
+        let response = named(store.hash_kv(revision));
         if revision < 0 {
-            assert_eq!(answer, Ok(model.hash_kv(revision)));
+            assert_eq!(response, Ok(model.hash_kv(revision)));
         } else if revision == 0 {
-            assert_eq!(answer, Ok(model.hash_kv(model.revision())));
+            assert_eq!(response, Ok(model.hash_kv(model.revision())));
         } else if revision < model.compacted {
-            assert_eq!(answer, Err("compacted"));
+            assert_eq!(response, Err("compacted"));
         } else if revision > model.revision() {
-            assert_eq!(answer, Err("future"));
+            assert_eq!(response, Err("future"));
         } else {
             assert_eq!(
-                answer,
+                response,
                 Ok(model.hash_kv(revision)),
                 "the hash at {revision}"
             );

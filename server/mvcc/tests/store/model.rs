@@ -142,7 +142,7 @@ impl Model {
         &self.contents[revision as usize]
     }
 
-    /// The expected answer to a read. `Err` names the expected error.
+    /// The expected response to a read. `Err` names the expected error.
     pub fn read(&self, query: &Query<'_>) -> Result<Page, &'static str> {
         let current = self.revision();
         let revision = if query.revision <= 0 {

@@ -20,7 +20,7 @@ use tokio::sync::oneshot;
 
 use crate::applying::replies::Replies;
 
-/// The forwarded batches without an answer.
+/// The forwarded batches without a response.
 pub(crate) struct ForwardedWrites {
     sender: u64,
     sent: Mutex<Sent>,
@@ -56,7 +56,7 @@ impl ForwardedWrites {
         self.sender
     }
 
-    /// Registers a batch. Returns its number, and a receiver that resolves once the batch needs no more answers.
+    /// Registers a batch. Returns its number, and a receiver that resolves once the batch needs no more responses.
     pub(crate) fn begin(&self, term: u64, replies: Arc<Replies>) -> (u64, oneshot::Receiver<()>) {
         let (_under_way, finished) = oneshot::channel();
         let mut sent = self.sent.lock();
@@ -77,7 +77,7 @@ impl ForwardedWrites {
         Some(batch.replies)
     }
 
-    /// Answers this member's batches in an applied entry.
+    /// Responds to this member's batches in an applied entry.
     pub(crate) fn applied(&self, origins: &[Origin], outcomes: &mut [Outcome]) {
         for origin in origins.iter().filter(|origin| origin.sender == self.sender) {
             let Some(replies) = self.take_back(origin.number) else {
@@ -110,8 +110,8 @@ impl ForwardedWrites {
         }
     }
 
-    /// Removes batches whose waiters were all answered, for example by a timeout.
-    pub(crate) fn forget_answered(&self) {
+    /// Removes batches whose waiters were all completed, for example by a timeout.
+    pub(crate) fn forget_completed(&self) {
         let mut sent = self.sent.lock();
         sent.batches
             .retain(|_, batch| !batch.replies.are_delivered());
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_is_answered_once_with_its_own_part_of_the_entry() {
+    fn a_batch_gets_a_response_once_with_its_own_part_of_the_entry() {
         let (forwards, told) = (ForwardedWrites::of(1), Arc::new(RecordingSink::default()));
         let (number, mut finished) = forwards.begin(3, waiting(&told, &[7, 8]));
         assert_eq!(finished.try_recv(), Err(TryRecvError::Empty));

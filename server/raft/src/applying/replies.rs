@@ -17,7 +17,7 @@ pub(crate) struct Waiters {
 }
 
 impl Waiters {
-    /// Answers all of them with the same refusal.
+    /// Responds to all of them with the same refusal.
     pub(crate) fn refuse(self, refusal: &Refusal) {
         self.sink.deliver(
             self.tokens
@@ -31,7 +31,7 @@ impl Waiters {
 /// The results for one sink.
 type SinkReplies = (Arc<dyn ReplySink>, Vec<(u64, Outcome)>);
 
-/// The waiters of one entry, in the order of its records. Empty once they were answered.
+/// The waiters of one entry, in the order of its records. Empty once they got a response.
 #[derive(Default)]
 pub(crate) struct Replies(Mutex<Vec<Waiters>>);
 
@@ -40,12 +40,12 @@ impl Replies {
         Arc::new(Self(Mutex::new(waiters)))
     }
 
-    /// Whether all waiters were answered.
+    /// Whether all waiters got a response.
     pub(crate) fn are_delivered(&self) -> bool {
         self.0.lock().is_empty()
     }
 
-    /// Answers each record with its outcome, in one call per sink.
+    /// Responds to each record with its outcome, in one call per sink.
     pub(crate) fn deliver(&self, outcomes: Vec<Outcome>) {
         let mut outcomes = outcomes.into_iter();
         let mut by_sink: Vec<SinkReplies> = Vec::new();
@@ -55,23 +55,23 @@ impl Replies {
                 .iter_mut()
                 .find(|(known, _)| Arc::ptr_eq(known, &sink))
             {
-                Some((_, answered)) => answered.extend(replies),
+                Some((_, responded)) => responded.extend(replies),
                 None => by_sink.push((sink, replies.collect())),
             }
         }
-        for (sink, answered) in by_sink {
-            sink.deliver(answered);
+        for (sink, responded) in by_sink {
+            sink.deliver(responded);
         }
     }
 
-    /// Answers all remaining waiters with the same refusal.
+    /// Responds to all remaining waiters with the same refusal.
     pub(crate) fn refuse(&self, refusal: &Refusal) {
         for waiters in self.take() {
             waiters.refuse(refusal);
         }
     }
 
-    /// Removes the remaining waiters. The caller must answer them.
+    /// Removes the remaining waiters. The caller must respond to them.
     pub(crate) fn take(&self) -> Vec<Waiters> {
         std::mem::take(&mut *self.0.lock())
     }

@@ -11,7 +11,7 @@ use keystead_state::Reader;
 use tokio::runtime::Builder;
 
 use crate::advice::REPLACE_MEMBER;
-use crate::checks::peer_hashes::{HashAnswer, ask_for_hashes};
+use crate::checks::peer_hashes::{MemberHash, ask_for_hashes};
 use crate::config::Config;
 
 /// Why the check failed.
@@ -58,14 +58,14 @@ pub(crate) fn check(config: &Config, reader: &Reader) -> Result<(), CheckError> 
     let max_wait = config.proposal_deadline();
     let tls = config.tls.clone();
     let asked = ask_for_hashes(me, tls, members, own.hash_revision, max_wait);
-    let answers = runtime.block_on(asked);
+    let responses = runtime.block_on(asked);
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
-    answers.iter().for_each(|answer| tell(&own, answer));
-    if answers.iter().any(|answer| differs(&own, answer)) {
+    responses.iter().for_each(|response| tell(&own, response));
+    if responses.iter().any(|response| differs(&own, response)) {
         return Err(CheckError::Inconsistent(me.member_id));
     }
-    let compared = answers.iter().filter_map(|it| comparable(&own, it));
+    let compared = responses.iter().filter_map(|it| comparable(&own, it));
     tracing::info!(
         member = format!("{:016x}", me.member_id),
         number_of_peers_checked = compared.count(),
@@ -75,19 +75,25 @@ pub(crate) fn check(config: &Config, reader: &Reader) -> Result<(), CheckError> 
 }
 
 /// Whether another member's data differ.
-fn differs(own: &HashKv, other: &HashAnswer) -> bool {
+fn differs(own: &HashKv, other: &MemberHash) -> bool {
     comparable(own, other).is_some_and(|it| it.hash != own.hash)
 }
 
 /// Another member's hash, if it can be compared.
-fn comparable<'a>(own: &HashKv, other: &'a HashAnswer) -> Option<&'a HashKv> {
-    let hash = &other.answer.as_ref().ok()?.hash;
+fn comparable<'a>(own: &HashKv, other: &'a MemberHash) -> Option<&'a HashKv> {
+    let hash = &other.response.as_ref().ok()?.hash;
     (hash.compact_revision == own.compact_revision).then_some(hash)
 }
 
-fn tell(own: &HashKv, HashAnswer { member_id, answer }: &HashAnswer) {
+fn tell(
+    own: &HashKv,
+    MemberHash {
+        member_id,
+        response,
+    }: &MemberHash,
+) {
     let peer = format!("{member_id:016x}");
-    match answer {
+    match response {
         Ok(other) if other.hash.hash == own.hash => {}
         Ok(other) => tracing::warn!(
             peer,
@@ -119,9 +125,9 @@ mod tests {
             compact_revision: 5,
             hash_revision: 9,
         };
-        let said = |answer: Result<(u32, i64), HashError>| HashAnswer {
+        let said = |response: Result<(u32, i64), HashError>| MemberHash {
             member_id: 2,
-            answer: answer.map(|(hash, compact_revision)| PeerHash {
+            response: response.map(|(hash, compact_revision)| PeerHash {
                 hash: HashKv {
                     hash,
                     compact_revision,
@@ -130,7 +136,7 @@ mod tests {
                 current_revision: 12,
             }),
         };
-        for (answer, expected) in [
+        for (response, expected) in [
             (Ok((7, 5)), false),
             (Ok((8, 5)), true),
             (Ok((8, 6)), false),
@@ -138,8 +144,8 @@ mod tests {
             (Err(HashError::Compacted), false),
             (Err(HashError::Unanswered("gone".to_owned())), false),
         ] {
-            let answer = said(answer);
-            assert_eq!(differs(&own, &answer), expected, "{answer:?}");
+            let response = said(response);
+            assert_eq!(differs(&own, &response), expected, "{response:?}");
         }
     }
 }

@@ -58,14 +58,14 @@ impl From<io::Error> for HashError {
 
 /// One member's response to a request for its hash.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct HashAnswer {
+pub struct MemberHash {
     /// The member's id.
     pub member_id: u64,
     /// The hash, or why there is none.
-    pub answer: Result<PeerHash, HashError>,
+    pub response: Result<PeerHash, HashError>,
 }
 
-/// Asks all `members` except `me` at once for their hash at `revision`, and sorts the answers by member id. A member that
+/// Asks all `members` except `me` at once for their hash at `revision`, and sorts the responses by member id. A member that
 /// takes longer than `max_wait` counts as unanswered.
 pub(crate) async fn ask_for_hashes(
     me: Identity,
@@ -73,22 +73,23 @@ pub(crate) async fn ask_for_hashes(
     members: Vec<Member>,
     revision: i64,
     max_wait: Duration,
-) -> Vec<HashAnswer> {
+) -> Vec<MemberHash> {
     let others = members.into_iter().filter(|it| it.id != me.member_id);
     let tls = tls.as_ref();
     let asked = others.map(|member| async move {
-        let answer = timeout(max_wait, ask_one(me, tls, &member, revision)).await;
-        HashAnswer {
+        let response = timeout(max_wait, ask_one(me, tls, &member, revision)).await;
+        MemberHash {
             member_id: member.id,
-            answer: answer.unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
+            response: response
+                .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
         }
     });
-    let mut answers = join_all(asked).await;
-    answers.sort_unstable_by_key(|answer| answer.member_id);
-    answers
+    let mut responses = join_all(asked).await;
+    responses.sort_unstable_by_key(|response| response.member_id);
+    responses
 }
 
-/// Asks at the first peer URL at which the member answers.
+/// Asks at the first peer URL at which the member responds.
 async fn ask_one(
     me: Identity,
     tls: Option<&PeerTls>,
@@ -97,7 +98,7 @@ async fn ask_one(
 ) -> Result<PeerHash, HashError> {
     let mut failed = HashError::Unanswered("the member's peer URLs are not known".to_owned());
     for url in &member.peer_urls {
-        // A member that is still starting accepts connections but does not answer.
+        // A member that is still starting accepts connections but does not respond.
         match timeout(DIAL_TIMEOUT, dial(me, tls, member.id, url)).await {
             Ok(Ok((frames, writer))) => return request_hash(frames, writer, revision).await,
             Ok(Err(error)) => failed = error.into(),
@@ -129,8 +130,8 @@ async fn request_hash(
 ) -> Result<PeerHash, HashError> {
     let what = Some(ask::What::HashAt(revision));
     send(&mut writer, &Ask { id: 1, what }).await?;
-    let answer = frames.next::<Answer>().await?;
-    match answer.and_then(|answer| answer.what) {
+    let response = frames.next::<Answer>().await?;
+    match response.and_then(|response| response.what) {
         Some(answer::What::Hash(hash)) => Ok(parse_hash(&hash)),
         Some(answer::What::Refused(refused)) => Err(match refused.reason() {
             Reason::Compacted => HashError::Compacted,

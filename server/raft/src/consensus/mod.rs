@@ -114,20 +114,20 @@ impl Consensus {
 
     /// Like [`propose_in_term`](Self::propose_in_term) for one record. Returns its result.
     pub async fn propose_one_in_term(&self, record: Record, term: u64) -> Outcome {
-        let (answer, answered) = oneshot::channel();
-        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(answer))));
+        let (response, responded) = oneshot::channel();
+        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(response))));
         self.propose_in_term(&sink, vec![(0, record)], term);
         drop(sink);
-        answered.await.unwrap_or(Err(Refusal::Stopped))
+        responded.await.unwrap_or(Err(Refusal::Stopped))
     }
 
     /// Proposes one record and returns its result.
     pub async fn propose_one(&self, record: Record) -> Outcome {
-        let (answer, answered) = oneshot::channel();
-        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(answer))));
+        let (response, responded) = oneshot::channel();
+        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(response))));
         self.propose(&sink, vec![(0, record)]);
         drop(sink);
-        answered.await.unwrap_or(Err(Refusal::Stopped))
+        responded.await.unwrap_or(Err(Refusal::Stopped))
     }
 
     /// Returns `Some` if a linearizable read may use the applied state at once. Otherwise await
@@ -142,7 +142,7 @@ impl Consensus {
     /// [`Refusal::NoLeader`], [`Refusal::Timeout`], [`Refusal::Stopped`] or [`Refusal::TooManyRequests`].
     pub async fn read_barrier(&self) -> Result<(), Refusal> {
         match self.try_read_barrier() {
-            Some(answer) => answer,
+            Some(response) => response,
             None => self.0.reads.barrier().await,
         }
     }
@@ -255,7 +255,7 @@ impl Consensus {
         self.0.member_state.leads(&metrics, self.0.election_timeout)
     }
 
-    /// Sends a request to the leader's observer ([`Observer::answer_request`]) and waits up to `max_wait` for the
+    /// Sends a request to the leader's observer ([`Observer::respond_to_request`]) and waits up to `max_wait` for the
     /// response.
     ///
     /// # Errors
@@ -277,8 +277,8 @@ impl Consensus {
         };
         tokio::select! {
             biased;
-            answer = tokio::time::timeout(max_wait, asking) => match answer {
-                Ok(Ok(answer::What::Response(answer))) => Ok(answer),
+            response = tokio::time::timeout(max_wait, asking) => match response {
+                Ok(Ok(answer::What::Response(response))) => Ok(response),
                 _ => Err(Refusal::NoLeader),
             },
             () = replaced => Err(Refusal::NoLeader),
@@ -400,10 +400,10 @@ struct OneReply(Mutex<Option<oneshot::Sender<Outcome>>>);
 
 impl ReplySink for OneReply {
     fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-        let answer = self.0.lock().take();
-        if let (Some(answer), Some((_, outcome))) = (answer, replies.into_iter().next()) {
+        let response = self.0.lock().take();
+        if let (Some(response), Some((_, outcome))) = (response, replies.into_iter().next()) {
             // The caller may have stopped waiting.
-            answer.send(outcome).ok();
+            response.send(outcome).ok();
         }
     }
 }

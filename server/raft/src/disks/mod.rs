@@ -25,9 +25,9 @@ use waits::{Waits, stalled_after};
 /// A wait for the log makes its disk slow after an election timeout, but not before this time. Healthy disks that are shared
 /// with other programs do take several hundred milliseconds now and then.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(1);
-/// The store gets this many times as long. No answer waits for a flush, and the members do not flush at the same moment.
+/// The store gets this many times as long. No response waits for a flush, and the members do not flush at the same moment.
 const STORE_FACTOR: u32 = 2;
-/// For this long after a sync, the log's disk is known to answer.
+/// For this long after a sync, the log's disk is known to respond.
 const SYNC_VALIDITY: Duration = Duration::from_millis(500);
 /// How often a caller that waits for a sync looks for its end.
 const SYNC_STEP: Duration = Duration::from_millis(5);
@@ -178,7 +178,7 @@ impl Disks {
         }
     }
 
-    /// The answer to a ping of another member.
+    /// The response to a ping of another member.
     pub(crate) fn report(&self, ping: peer::Ping) -> peer::Disks {
         let (log, store) = (self.speed(Disk::Log), self.speed(Disk::Store));
         peer::Disks {

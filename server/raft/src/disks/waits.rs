@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_disk_that_hangs_is_slow_then_stalled_and_well_as_soon_as_it_answers() {
+    fn a_disk_that_hangs_is_slow_then_stalled_and_well_as_soon_as_it_responds() {
         let mut waits = waits();
         assert!(!during(&mut waits, 900, Some(7)).is_slow);
         assert!(during(&mut waits, 100, Some(7)).is_slow);

@@ -159,8 +159,8 @@ impl Failover {
 
     /// The reports of those `voters` that have lost the leader with this vote.
     async fn ask(&self, voters: &BTreeSet<u64>, vote: Vote) -> Reports {
-        let answers = join_all(voters.iter().map(|voter| self.report_of(*voter))).await;
-        let losses = answers.into_iter().flatten();
+        let responses = join_all(voters.iter().map(|voter| self.report_of(*voter))).await;
+        let losses = responses.into_iter().flatten();
         losses
             .filter(|(_, loss)| loss.leader == Some(translate::vote(&vote)))
             .map(|(voter, loss)| (voter, loss.last.map(translate::parse_log_id)))
@@ -194,7 +194,7 @@ impl Follower {
     }
 }
 
-/// The loss is in this member's answers to pings until this is dropped.
+/// The loss is in this member's responses to pings until this is dropped.
 struct Report<'a>(&'a Shared);
 
 impl<'a> Report<'a> {

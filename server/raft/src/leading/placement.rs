@@ -79,8 +79,8 @@ impl LeaderPlacement {
         }
         let voters = membership.voter_ids();
         let others = voters.filter(|id| *id != me && own.contains(id));
-        let answers = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
-        let reaches = answers.into_iter().flatten();
+        let responses = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
+        let reaches = responses.into_iter().flatten();
         reaches
             .map(|(voter, connected)| (voter, reach(voter, connected)))
             .filter(|(_, reached)| reached.is_superset(&own) && *reached != own)

@@ -29,7 +29,7 @@ pub(crate) struct DiskComparison {
     peers: Peers,
     disks: Arc<Disks>,
     transfer: LeadershipTransfer,
-    answer_limit: Duration,
+    response_limit: Duration,
 }
 
 impl DiskComparison {
@@ -39,7 +39,7 @@ impl DiskComparison {
             raft,
             peers,
             disks,
-            answer_limit: config.answer_limit(),
+            response_limit: config.response_limit(),
         }
     }
 
@@ -80,7 +80,7 @@ impl DiskComparison {
             fast.retain(|(_, theirs)| {
                 // An earlier release reports no disks. It is worth a try once nothing else helps, and never hands back.
                 let is_faster = theirs.map_or(own.is_stalled, |theirs| {
-                    is_faster(&theirs, disk, own, self.answer_limit)
+                    is_faster(&theirs, disk, own, self.response_limit)
                 });
                 is_faster || failpoint!(TransferToSlowDisk)
             });
@@ -97,7 +97,9 @@ impl DiskComparison {
 
     async fn ask(&self, voter: u64) -> Option<(u64, Option<peer::Disks>)> {
         let ping = self.peers.ping(voter, Ping { sync: true });
-        let pong = tokio::time::timeout(self.answer_limit, ping).await.ok()??;
+        let pong = tokio::time::timeout(self.response_limit, ping)
+            .await
+            .ok()??;
         Some((voter, pong.disks))
     }
 
@@ -118,10 +120,10 @@ impl DiskComparison {
 }
 
 /// Whether a member with the disks `theirs` would serve better than this one, whose `disk` has the speed `own`.
-fn is_faster(theirs: &peer::Disks, disk: Disk, own: Speed, answer_limit: Duration) -> bool {
+fn is_faster(theirs: &peer::Disks, disk: Disk, own: Speed, response_limit: Duration) -> bool {
     let log = Duration::from_millis(theirs.log_ms);
     // A vote is synced before it is given, and a candidate waits only so long for it.
-    let can_vote = log < answer_limit;
+    let can_vote = log < response_limit;
     theirs.synced
         && match disk {
             Disk::Log => FASTER * log <= own.longest && (can_vote || own.is_stalled),

@@ -26,7 +26,7 @@ pub(crate) struct StepDown {
     raft: Raft,
     member_state: Arc<MemberState>,
     interval: Duration,
-    /// The leader steps down after this long without an answer from a quorum.
+    /// The leader steps down after this long without a response from a quorum.
     max_wait: Duration,
 }
 
@@ -45,7 +45,7 @@ impl StepDown {
         let leads = |leading: &Leadership| matches!(leading.leader, Leader::Me { .. });
         while leading.wait_for(leads).await.is_ok() {
             let leader = leading.borrow().leader;
-            // The election was the first answer of a quorum.
+            // The election was the first response of a quorum.
             let mut confirmed = Instant::now();
             while leading.borrow().leader == leader {
                 confirmed = confirmed.max(self.last_confirmed().unwrap_or(confirmed));
@@ -66,7 +66,7 @@ impl StepDown {
     }
 
     /// openraft has no call for this, so the member votes in the next term for a candidate that does not exist. openraft refuses
-    /// that vote if a quorum has answered meanwhile. Returns false if the core has ended.
+    /// that vote if a quorum has responded meanwhile. Returns false if the core has ended.
     async fn step_down(&self) -> bool {
         let (term, last_index) = {
             let metrics = self.raft.metrics();

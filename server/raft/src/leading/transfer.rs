@@ -16,7 +16,7 @@ use crate::types::type_config::TypeConfig;
 
 /// Entries that the target may lack: about as many as are in flight under load.
 const LAG_ENTRIES: u64 = 64;
-/// The target must have answered within this many heartbeat intervals.
+/// The target must have responded within this many heartbeat intervals.
 const SILENT_HEARTBEATS: u32 = 3;
 
 /// Transfers the leadership away from this member.
@@ -93,7 +93,7 @@ impl LeadershipTransfer {
                     requested = true;
                 }
                 Progress::NotYet => {
-                    // No metric changes when an answer becomes too old, so the state is also checked after a heartbeat
+                    // No metric changes when a response becomes too old, so the state is also checked after a heartbeat
                     // interval.
                     let next = tokio::time::timeout(self.heartbeat, metrics.changed()).await;
                     if let Ok(Err(_)) = next {
@@ -134,16 +134,16 @@ impl LeadershipTransfer {
 
     /// Whether a member is ready to lead.
     fn is_fit(&self, metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
-        let answered = metrics
+        let responded = metrics
             .heartbeat
             .as_ref()
-            .and_then(|answered| answered.get(&id));
-        let answers = match answered {
+            .and_then(|responded| responded.get(&id));
+        let responses = match responded {
             Some(Some(at)) => at.elapsed() < SILENT_HEARTBEATS * self.heartbeat,
             _ => false,
         };
         let last = metrics.last_log_index.map_or(0, position_after);
-        answers && last <= entries(metrics, id) + LAG_ENTRIES
+        responses && last <= entries(metrics, id) + LAG_ENTRIES
     }
 
     /// The most up-to-date voter that `is_wanted` and can lead. `None` also if this member does not lead.

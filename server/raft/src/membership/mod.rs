@@ -45,7 +45,7 @@ pub(crate) struct Members {
     strict: bool,
     max_learners: usize,
     heartbeat: Duration,
-    /// A member that did not answer for this long counts as unavailable.
+    /// A member that did not respond for this long counts as unavailable.
     silence: Duration,
     deadline: Duration,
     /// Held during a change, because the next change must be checked against its result.
@@ -178,7 +178,7 @@ impl Members {
                     std::future::pending::<()>().await;
                 }
             }
-            // Gives the new voters time to answer.
+            // Gives the new voters time to respond.
             tokio::time::sleep(grace).await;
         }
     }

@@ -36,7 +36,7 @@ pub(super) struct Facts<'a> {
     pub(super) members: &'a [Member],
     /// Whether a member with this id was removed.
     pub(super) was_removed: &'a dyn Fn(u64) -> bool,
-    /// How long another member has been connected; `None` if it does not answer. Not called for the leader itself.
+    /// How long another member has been connected; `None` if it does not respond. Not called for the leader itself.
     pub(super) connected_for: &'a dyn Fn(u64) -> Option<Duration>,
     /// The number of log entries that a member has on disk.
     pub(super) entries: &'a dyn Fn(u64) -> u64,
@@ -93,7 +93,7 @@ impl Facts<'_> {
         self.voters().filter(is_active).count()
     }
 
-    /// A new voter counts for the quorum at once, although it cannot answer before it starts.
+    /// A new voter counts for the quorum at once, although it cannot respond before it starts.
     fn keeps_quorum_with(&self, added: &Member) -> Result<(), Refusal> {
         let (voters, started) = (self.voters().count(), started(self.voters()));
         // A single running voter may always add a second one.
@@ -117,7 +117,7 @@ impl Facts<'_> {
         if started(stay()) < quorum(stay().count()) {
             return Err(Refusal::NotEnoughStarted);
         }
-        // Removing a voter that does not answer cannot make the cluster less available.
+        // Removing a voter that does not respond cannot make the cluster less available.
         if id != self.leader && (self.connected_for)(id).is_none() {
             return Ok(());
         }
@@ -272,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn a_fourth_voter_needs_three_that_answer() {
+    fn a_fourth_voter_needs_three_that_respond() {
         assert_eq!(Cluster::of(three()).check(add(4)), Ok(()));
         let one_down = Cluster::of(three()).silent(&[3]);
         assert_eq!(one_down.check(add(4)), Err(Refusal::Unhealthy));
@@ -334,7 +334,7 @@ mod tests {
     }
 
     #[test]
-    fn a_voter_that_answers_cannot_be_removed_if_the_others_have_no_quorum() {
+    fn a_voter_that_responds_cannot_be_removed_if_the_others_have_no_quorum() {
         let remove = MemberChange::Remove;
         let lone = Cluster::of(vec![member(1, "a")]);
         assert_eq!(lone.check(remove(1)), Err(Refusal::NotEnoughStarted));

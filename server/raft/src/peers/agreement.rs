@@ -102,7 +102,7 @@ impl Agreement {
         Ok(record)
     }
 
-    /// Whether the cluster got its first key from this release, as far as this member has seen. The answer lasts, because a
+    /// Whether the cluster got its first key from this release, as far as this member has seen. The response lasts, because a
     /// founder may start only after the first writes.
     fn is_new_cluster(&self) -> bool {
         if self.reader.store().current() == 1 {

@@ -38,7 +38,7 @@ pub(crate) async fn connect(
     }
 }
 
-/// Connects to the first peer URL of `target` at which that member answers.
+/// Connects to the first peer URL of `target` at which that member responds.
 pub(crate) async fn directly(
     shared: &Shared,
     target: u64,
@@ -66,7 +66,7 @@ pub(crate) async fn directly(
     Err(failed)
 }
 
-/// Dials `target` until it answers.
+/// Dials `target` until it responds.
 async fn redial(shared: &Shared, target: u64, line: Line) -> OpenConnection {
     loop {
         sleep(shared.timing.election / 4).await;

@@ -37,7 +37,7 @@ const MAX_UNSENT_BYTES: usize = 1 << 20;
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LONGEST_BACKOFF: Duration = Duration::from_millis(250);
 
-/// Why a request has no answer.
+/// Why a request has no response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum ConnectionError {
     /// The peer did not receive the request.
@@ -51,9 +51,9 @@ pub(crate) enum ConnectionError {
 /// What a log session receives.
 #[derive(Debug)]
 pub(crate) enum LogEvent {
-    /// An answer of the peer.
+    /// A response of the peer.
     Appended(Appended),
-    /// The session has ended, so no more answers follow.
+    /// The session has ended, so no more responses follow.
     Ended(ConnectionError),
 }
 
@@ -118,11 +118,11 @@ impl PeerConnection {
         opened.map(|opened| opened.elapsed())
     }
 
-    /// Sends a request and waits for its answer, at most until the connection breaks.
+    /// Sends a request and waits for its response, at most until the connection breaks.
     pub(crate) async fn call(&self, what: ask::What) -> Result<answer::What, ConnectionError> {
-        let (answer, answered) = oneshot::channel();
-        self.queue(Command::Call(what, answer))?;
-        answered
+        let (response, responded) = oneshot::channel();
+        self.queue(Command::Call(what, response))?;
+        responded
             .await
             .unwrap_or_else(|_| Err(ConnectionError::Lost("the member is stopping".into())))
     }
@@ -154,7 +154,7 @@ fn next(last_id: &AtomicU64) -> u64 {
     last_id.fetch_add(1, Ordering::Relaxed) + 1
 }
 
-/// Sends log entries in order, without waiting for the answer to one before sending the next.
+/// Sends log entries in order, without waiting for the response to one before sending the next.
 pub(crate) struct LogSession {
     id: u64,
     connection: PeerConnection,
@@ -170,7 +170,7 @@ impl LogSession {
         self.connection.queue(Command::Append(self.id, request))
     }
 
-    /// Waits for the next answer, or for the end of the session.
+    /// Waits for the next response, or for the end of the session.
     pub(crate) async fn next_event(&mut self) -> LogEvent {
         let ended = || LogEvent::Ended(ConnectionError::Lost("the session was closed".into()));
         self.events.recv().await.unwrap_or_else(ended)
@@ -181,7 +181,7 @@ impl Command {
     fn refuse(self, error: &ConnectionError) {
         // The caller may have stopped waiting.
         match self {
-            Self::Call(_, answer) => drop(answer.send(Err(error.clone()))),
+            Self::Call(_, response) => drop(response.send(Err(error.clone()))),
             Self::OpenLog(_, events) => drop(events.send(LogEvent::Ended(error.clone()))),
             // The session was told when it ended.
             Self::Append(..) => {}
@@ -189,18 +189,18 @@ impl Command {
     }
 }
 
-/// What waits for the answers with one id.
+/// What waits for the responses with one id.
 enum Waiter {
     Call(oneshot::Sender<Result<answer::What, ConnectionError>>),
     Log(mpsc::UnboundedSender<LogEvent>),
-    /// A check whether the peer is alive. Its answer has no content.
+    /// A check whether the peer is alive. Its response has no content.
     Ping,
 }
 
 impl Waiter {
     fn end(self, error: &ConnectionError) {
         match self {
-            Self::Call(answer) => drop(answer.send(Err(error.clone()))),
+            Self::Call(response) => drop(response.send(Err(error.clone()))),
             Self::Log(events) => drop(events.send(LogEvent::Ended(error.clone()))),
             Self::Ping => {}
         }
@@ -327,7 +327,7 @@ impl ConnectionTask {
         }
     }
 
-    /// Sends requests and receives answers until the connection breaks. Returns the reason.
+    /// Sends requests and receives responses until the connection breaks. Returns the reason.
     async fn exchange(&mut self, connection: OpenConnection, first: Command) -> String {
         let mut exchange = Exchange {
             target: self.target,
@@ -335,7 +335,7 @@ impl ConnectionTask {
             out: Outbox::default(),
             waiters: HashMap::new(),
             last_received: Instant::now(),
-            answer_timeout: self.purpose.answer_timeout(&self.shared.timing),
+            response_timeout: self.purpose.response_timeout(&self.shared.timing),
             last_id: self.last_id.clone(),
             metrics: self.metrics.clone(),
         };
@@ -366,8 +366,8 @@ struct Exchange {
     out: Outbox,
     waiters: HashMap<u64, Waiter>,
     last_received: Instant,
-    /// The connection is given up if the peer owes an answer and sends nothing for this long.
-    answer_timeout: Duration,
+    /// The connection is given up if the peer owes a response and sends nothing for this long.
+    response_timeout: Duration,
     last_id: Arc<AtomicU64>,
     metrics: Arc<PeerMetrics>,
 }
@@ -384,13 +384,13 @@ impl Exchange {
         } = connection;
         frames.count(self.metrics.clone());
         let mut unflushed = false;
-        let mut liveness_timer = interval(self.answer_timeout / 4);
+        let mut liveness_timer = interval(self.response_timeout / 4);
         liveness_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 biased;
-                answer = frames.next::<Answer>() => match answer? {
-                    Some(answer) => self.receive(answer)?,
+                response = frames.next::<Answer>() => match response? {
+                    Some(response) => self.receive(response)?,
                     None => return Ok(()),
                 },
                 command = commands.recv(), if self.out.remaining() < MAX_UNSENT_BYTES => match command {
@@ -409,9 +409,9 @@ impl Exchange {
             self.last_received = Instant::now();
         }
         match command {
-            Command::Call(what, answer) => {
+            Command::Call(what, response) => {
                 let id = next(&self.last_id);
-                self.waiters.insert(id, Waiter::Call(answer));
+                self.waiters.insert(id, Waiter::Call(response));
                 self.out.put(id, what);
             }
             Command::OpenLog(id, events) => {
@@ -445,9 +445,9 @@ impl Exchange {
             }
             (_, answer::What::DialBack(_)) => self.shared.dial_backs.request(self.target),
             (_, what) => {
-                if let Some(Waiter::Call(answer)) = self.waiters.remove(&id) {
+                if let Some(Waiter::Call(response)) = self.waiters.remove(&id) {
                     // The caller may have stopped waiting.
-                    answer.send(Ok(what)).ok();
+                    response.send(Ok(what)).ok();
                 }
             }
         }
@@ -457,17 +457,17 @@ impl Exchange {
     /// While a request is open, pings a silent peer, and fails once the peer has been silent for too long.
     fn check_liveness(&mut self) -> io::Result<()> {
         self.waiters.retain(|_, waiter| match waiter {
-            Waiter::Call(answer) => !answer.is_closed(),
+            Waiter::Call(response) => !response.is_closed(),
             Waiter::Log(events) => !events.is_closed(),
             Waiter::Ping => true,
         });
         if self.waiters.is_empty() {
             return Ok(());
         }
-        if self.last_received.elapsed() > self.answer_timeout {
+        if self.last_received.elapsed() > self.response_timeout {
             return Err(silent_peer());
         }
-        if self.last_received.elapsed() > self.answer_timeout / 4 {
+        if self.last_received.elapsed() > self.response_timeout / 4 {
             let id = next(&self.last_id);
             self.waiters.insert(id, Waiter::Ping);
             self.out.put(id, ask::What::Ping(Ping::default()));

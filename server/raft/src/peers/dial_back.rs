@@ -32,8 +32,8 @@ pub(crate) struct DialBacks {
 /// A member that dialled this one.
 #[derive(Default)]
 struct Caller {
-    /// The answers on its connection for calls. `None` after it ignored a request, until it is heard again.
-    answers: Option<mpsc::WeakSender<Answer>>,
+    /// The responses on its connection for calls. `None` after it ignored a request, until it is heard again.
+    responses: Option<mpsc::WeakSender<Answer>>,
     /// The dials that wait for a connection from it.
     waiting: VecDeque<oneshot::Sender<OpenConnection>>,
 }
@@ -48,9 +48,9 @@ impl DialBacks {
         }
     }
 
-    /// Notes that `member` is alive and reads `answers`.
-    pub(crate) fn heard(&self, member: u64, answers: &mpsc::Sender<Answer>) {
-        self.callers.lock().entry(member).or_default().answers = Some(answers.downgrade());
+    /// Notes that `member` is alive and reads `responses`.
+    pub(crate) fn heard(&self, member: u64, responses: &mpsc::Sender<Answer>) {
+        self.callers.lock().entry(member).or_default().responses = Some(responses.downgrade());
     }
 
     /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `max_wait`.
@@ -60,14 +60,14 @@ impl DialBacks {
             let mut callers = self.callers.lock();
             let caller = callers.get_mut(&member)?;
             let what = Some(answer::What::DialBack(Nothing {}));
-            let answers = caller.answers.as_ref()?.upgrade()?;
-            answers.try_send(Answer { id: 0, what }).ok()?;
+            let responses = caller.responses.as_ref()?.upgrade()?;
+            responses.try_send(Answer { id: 0, what }).ok()?;
             caller.waiting.retain(|dial| !dial.is_closed());
             caller.waiting.push_back(deliver);
         }
         let Ok(connection) = timeout(max_wait, delivered).await else {
             // The connection of a dead host stays open, and must not delay every dial.
-            self.callers.lock().get_mut(&member)?.answers = None;
+            self.callers.lock().get_mut(&member)?.responses = None;
             return None;
         };
         connection.ok()

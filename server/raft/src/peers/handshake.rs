@@ -30,7 +30,7 @@ pub(crate) enum HandshakeError {
     /// The listener says that the cluster uses a format that this member does not understand.
     #[error(transparent)]
     TooOld(NewerFormat),
-    /// The connection failed, or the answer was not valid.
+    /// The connection failed, or the response was not valid.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
@@ -136,7 +136,7 @@ fn other_version(found: u32) -> String {
     format!("the members use protocol versions {VERSION} and {found}: run compatible releases")
 }
 
-/// The listener's answer: accepted, or refused for the given reason.
+/// The listener's response: accepted, or refused for the given reason.
 pub(crate) fn welcome(refusal: Option<String>) -> Welcome {
     Welcome {
         version: VERSION,

@@ -23,14 +23,14 @@ use super::handshake::{HandshakeError, handshake, hello};
 use crate::config::PeerTls;
 use crate::task::boxed;
 
-/// etcd does not answer a handshake, so a peer that fails or is silent for this long also gets a request of etcd's.
+/// etcd does not respond to a handshake, so a peer that fails or is silent for this long also gets a request of etcd's.
 const ETCD_PROBE_DELAY: Duration = Duration::from_millis(250);
 /// Only peer ports serve this path.
 const ETCD_PROBE: &[u8] = b"GET /members HTTP/1.0\r\n\r\n";
-/// A header of the requests and answers between etcd's members.
+/// A header of the requests and responses between etcd's members.
 const ETCD_HEADER: &str = "\r\nx-etcd-cluster-id:";
-/// More than the headers of etcd's answer.
-const ETCD_ANSWER_BYTES: u64 = 4096;
+/// More than the headers of etcd's response.
+const ETCD_RESPONSE_BYTES: u64 = 4096;
 
 /// Why no peer sent a member list.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -91,8 +91,8 @@ pub fn ask_for_members(
             let tls = tls.cloned();
             asked.spawn(boxed(async move { ask_or_probe(&url, tls.as_ref()).await }));
         }
-        while let Some(answer) = asked.join_next().await {
-            match answer {
+        while let Some(response) = asked.join_next().await {
+            match response {
                 Ok(Ok(roster)) if fits(&roster) => {
                     found = Some(roster);
                     return;
@@ -106,7 +106,7 @@ pub fn ask_for_members(
             }
         }
     };
-    // On a timeout, an answer found so far is still returned.
+    // On a timeout, a response found so far is still returned.
     runtime
         .block_on(async { timeout(max_wait, fitting).await })
         .ok();
@@ -118,32 +118,32 @@ pub fn ask_for_members(
 async fn ask_or_probe(url: &str, tls: Option<&PeerTls>) -> Result<Roster, NoRoster> {
     let etcd = || Err(NoRoster::Etcd(url.to_owned()));
     let mut asking = pin!(ask(url, tls, None));
-    let answer = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
+    let response = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
         Ok(Err(_)) if matches!(is_etcd(url, tls).await, Ok(true)) => return etcd(),
-        Ok(answer) => answer,
+        Ok(response) => response,
         Err(_) => tokio::select! {
-            answer = asking => answer,
+            response = asking => response,
             Ok(true) = is_etcd(url, tls) => return etcd(),
         },
     };
-    answer.map_err(|error| NoRoster::Unanswered(vec![format!("{url}: {error}")]))
+    response.map_err(|error| NoRoster::Unanswered(vec![format!("{url}: {error}")]))
 }
 
 async fn is_etcd(url: &str, tls: Option<&PeerTls>) -> io::Result<bool> {
     let mut socket = connect(url, tls).await?;
     socket.write_all(ETCD_PROBE).await?;
     socket.flush().await?;
-    // etcd does not always close the connection after its answer.
-    let (mut limited, mut answer) = (socket.take(ETCD_ANSWER_BYTES), Vec::new());
-    while limited.read_buf(&mut answer).await? > 0 {
-        if is_from_etcd(&answer) {
+    // etcd does not always close the connection after its response.
+    let (mut limited, mut response) = (socket.take(ETCD_RESPONSE_BYTES), Vec::new());
+    while limited.read_buf(&mut response).await? > 0 {
+        if is_from_etcd(&response) {
             return Ok(true);
         }
     }
     Ok(false)
 }
 
-/// Whether these bytes are the start of a request or an answer of an etcd member.
+/// Whether these bytes are the start of a request or a response of an etcd member.
 pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
     let is_header = |part: &[u8]| part.eq_ignore_ascii_case(ETCD_HEADER.as_bytes());
     bytes.windows(ETCD_HEADER.len()).any(is_header)

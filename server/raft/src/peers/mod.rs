@@ -69,8 +69,8 @@ use inbound::Inbound;
 use last_addresses::LastAddresses;
 use older_copy::OlderCopyCheck;
 
-/// How long a peer may take to answer on the log's connection: its disk may be slow.
-const LOG_ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a peer may take to respond on the log's connection: its disk may be slow.
+const LOG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a dial may take, including name resolution and handshake.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -96,7 +96,7 @@ pub(crate) struct Shared {
     pub(crate) process: u64,
     pub(crate) inbound: Inbound,
     last_addresses: LastAddresses,
-    /// What this member reports in its answers to pings; see `leading/failover.rs`.
+    /// What this member reports in its responses to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
 }
 
@@ -165,11 +165,11 @@ impl Purpose {
         }
     }
 
-    /// How long a peer may be silent while it owes an answer.
-    fn answer_timeout(self, timing: &Timing) -> Duration {
+    /// How long a peer may be silent while it owes a response.
+    fn response_timeout(self, timing: &Timing) -> Duration {
         match self {
             Self::Calls => 2 * timing.election,
-            Self::Log | Self::Snapshot => LOG_ANSWER_TIMEOUT.max(3 * timing.election),
+            Self::Log | Self::Snapshot => LOG_RESPONSE_TIMEOUT.max(3 * timing.election),
         }
     }
 }

@@ -39,12 +39,12 @@ pub(crate) struct Peer {
     peers: Peers,
     target: u64,
     connections: Arc<PeerConnections>,
-    /// Whether appends are sent without waiting for earlier answers. Off for heartbeats, which must not wait behind entries.
+    /// Whether appends are sent without waiting for earlier responses. Off for heartbeats, which must not wait behind entries.
     pipelined: bool,
-    /// When the last heartbeat was answered; `None` if it was not.
-    heartbeat_answered: Option<Instant>,
+    /// When the last heartbeat got a response; `None` if it was not.
+    heartbeat_acknowledged: Option<Instant>,
     last_late_warning: Option<Instant>,
-    answered_heartbeats: u64,
+    acknowledged_heartbeats: u64,
     /// The shortest round trip since the last sample.
     shortest_round_trip: Duration,
 }
@@ -65,9 +65,9 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
             peers: self.clone(),
             target,
             pipelined: false,
-            heartbeat_answered: None,
+            heartbeat_acknowledged: None,
             last_late_warning: None,
-            answered_heartbeats: 0,
+            acknowledged_heartbeats: 0,
             shortest_round_trip: Duration::MAX,
         }
     }
@@ -82,8 +82,8 @@ impl<T> Drop for AbortOnDrop<T> {
     }
 }
 
-type Answer<T> = Result<T, RPCError<TypeConfig>>;
-type Appends<'s> = BoxStream<'s, Answer<AppendResult<TypeConfig>>>;
+type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
+type Appends<'s> = BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>;
 
 fn rpc_error(error: &ConnectionError) -> RPCError<TypeConfig> {
     match error {
@@ -96,30 +96,30 @@ fn is_conflict(error: &AppendError<TypeConfig>) -> bool {
     matches!(error, AppendError::Conflict { .. })
 }
 
-fn invalid_answer(error: &InvalidMessage) -> RPCError<TypeConfig> {
+fn invalid_response(error: &InvalidMessage) -> RPCError<TypeConfig> {
     NetworkError::new(error).into()
 }
 
 impl Peer {
-    /// Sends a request on the connection for calls. `read` returns `None` for an answer of the wrong kind.
+    /// Sends a request on the connection for calls. `read` returns `None` for a response of the wrong kind.
     async fn ask<T>(
         &self,
         what: ask::What,
         read: impl FnOnce(answer::What) -> Option<Result<T, InvalidMessage>>,
-    ) -> Answer<T> {
-        let answer = self.connections.calls.call(what).await;
-        let answer = answer.map_err(|error| rpc_error(&error))?;
-        read(answer)
+    ) -> RpcResult<T> {
+        let response = self.connections.calls.call(what).await;
+        let response = response.map_err(|error| rpc_error(&error))?;
+        read(response)
             .unwrap_or(Err(InvalidMessage::Missing("answer")))
-            .map_err(|error| invalid_answer(&error))
+            .map_err(|error| invalid_response(&error))
     }
 
-    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while it waits for an answer, so
-    /// only the time since the answer counts: a silent member or link says nothing about this leader.
+    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while it waits for a response, so
+    /// only the time since the response counts: a silent member or link says nothing about this leader.
     fn check_heartbeat_delay(&mut self, now: Instant) {
         let shared = &self.peers.shared;
         let interval = shared.timing.heartbeat;
-        let since = self.heartbeat_answered.take().map(|last| now - last);
+        let since = self.heartbeat_acknowledged.take().map(|last| now - last);
         let Some(exceeded) = since.and_then(|since| since.checked_sub(2 * interval)) else {
             return;
         };
@@ -142,23 +142,23 @@ impl Peer {
     fn note_round_trip(&mut self, took: Duration) {
         self.shortest_round_trip = self.shortest_round_trip.min(took);
         if self
-            .answered_heartbeats
+            .acknowledged_heartbeats
             .is_multiple_of(HEARTBEATS_PER_SAMPLE)
         {
             let shortest = std::mem::replace(&mut self.shortest_round_trip, Duration::MAX);
             let metrics = self.peers.shared.member_state.metrics.peer(self.target);
             metrics.round_trips.observe_duration(shortest);
         }
-        self.answered_heartbeats += 1;
+        self.acknowledged_heartbeats += 1;
     }
 
     async fn request_vote(
         &self,
         request: VoteRequest<TypeConfig>,
         pre: bool,
-    ) -> Answer<VoteResponse<TypeConfig>> {
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
         let ballot = translate::ballot(&request, pre);
-        self.ask(ask::What::Ballot(ballot), |answer| match answer {
+        self.ask(ask::What::Ballot(ballot), |response| match response {
             answer::What::Polled(polled) => Some(translate::parse_polled(&polled)),
             _ => None,
         })
@@ -173,13 +173,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Answer<AppendResult<TypeConfig>> {
+    ) -> RpcResult<AppendResult<TypeConfig>> {
         // openraft sends only heartbeats with this call; entries use `stream_append`.
         let began = Instant::now();
         self.check_heartbeat_delay(began);
         let append = translate::append(&request);
         let result = self
-            .ask(ask::What::Append(append), |answer| match answer {
+            .ask(ask::What::Append(append), |response| match response {
                 answer::What::Appended(appended) => Some(translate::parse_appended(&appended)),
                 _ => None,
             })
@@ -190,7 +190,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 "a member has lost log entries that it had acknowledged; if it runs on an older copy of its data, replace it"
             );
         }
-        self.heartbeat_answered = Some(Instant::now());
+        self.heartbeat_acknowledged = Some(Instant::now());
         self.note_round_trip(began.elapsed());
         Ok(result)
     }
@@ -199,7 +199,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Answer<Appends<'s>>>
+    ) -> BoxFuture<'s, RpcResult<Appends<'s>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -214,8 +214,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                 input: Some(input),
                 window: Window::default(),
             };
-            let answers: Appends<'s> = Box::pin(unfold(Some(pipeline), next_answer));
-            Ok(answers)
+            let responses: Appends<'s> = Box::pin(unfold(Some(pipeline), next_response));
+            Ok(responses)
         })
     }
 
@@ -223,7 +223,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Answer<VoteResponse<TypeConfig>> {
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
         self.request_vote(request, false).await
     }
 
@@ -231,7 +231,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: VoteRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Answer<VoteResponse<TypeConfig>> {
+    ) -> RpcResult<VoteResponse<TypeConfig>> {
         self.request_vote(request, true).await
     }
 
@@ -270,9 +270,9 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
-    ) -> Answer<TransferLeaderResponse<TypeConfig>> {
+    ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
         let transfer = translate::transfer(&request);
-        self.ask(ask::What::Transfer(transfer), |answer| match answer {
+        self.ask(ask::What::Transfer(transfer), |response| match response {
             answer::What::Transferred(transferred) => {
                 Some(translate::parse_transferred(&transferred, &request))
             }
@@ -293,10 +293,10 @@ struct Pipeline<S> {
     window: Window,
 }
 
-/// Returns the next answer for openraft.
-async fn next_answer<S>(
+/// Returns the next response for openraft.
+async fn next_response<S>(
     pipeline: Option<Pipeline<S>>,
-) -> Option<(Answer<AppendResult<TypeConfig>>, Option<Pipeline<S>>)>
+) -> Option<(RpcResult<AppendResult<TypeConfig>>, Option<Pipeline<S>>)>
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
 {
@@ -353,17 +353,17 @@ impl<S> Pipeline<S> {
         self.session.insert(session).append(request)
     }
 
-    fn receive(&mut self, event: LogEvent) -> Answer<AppendResult<TypeConfig>> {
+    fn receive(&mut self, event: LogEvent) -> RpcResult<AppendResult<TypeConfig>> {
         let appended = match event {
             LogEvent::Appended(appended) => appended,
             LogEvent::Ended(error) => return Err(rpc_error(&error)),
         };
-        if !self.window.answered(appended.count) {
+        if !self.window.record_responses(appended.count) {
             let excess = InvalidMessage::Missing("request");
-            return Err(invalid_answer(&excess));
+            return Err(invalid_response(&excess));
         }
         let result =
-            translate::parse_appended(&appended).map_err(|error| invalid_answer(&error))?;
+            translate::parse_appended(&appended).map_err(|error| invalid_response(&error))?;
         Ok(result.map(|matched| self.window.acknowledged(matched)))
     }
 }

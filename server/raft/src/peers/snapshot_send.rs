@@ -30,7 +30,7 @@ use crate::types::type_config::Vote;
 const STEP_BYTES: usize = 512 << 10;
 const SIMULATED_STEP_BYTES: usize = 1 << 10;
 /// How long the receiver may take for one step, or send nothing while it installs the store.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a snapshot transfer failed.
 #[derive(Debug, thiserror::Error)]
@@ -46,7 +46,7 @@ pub(super) enum SendError {
     #[error("the receiver does not respond")]
     Timeout,
     #[error("the receiver's response is not valid")]
-    InvalidAnswer,
+    InvalidResponse,
     #[error("the member is stopping")]
     Stopped,
 }
@@ -83,7 +83,7 @@ pub(super) async fn send(
         answer::What::SnapshotFrom(from) => from,
         answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
         answer::What::Refused(refused) => return Err(SendError::Refused(refused.text)),
-        _ => return Err(SendError::InvalidAnswer),
+        _ => return Err(SendError::InvalidResponse),
     };
     tracing::info!(
         peer = format!("{target:016x}"),
@@ -107,7 +107,7 @@ pub(super) async fn send(
         let rows = rows.into_iter().map(row).collect();
         let rows = ask::What::SnapshotRows(SnapshotRows { rows });
         timeout(
-            ANSWER_TIMEOUT,
+            RESPONSE_TIMEOUT,
             send_message(&mut connection, &metrics, rows),
         )
         .await??;
@@ -124,14 +124,18 @@ pub(super) async fn send(
     });
     // The export pins pages of the store, and a receiver whose disk hangs never finishes.
     drop(export);
-    timeout(ANSWER_TIMEOUT, send_message(&mut connection, &metrics, end)).await??;
+    timeout(
+        RESPONSE_TIMEOUT,
+        send_message(&mut connection, &metrics, end),
+    )
+    .await??;
     loop {
         match receive(&mut connection).await? {
             // The receiver is still working.
             answer::What::Ping(_) => {}
             answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
             answer::What::Refused(refused) => return Err(SendError::Refused(refused.text)),
-            _ => return Err(SendError::InvalidAnswer),
+            _ => return Err(SendError::InvalidResponse),
         }
     }
 }
@@ -158,14 +162,14 @@ async fn send_message(
 }
 
 async fn receive(connection: &mut OpenConnection) -> Result<answer::What, SendError> {
-    let answer = timeout(ANSWER_TIMEOUT, connection.frames.next::<Answer>()).await??;
-    answer
-        .and_then(|answer| answer.what)
-        .ok_or(SendError::InvalidAnswer)
+    let response = timeout(RESPONSE_TIMEOUT, connection.frames.next::<Answer>()).await??;
+    response
+        .and_then(|response| response.what)
+        .ok_or(SendError::InvalidResponse)
 }
 
 fn receiver_vote(vote: keystead_proto::peer::Vote) -> Result<Vote, SendError> {
-    translate::parse_vote(Some(vote)).map_err(|_| SendError::InvalidAnswer)
+    translate::parse_vote(Some(vote)).map_err(|_| SendError::InvalidResponse)
 }
 
 fn cut(cut: &Cut) -> SnapshotCut {

@@ -10,7 +10,7 @@ use openraft::raft::{
 use crate::types::encoding::{self, DecodeError};
 use crate::types::type_config::{Entry, LogId, TypeConfig, Vote};
 
-/// A follower's answer to an append.
+/// A follower's response to an append.
 pub(crate) type AppendResult = Result<Option<LogId>, AppendError<TypeConfig>>;
 
 /// A message that this release cannot interpret.
@@ -259,8 +259,8 @@ mod tests {
     }
 
     #[test]
-    fn every_answer_to_an_append_survives_the_conversion() {
-        let answers: [AppendResult; 4] = [
+    fn every_response_to_an_append_survives_the_conversion() {
+        let responses: [AppendResult; 4] = [
             Ok(None),
             Ok(Some(id(0, 0))),
             Err(AppendError::Conflict {
@@ -269,9 +269,9 @@ mod tests {
             }),
             Err(AppendError::HigherVote(Vote::new(9, 1))),
         ];
-        for answer in answers {
-            let sent = appended(3, &answer);
-            assert_eq!(parse_appended(&sent).unwrap(), answer);
+        for response in responses {
+            let sent = appended(3, &response);
+            assert_eq!(parse_appended(&sent).unwrap(), response);
         }
     }
 

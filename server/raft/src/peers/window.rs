@@ -16,11 +16,11 @@ pub(super) struct Window {
     /// The last log id and the size of each, oldest first.
     sent: VecDeque<(Option<LogId>, usize)>,
     bytes: usize,
-    answered: u64,
+    responded: u64,
 }
 
 impl Window {
-    /// Whether every append was answered.
+    /// Whether every append got a response.
     pub(super) fn is_empty(&self) -> bool {
         self.sent.is_empty()
     }
@@ -36,14 +36,14 @@ impl Window {
         self.bytes += bytes;
     }
 
-    /// Records that the first `count` appends of the session were answered. Returns false if fewer were sent.
-    pub(super) fn answered(&mut self, count: u64) -> bool {
-        while self.answered < count {
+    /// Records that the first `count` appends of the session got a response. Returns false if fewer were sent.
+    pub(super) fn record_responses(&mut self, count: u64) -> bool {
+        while self.responded < count {
             let Some((_, bytes)) = self.sent.pop_front() else {
                 return false;
             };
             self.bytes -= bytes;
-            self.answered += 1;
+            self.responded += 1;
         }
         true
     }
@@ -66,16 +66,16 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_acknowledges_only_the_appends_that_it_covers() {
+    fn a_response_acknowledges_only_the_appends_that_it_covers() {
         let mut window = Window::default();
         window.sent(id(5), 10);
         window.sent(id(6), 10);
-        assert!(window.answered(1));
+        assert!(window.record_responses(1));
         assert_eq!(window.acknowledged(id(5)), id(5));
-        assert!(window.answered(2));
+        assert!(window.record_responses(2));
         assert_eq!(window.acknowledged(id(6)), id(6));
         assert!(window.is_empty());
-        assert!(!window.answered(3), "there is no third");
+        assert!(!window.record_responses(3), "there is no third");
     }
 
     #[test]
@@ -86,10 +86,10 @@ mod tests {
             window.sent(id(index), 1);
         }
         assert!(!window.has_room());
-        assert!(window.answered(1));
+        assert!(window.record_responses(1));
         assert!(window.has_room());
         window.sent(id(100), WINDOW_BYTES);
-        assert!(window.answered(WINDOW_APPENDS as u64));
+        assert!(window.record_responses(WINDOW_APPENDS as u64));
         assert!(!window.has_room());
     }
 }

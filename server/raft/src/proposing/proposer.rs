@@ -59,7 +59,7 @@ pub(crate) struct Proposer {
     unflushed_limit_bytes: u64,
     returned: mpsc::UnboundedReceiver<Returned>,
     returns: mpsc::UnboundedSender<Returned>,
-    /// The number of forwarded messages without an answer.
+    /// The number of forwarded messages without a response.
     forwards_in_flight: usize,
     leader: Leader,
     /// When this member last learned of a new leader.
@@ -80,11 +80,11 @@ struct Proposed {
 
 /// The end of an attempt. There is at most one for each entry or message.
 enum Returned {
-    /// The leader answered a forwarded message, or the connection failed.
+    /// The leader responded to a forwarded message, or the connection failed.
     Message {
         number: u64,
         batches: Vec<Batch>,
-        answer: Result<answer::What, ConnectionError>,
+        response: Result<answer::What, ConnectionError>,
     },
     /// openraft refused an entry before appending it.
     Entry {
@@ -126,7 +126,7 @@ impl Proposer {
         }
     }
 
-    /// Runs until the queue is closed and every request was answered.
+    /// Runs until the queue is closed and every request got a response.
     pub(crate) async fn run(mut self) {
         let mut deadlines = tokio::time::interval(DEADLINE_STEP);
         deadlines.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -192,7 +192,7 @@ impl Proposer {
     }
 
     fn least_priority(&mut self) -> Priority {
-        self.forget_answered();
+        self.forget_completed();
         let unflushed = self.member_state.unflushed_bytes() + self.proposed_bytes;
         Priority::least_admitted(unflushed, self.unflushed_limit_bytes)
     }
@@ -231,17 +231,17 @@ impl Proposer {
         let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
         self.forwards_in_flight += 1;
         spawn(async move {
-            let answer = tokio::select! {
+            let response = tokio::select! {
                 biased;
-                answer = connections.calls.call(what) => answer,
-                // This member already applied the batch, so the leader's answer is not needed.
+                response = connections.calls.call(what) => response,
+                // This member already applied the batch, so the leader's response is not needed.
                 _ = over => Ok(answer::What::Taken(peer::Nothing {})),
             };
             // The proposer may have ended because the member is stopping.
             drop(returns.send(Returned::Message {
                 number,
                 batches,
-                answer,
+                response,
             }));
         });
     }
@@ -251,8 +251,8 @@ impl Proposer {
             Returned::Message {
                 number,
                 batches,
-                answer,
-            } => self.take_message(number, batches, answer),
+                response,
+            } => self.take_message(number, batches, response),
             Returned::Entry {
                 since,
                 replies,
@@ -293,13 +293,13 @@ impl Proposer {
         &mut self,
         number: u64,
         batches: Vec<Batch>,
-        answer: Result<answer::What, ConnectionError>,
+        response: Result<answer::What, ConnectionError>,
     ) {
         self.forwards_in_flight -= 1;
-        if answer.is_err() {
+        if response.is_err() {
             self.disconnected = Some(Instant::now());
         }
-        let nowhere = match answer {
+        let nowhere = match response {
             Err(ConnectionError::Lost(_)) if failpoint!(ForwardLost) => None,
             // The batch may be in the leader's log. This member learns its result when it applies the entry, or when a later
             // term begins.
@@ -326,7 +326,7 @@ impl Proposer {
     }
 
     fn is_done(&mut self) -> bool {
-        self.forget_answered();
+        self.forget_completed();
         self.queue.is_done() && self.forwards_in_flight == 0 && self.proposed.is_empty()
     }
 
@@ -350,7 +350,7 @@ impl Proposer {
         let callback = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
             Ok(applied) => replies.deliver(applied.data),
             Err(ClientWriteError::ForwardToLeader(_)) => {
-                // If the proposer has ended, dropping the message answers the waiters.
+                // If the proposer has ended, dropping the message responds to the waiters.
                 drop(returns.send(Returned::Entry {
                     since,
                     replies,
@@ -362,13 +362,13 @@ impl Proposer {
             Err(_) => replies.refuse(&Refusal::LeaderLost),
         });
         let write = self.raft.write(proposal).with_leader(term);
-        // An error means that the core has ended. It dropped the callback, which answered the waiters.
+        // An error means that the core has ended. It dropped the callback, which responded to the waiters.
         if let Err(ended) = write.responder(callback).await {
             tracing::debug!(%ended, "could not propose an entry: the Raft core has stopped");
         }
     }
 
-    fn forget_answered(&mut self) {
+    fn forget_completed(&mut self) {
         while let Some(first) = self.proposed.front()
             && first
                 .replies
@@ -381,8 +381,8 @@ impl Proposer {
     }
 
     fn expire(&mut self, now: Instant) {
-        self.forget_answered();
-        self.forwards.forget_answered();
+        self.forget_completed();
+        self.forwards.forget_completed();
         let refusal = |since: Instant| match (self.elected, self.disconnected) {
             (Some(elected), _) if elected > since => Refusal::LeaderLost,
             (_, Some(disconnected)) if disconnected > since => Refusal::ConnectionLost,
@@ -412,11 +412,11 @@ fn set_times(records: &mut [Record]) {
 
 /// Receives the result of a batch that another member forwarded. It only reports whether the batch may be in the log: the
 /// other member gets the results from its own log.
-pub(crate) struct ForwardSink(Mutex<Option<oneshot::Sender<ForwardAnswer>>>);
+pub(crate) struct ForwardSink(Mutex<Option<oneshot::Sender<ForwardResult>>>);
 
-/// The leader's answer to a forwarded batch.
+/// The leader's response to a forwarded batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ForwardAnswer {
+pub(crate) enum ForwardResult {
     /// The batch may be in the log.
     Accepted,
     /// The batch is in no log, because this member does not lead in its term.
@@ -424,22 +424,22 @@ pub(crate) enum ForwardAnswer {
 }
 
 impl ForwardSink {
-    pub(crate) fn new() -> (Arc<Self>, oneshot::Receiver<ForwardAnswer>) {
-        let (answer, answered) = oneshot::channel();
-        (Arc::new(Self(Mutex::new(Some(answer)))), answered)
+    pub(crate) fn new() -> (Arc<Self>, oneshot::Receiver<ForwardResult>) {
+        let (response, responded) = oneshot::channel();
+        (Arc::new(Self(Mutex::new(Some(response)))), responded)
     }
 }
 
 impl ReplySink for ForwardSink {
     fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-        let Some(answer) = self.0.lock().take() else {
+        let Some(response) = self.0.lock().take() else {
             return;
         };
         let said = match replies.first() {
-            Some((_, Err(Refusal::NoLeader))) => ForwardAnswer::NotLeader,
-            _ => ForwardAnswer::Accepted,
+            Some((_, Err(Refusal::NoLeader))) => ForwardResult::NotLeader,
+            _ => ForwardResult::Accepted,
         };
         // The connection may be gone.
-        answer.send(said).ok();
+        response.send(said).ok();
     }
 }

@@ -42,7 +42,7 @@ const RETRY: Duration = Duration::from_millis(20);
 enum Ask {
     /// Wait until this member's applied state is current.
     Barrier(oneshot::Sender<Result<(), Refusal>>),
-    /// Another member asks for the position that it must have applied. Only the leader can answer.
+    /// Another member asks for the position that it must have applied. Only the leader can respond.
     Index(oneshot::Sender<Option<Position>>),
 }
 
@@ -61,17 +61,17 @@ pub(crate) fn channel() -> (Reads, ReadRounds) {
 impl Reads {
     /// Returns once everything that any member acknowledged before the call is applied here.
     pub(crate) async fn barrier(&self) -> Result<(), Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.ask(Ask::Barrier(answer))?;
-        answered.await.unwrap_or(Err(Refusal::Stopped))
+        let (response, responded) = oneshot::channel();
+        self.ask(Ask::Barrier(response))?;
+        responded.await.unwrap_or(Err(Refusal::Stopped))
     }
 
-    /// Returns the position that a member must have applied before it answers a read that starts now; `None` if this member
+    /// Returns the position that a member must have applied before it responds to a read that starts now; `None` if this member
     /// does not lead.
     pub(crate) async fn index(&self) -> Result<Option<Position>, Refusal> {
-        let (answer, answered) = oneshot::channel();
-        self.ask(Ask::Index(answer))?;
-        Ok(answered.await.unwrap_or(None))
+        let (response, responded) = oneshot::channel();
+        self.ask(Ask::Index(response))?;
+        Ok(responded.await.unwrap_or(None))
     }
 
     fn ask(&self, ask: Ask) -> Result<(), Refusal> {
@@ -91,11 +91,11 @@ pub(crate) struct ReadContext {
     pub(crate) member_state: Arc<MemberState>,
     /// This member's id.
     pub(crate) me: u64,
-    /// Which of the other voters to ask first. It changes after a failed round, so that members that do not answer are
+    /// Which of the other voters to ask first. It changes after a failed round, so that members that do not respond are
     /// avoided.
     pub(crate) first_asked: Arc<AtomicUsize>,
-    /// How long to wait for the voters' answers before openraft sends heartbeats.
-    pub(crate) answer_limit: Duration,
+    /// How long to wait for the voters' responses before openraft sends heartbeats.
+    pub(crate) response_limit: Duration,
     /// Reads that wait longer are refused.
     pub(crate) deadline: Duration,
     /// How long the leader waits for a quorum in one round.
@@ -114,7 +114,7 @@ impl ReadRounds {
         let mut next: Waiting = Vec::new();
         let mut asked: Waiting = Vec::new();
         let mut round: Option<Round> = None;
-        // Reads whose round succeeded, by the position that must be applied before they are answered.
+        // Reads whose round succeeded, by the position that must be applied before they get a response.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
         let mut retry_at = None;
         let mut overdue = tokio::time::interval(context.max_wait);
@@ -128,7 +128,7 @@ impl ReadRounds {
                 }
                 asked = std::mem::take(&mut next);
                 if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
-                    asked = answer_members(asked, None);
+                    asked = respond_to_members(asked, None);
                 }
                 round = Some(context.round());
             }
@@ -150,12 +150,12 @@ impl ReadRounds {
                     let over = std::mem::take(&mut asked);
                     match position {
                         Some(position) => {
-                            let left = answer_members(over, Some(position));
+                            let left = respond_to_members(over, Some(position));
                             ready.entry(position).or_default().extend(left);
                         }
                         None => {
                             context.member_state.metrics.failed_read_indexes.add(1);
-                            let mut left = answer_members(over, None);
+                            let mut left = respond_to_members(over, None);
                             left.append(&mut next);
                             next = left;
                             // While every round fails, these reads are only in `next`, so their deadline must be checked
@@ -201,13 +201,13 @@ impl ReadRounds {
     }
 }
 
-/// Answers the requests of other members and returns the rest.
-fn answer_members(waiting: Waiting, position: Option<Position>) -> Waiting {
+/// Responds to the requests of other members and returns the rest.
+fn respond_to_members(waiting: Waiting, position: Option<Position>) -> Waiting {
     let mut left = Vec::with_capacity(waiting.len());
     for (since, ask) in waiting {
         match ask {
-            // The caller may have stopped waiting. The same holds for the answers below.
-            Ask::Index(answer) => drop(answer.send(position)),
+            // The caller may have stopped waiting. The same holds for the responses below.
+            Ask::Index(response) => drop(response.send(position)),
             Ask::Barrier(_) => left.push((since, ask)),
         }
     }
@@ -219,23 +219,23 @@ fn refuse_overdue(waiting: &mut Waiting, now: Instant, deadline: Duration) {
         ask.is_given_up() || now.saturating_duration_since(*since) > deadline
     });
     for (_, ask) in late {
-        if let Ask::Barrier(answer) = ask {
-            answer.send(Err(Refusal::Timeout)).ok();
+        if let Ask::Barrier(response) = ask {
+            response.send(Err(Refusal::Timeout)).ok();
         }
     }
 }
 
 impl Ask {
     fn permit(self) {
-        if let Self::Barrier(answer) = self {
-            answer.send(Ok(())).ok();
+        if let Self::Barrier(response) = self {
+            response.send(Ok(())).ok();
         }
     }
 
     fn is_given_up(&self) -> bool {
         match self {
-            Self::Barrier(answer) => answer.is_closed(),
-            Self::Index(answer) => answer.is_closed(),
+            Self::Barrier(response) => response.is_closed(),
+            Self::Index(response) => response.is_closed(),
         }
     }
 }
@@ -260,10 +260,10 @@ impl ReadContext {
         match leader {
             Leader::Me { .. } => {
                 let (me, first) = (self.me, self.first_asked.clone());
-                let answer_limit = self.answer_limit;
+                let response_limit = self.response_limit;
                 Box::pin(async move {
                     let confirmed = confirm_by_votes(&raft, &peers, me, &first);
-                    match tokio::time::timeout(answer_limit, confirmed).await {
+                    match tokio::time::timeout(response_limit, confirmed).await {
                         Ok(Some(position)) => Some(position),
                         _ => {
                             // The next round asks another member first.
@@ -320,8 +320,8 @@ async fn confirm_by_votes(
             async move { connections.calls.call(ask::What::Backing(vote)).await }
         })
         .collect();
-    while let Some(answer) = asked.next().await {
-        if !matches!(answer, Ok(answer::What::Backed(_))) {
+    while let Some(response) = asked.next().await {
+        if !matches!(response, Ok(answer::What::Backed(_))) {
             return None;
         }
     }

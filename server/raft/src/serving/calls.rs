@@ -22,7 +22,7 @@ use tokio::task::JoinSet;
 use super::{PeerServer, Reader, disconnected, invalid};
 use crate::applying::machine::last_flush;
 use crate::peers::{Shared, translate};
-use crate::proposing::proposer::{ForwardAnswer, ForwardSink};
+use crate::proposing::proposer::{ForwardResult, ForwardSink};
 use crate::proposing::queue::ForwardId;
 use crate::raft_handle::{Raft, member_ids};
 use crate::reading::quorum_check::LeaderVote;
@@ -31,11 +31,11 @@ use crate::task::boxed;
 /// Calls of one connection that may be in progress at once.
 const MAX_CALLS: usize = 1024;
 
-pub(super) async fn answer_all(
+pub(super) async fn respond_to_all(
     server: Arc<PeerServer>,
     hello: &Hello,
     mut frames: Reader,
-    answers: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     let (from, format) = (hello.from, Format::numbered(hello.newest_format));
     let mut is_first = true;
@@ -44,7 +44,7 @@ pub(super) async fn answer_all(
     loop {
         let next = tokio::select! {
             next = frames.next::<Ask>() => next?,
-            () = answers.closed() => return Err(disconnected()),
+            () = responses.closed() => return Err(disconnected()),
         };
         let Some(Ask { id, what }) = next else {
             return Ok(());
@@ -56,28 +56,28 @@ pub(super) async fn answer_all(
             return Err(disconnected());
         }
         if hello.dials_back && (is_first || is_question) {
-            server.shared.dial_backs.heard(from, &answers);
+            server.shared.dial_backs.heard(from, &responses);
         }
         if std::mem::take(&mut is_first) {
             server.shared.inbound.arrived(from);
             asked.spawn(boxed(resume_replication(server.context.raft.clone(), from)));
         }
         while asked.try_join_next().is_some() {}
-        let answering = server.clone();
-        let mut answer = Box::pin(async move { answering.answer(from, format, what).await });
-        if let Some(what) = answer.as_mut().now_or_never() {
+        let responding = server.clone();
+        let mut response = Box::pin(async move { responding.respond(from, format, what).await });
+        if let Some(what) = response.as_mut().now_or_never() {
             let what = Some(what);
-            let said = answers.send(Answer { id, what }).await;
+            let said = responses.send(Answer { id, what }).await;
             said.map_err(|_| disconnected())?;
             continue;
         }
-        // Only an answer that takes longer needs a task of its own.
+        // Only a response that takes longer needs a task of its own.
         let permit = room.clone().acquire_owned().await.map_err(invalid)?;
-        let answers = answers.clone();
+        let responses = responses.clone();
         asked.spawn(boxed(async move {
-            let what = Some(answer.await);
+            let what = Some(response.await);
             // The connection may be gone.
-            answers.send(Answer { id, what }).await.ok();
+            responses.send(Answer { id, what }).await.ok();
             drop(permit);
         }));
     }
@@ -93,9 +93,9 @@ async fn resume_replication(raft: Raft, member: u64) {
 }
 
 impl PeerServer {
-    /// Answers a call of the member `from`, whose newest format is `format`.
-    async fn answer(&self, from: u64, format: Format, what: ask::What) -> answer::What {
-        let answered = match what {
+    /// Responds to a call of the member `from`, whose newest format is `format`.
+    async fn respond(&self, from: u64, format: Format, what: ask::What) -> answer::What {
+        let responded = match what {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
             ask::What::Transfer(transfer) => self.transfer(&transfer).await,
@@ -109,7 +109,7 @@ impl PeerServer {
             | ask::What::SnapshotEnd(_)
             | ask::What::HashAt(_) => Err(unknown("not served on this connection")),
         };
-        answered.unwrap_or_else(|(reason, text)| {
+        responded.unwrap_or_else(|(reason, text)| {
             answer::What::Refused(Refused {
                 reason: reason.into(),
                 text,
@@ -118,7 +118,7 @@ impl PeerServer {
     }
 
     /// Handles a heartbeat, or an append on the connection for calls. A heartbeat only asks whether this member accepts the
-    /// leader, so its answer does not wait until earlier entries are on disk.
+    /// leader, so its response does not wait until earlier entries are on disk.
     async fn append(&self, append: Append) -> Result<answer::What, (Reason, String)> {
         let request = translate::parse_append(append).map_err(unknown)?;
         self.shared.histories.check_leader(&request);
@@ -236,7 +236,7 @@ impl PeerServer {
         }
     }
 
-    /// Leadership is checked before and after: the answer may take long, and a leader that was paused may not know yet that
+    /// Leadership is checked before and after: the response may take long, and a leader that was paused may not know yet that
     /// another one was elected. The result of a membership change holds regardless, and the change itself may have cost this
     /// member its leadership or its quorum.
     async fn request(&self, request: Bytes) -> Result<answer::What, (Reason, String)> {
@@ -246,10 +246,10 @@ impl PeerServer {
         }
         let what = LeaderRequest::decode(request.clone()).map(|it| it.what);
         let is_change = matches!(what, Ok(Some(leader_request::What::Change(_))));
-        let answer = self.shared.observer.answer_request(request).await;
-        match answer {
-            Some(answer) if is_change || leads(&self.context.raft, &self.shared) => {
-                Ok(answer::What::Response(answer))
+        let response = self.shared.observer.respond_to_request(request).await;
+        match response {
+            Some(response) if is_change || leads(&self.context.raft, &self.shared) => {
+                Ok(answer::What::Response(response))
             }
             _ => Err(not_led()),
         }
@@ -274,13 +274,13 @@ impl PeerServer {
         };
         let records: Result<_, _> = records.into_iter().map(admit).collect();
         let records = records.map_err(|refusal| (Reason::NotUnderstood, refusal.to_string()))?;
-        let (sink, answered) = ForwardSink::new();
+        let (sink, responded) = ForwardSink::new();
         let forwarded = (term, ForwardId { sender, number });
         self.context.queue.push_forwarded(sink, records, forwarded);
-        match answered.await {
-            Ok(ForwardAnswer::NotLeader) => Err((Reason::NotLeader, String::new())),
-            // If the sink was dropped without an answer, the entry may be in the log or not.
-            Ok(ForwardAnswer::Accepted) | Err(_) => Ok(answer::What::Taken(Nothing {})),
+        match responded.await {
+            Ok(ForwardResult::NotLeader) => Err((Reason::NotLeader, String::new())),
+            // If the sink was dropped without a response, the entry may be in the log or not.
+            Ok(ForwardResult::Accepted) | Err(_) => Ok(answer::What::Taken(Nothing {})),
         }
     }
 }

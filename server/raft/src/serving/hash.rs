@@ -9,24 +9,24 @@ use tokio::sync::mpsc;
 use super::{PeerServer, Reader, disconnected, invalid};
 use crate::checks::own_hash;
 
-/// Answers one request after the other until the connection ends.
-pub(super) async fn answer_all(
+/// Responds to one request after the other until the connection ends.
+pub(super) async fn respond_to_all(
     server: &PeerServer,
     mut frames: Reader,
-    answers: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     while let Some(Ask { id, what }) = frames.next().await? {
         let Some(ask::What::HashAt(revision)) = what else {
             return Err(invalid("not a hash request on the connection for hashes"));
         };
-        let what = Some(answer(server, revision).await);
-        let said = answers.send(Answer { id, what }).await;
+        let what = Some(respond(server, revision).await);
+        let said = responses.send(Answer { id, what }).await;
         said.map_err(|_| disconnected())?;
     }
     Ok(())
 }
 
-async fn answer(server: &PeerServer, revision: i64) -> answer::What {
+async fn respond(server: &PeerServer, revision: i64) -> answer::What {
     // One at a time, because a hash reads the whole history.
     let _turn = server.hashing.lock().await;
     let store = server.context.reader.store();

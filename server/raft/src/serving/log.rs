@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, timeout_at};
 
-use super::answers::DEFERRED_ANSWER_DELAY;
+use super::responses::DEFERRED_RESPONSE_DELAY;
 use super::{PeerServer, RETRY_INTERVAL, Reader, disconnected, invalid};
 use crate::peers::translate::{self, AppendResult};
 use crate::task::boxed;
@@ -21,7 +21,7 @@ use crate::types::type_config::TypeConfig;
 /// Appends of one session that may wait for openraft. The sender's window limits their bytes.
 const WAITING_APPENDS: usize = 64;
 
-/// A stream of append requests from the leader. A separate task sends the answers.
+/// A stream of append requests from the leader. A separate task sends the responses.
 struct Session {
     id: u64,
     requests: mpsc::Sender<AppendEntriesRequest<TypeConfig>>,
@@ -30,14 +30,14 @@ struct Session {
 pub(super) async fn receive(
     server: Arc<PeerServer>,
     mut frames: Reader,
-    answers: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     let mut session: Option<Session> = None;
-    let mut answering = JoinSet::new();
+    let mut responding = JoinSet::new();
     loop {
         let next = tokio::select! {
             next = frames.next::<Ask>() => next?,
-            () = answers.closed() => return Err(disconnected()),
+            () = responses.closed() => return Err(disconnected()),
         };
         let append = match next {
             None => return Ok(()),
@@ -50,7 +50,7 @@ pub(super) async fn receive(
                 what: Some(ask::What::Ping(_)),
             }) => {
                 let what = Some(answer::What::Ping(Pong::default()));
-                answers
+                responses
                     .send(Answer { id, what })
                     .await
                     .map_err(|_| disconnected())?;
@@ -66,7 +66,7 @@ pub(super) async fn receive(
         let request = translate::parse_append(append).map_err(invalid)?;
         server.shared.histories.check_leader(&request);
         if session.as_ref().is_none_or(|session| session.id != id) {
-            while answering.try_join_next().is_some() {}
+            while responding.try_join_next().is_some() {}
             let (requests, input) = mpsc::channel(WAITING_APPENDS);
             let input = futures::stream::unfold(input, |mut input| async move {
                 Some((input.recv().await?, input))
@@ -76,11 +76,11 @@ pub(super) async fn receive(
                 .raft
                 .stream_append(input)
                 .map(|result| result.ok());
-            answering.spawn(boxed(acknowledge(
+            responding.spawn(boxed(acknowledge(
                 server.clone(),
                 id,
                 results,
-                answers.clone(),
+                responses.clone(),
             )));
             session = Some(Session { id, requests });
         }
@@ -91,13 +91,13 @@ pub(super) async fn receive(
     }
 }
 
-/// Sends openraft's results back. One answer covers all results that are ready. A result that repeats the last matched log
-/// id, as after a message that only carries the commit index, tells the leader nothing new, so it waits for the next answer.
+/// Sends openraft's results back. One response covers all results that are ready. A result that repeats the last matched log
+/// id, as after a message that only carries the commit index, tells the leader nothing new, so it waits for the next response.
 async fn acknowledge(
     server: Arc<PeerServer>,
     id: u64,
     results: impl Stream<Item = Option<AppendResult>>,
-    answers: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<Answer>,
 ) {
     // `fuse`, because the stream may be polled again after its end.
     let mut results = pin!(results.fuse());
@@ -109,7 +109,7 @@ async fn acknowledge(
         if result.is_ok() {
             server.shared.member_state.heard_leader();
         }
-        let until = Instant::now() + DEFERRED_ANSWER_DELAY;
+        let until = Instant::now() + DEFERRED_RESPONSE_DELAY;
         while let Ok(matched) = &result {
             let more = results.next();
             let next = match last_matched.as_ref() == Some(matched) {
@@ -125,7 +125,7 @@ async fn acknowledge(
         }
         last_matched = result.as_ref().ok().cloned();
         let what = Some(answer::What::Appended(translate::appended(count, &result)));
-        if answers.send(Answer { id, what }).await.is_err() {
+        if responses.send(Answer { id, what }).await.is_err() {
             return;
         }
     }

@@ -1,6 +1,5 @@
 //! Serves the connections that other members dialled: checks the handshake, then passes the connection on by its purpose.
 
-mod answers;
 pub(crate) mod bootstrap_listener;
 mod calls;
 mod connection_limit;
@@ -8,6 +7,7 @@ mod hash;
 mod hello;
 mod listener;
 mod log;
+mod responses;
 mod snapshot;
 
 use std::io;
@@ -36,18 +36,18 @@ use crate::raft_handle::{Raft, member_ids};
 use crate::reading::reads::Reads;
 use crate::task::boxed;
 
-/// Answers of one connection that may wait for the socket.
-const WAITING_ANSWERS: usize = 1024;
+/// Responses of one connection that may wait for the socket.
+const WAITING_RESPONSES: usize = 1024;
 /// The pause after a failed accept, and between checks of the unflushed bytes.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-use answers::DEFERRED_ANSWER_DELAY;
 use connection_limit::{ConnectionLimit, ConnectionPermit};
 pub use listener::PeerListener;
 use listener::{HANDSHAKE_TIMEOUT, Port};
+use responses::DEFERRED_RESPONSE_DELAY;
 use snapshot::PartialSnapshot;
 
-/// The parts of this member that answer other members.
+/// The parts of this member that respond to other members.
 pub(crate) struct ServerContext {
     pub(crate) raft: Raft,
     pub(crate) log: LogReader,
@@ -215,20 +215,25 @@ async fn connection(
     let metrics = server.shared.member_state.metrics.peer(hello.from);
     frames.count(metrics.clone());
     let _connected = InProgress::begin(&metrics.connections);
-    let (answers, written) = mpsc::channel(WAITING_ANSWERS);
+    let (responses, written) = mpsc::channel(WAITING_RESPONSES);
     let shared = server.shared.clone();
     let serving = async {
         let is_lasting = matches!(hello.line(), Line::Calls | Line::Log);
         let _open = is_lasting.then(|| shared.inbound.open(hello.from, is_dial_back));
         match hello.line() {
-            Line::Calls => calls::answer_all(server, &hello, frames, answers).await,
-            Line::Log => log::receive(server, frames, answers).await,
-            Line::Snapshot => snapshot::receive(&server, &metrics, frames, answers).await,
-            Line::Hash => hash::answer_all(&server, frames, answers).await,
+            Line::Calls => calls::respond_to_all(server, &hello, frames, responses).await,
+            Line::Log => log::receive(server, frames, responses).await,
+            Line::Snapshot => snapshot::receive(&server, &metrics, frames, responses).await,
+            Line::Hash => hash::respond_to_all(&server, frames, responses).await,
             _ => Ok(()),
         }
     };
-    let writing = answers::write(written, writer, DEFERRED_ANSWER_DELAY, &metrics.sent_bytes);
+    let writing = responses::write(
+        written,
+        writer,
+        DEFERRED_RESPONSE_DELAY,
+        &metrics.sent_bytes,
+    );
     let (handled, written) = tokio::join!(serving, writing);
     let ended = handled.and(written);
     metrics.receive_failures.add(u64::from(ended.is_err()));

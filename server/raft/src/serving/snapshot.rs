@@ -44,13 +44,13 @@ pub(super) async fn receive(
     server: &PeerServer,
     metrics: &PeerMetrics,
     mut frames: Reader,
-    answers: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
     let begin = match next(&mut frames).await? {
         ask::What::SnapshotBegin(begin) => begin,
         _ => return Err(invalid("a snapshot transfer must begin with SnapshotBegin")),
     };
-    let installing = install(server, &mut frames, begin, &answers);
+    let installing = install(server, &mut frames, begin, &responses);
     let what = match metrics.received_snapshots.measure(installing).await {
         Ok(vote) => answer::What::SnapshotInstalled(translate::vote(&vote)),
         Err(error) => {
@@ -61,7 +61,7 @@ pub(super) async fn receive(
             })
         }
     };
-    answer(&answers, what).await
+    send_response(&responses, what).await
 }
 
 /// Receives and installs the snapshot. Returns this member's vote afterwards.
@@ -69,7 +69,7 @@ async fn install(
     server: &PeerServer,
     frames: &mut Reader,
     begin: SnapshotBegin,
-    answers: &mpsc::Sender<Answer>,
+    responses: &mpsc::Sender<Answer>,
 ) -> io::Result<Vote> {
     let vote = translate::parse_vote(begin.vote).map_err(invalid)?;
     let ours = server
@@ -113,7 +113,7 @@ async fn install(
         "taking a snapshot"
     );
     let from = answer::What::SnapshotFrom(revision(partial.next));
-    answer(answers, from).await?;
+    send_response(responses, from).await?;
     let (mut rows, mut digest) = (0, 0);
     let end = loop {
         let what = tokio::select! {
@@ -156,10 +156,10 @@ async fn install(
         install_marker.announce(cut.position)?;
         Ok::<_, io::Error>(finished)
     });
-    let (applied_state, imported) = with_progress(answers, finishing).await???;
+    let (applied_state, imported) = with_progress(responses, finishing).await???;
     let snapshot = snapshot::received(&applied_state, imported);
     let installing = server.context.raft.install_full_snapshot(vote, snapshot);
-    let response = with_progress(answers, installing).await?;
+    let response = with_progress(responses, installing).await?;
     Ok(response.map_err(io::Error::other)?.vote)
 }
 
@@ -201,9 +201,9 @@ async fn next(frames: &mut Reader) -> io::Result<ask::What> {
         .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
-async fn answer(answers: &mpsc::Sender<Answer>, what: answer::What) -> io::Result<()> {
+async fn send_response(responses: &mpsc::Sender<Answer>, what: answer::What) -> io::Result<()> {
     let what = Some(what);
-    answers
+    responses
         .send(Answer { id: 1, what })
         .await
         .map_err(|_| disconnected())
@@ -211,14 +211,14 @@ async fn answer(answers: &mpsc::Sender<Answer>, what: answer::What) -> io::Resul
 
 /// Waits for `work`, and sends a message at intervals so that the sender does not time out.
 async fn with_progress<T>(
-    answers: &mpsc::Sender<Answer>,
+    responses: &mpsc::Sender<Answer>,
     work: impl Future<Output = T>,
 ) -> io::Result<T> {
     let mut work = std::pin::pin!(work);
     loop {
         match timeout(PROGRESS_INTERVAL, &mut work).await {
             Ok(done) => return Ok(done),
-            Err(_) => answer(answers, answer::What::Ping(Pong::default())).await?,
+            Err(_) => send_response(responses, answer::What::Ping(Pong::default())).await?,
         }
     }
 }

@@ -55,7 +55,7 @@ const LAST_ASIDES: Duration = Duration::from_secs(2);
 /// How a member stops.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stop {
-    /// Answer the open proposals, flush, and write a checkpoint of the index.
+    /// Complete the open proposals, flush, and write a checkpoint of the index.
     Cleanly,
     /// Stop as if the process had been killed. For tests, and when the last handle is dropped.
     AsItStands,
@@ -206,7 +206,7 @@ impl Core {
             member_state: self.member_state.clone(),
             me: id,
             first_asked: Arc::default(),
-            answer_limit: self.config.answer_limit(),
+            response_limit: self.config.response_limit(),
             deadline: self.config.proposal_deadline(),
             max_wait: self.config.election_timeout,
         }));

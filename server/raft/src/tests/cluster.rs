@@ -208,7 +208,7 @@ fn an_acknowledged_write_reaches_all_members() {
 }
 
 #[test]
-fn a_write_through_any_member_can_be_read_there_once_it_is_answered() {
+fn a_write_through_any_member_can_be_read_there_once_it_gets_a_response() {
     let cluster = Cluster::started(3);
     cluster.leader();
     for round in 0..20 {

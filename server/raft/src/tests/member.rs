@@ -1,4 +1,4 @@
-//! One running member: order of revisions, batching, limits and answers.
+//! One running member: order of revisions, batching, limits and responses.
 
 use std::sync::Arc;
 
@@ -82,7 +82,7 @@ fn writes_wait_for_the_flusher_and_none_is_refused() {
 }
 
 #[test]
-fn a_clean_stop_answers_earlier_proposals_and_refuses_later_ones() {
+fn a_clean_stop_responds_to_earlier_proposals_and_refuses_later_ones() {
     let tmp = tempfile::tempdir().unwrap();
     let (consensus, reader) = start(config(tmp.path()));
     let collected = Arc::new(Collected::default());

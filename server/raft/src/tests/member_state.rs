@@ -1,4 +1,4 @@
-//! When a member may answer reads, or count as the leader, without asking other members.
+//! When a member may respond to reads, or count as the leader, without asking other members.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

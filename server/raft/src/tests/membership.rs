@@ -54,7 +54,7 @@ fn a_learner_is_added_updated_and_removed_for_good() {
     let both = [other(true), founders[0].clone()];
     let added = change(&consensus, MemberChange::Add(other(true))).unwrap();
     assert_eq!(added, both);
-    // The change is answered when it is on disk, and applied later.
+    // The change gets a response when it is on disk, and applied later.
     eventually("the change is applied", || reader.members() == both);
     assert_eq!(
         consensus.try_read_barrier(),
@@ -93,7 +93,7 @@ fn a_learner_is_added_updated_and_removed_for_good() {
 }
 
 #[test]
-fn adding_a_voter_is_answered_before_the_voter_runs() {
+fn adding_a_voter_gets_a_response_before_the_voter_runs() {
     let tmp = tempfile::tempdir().unwrap();
     let (consensus, reader) = start(founded(tmp.path()));
     let both = [other(false), founded(tmp.path()).founders[0].clone()];

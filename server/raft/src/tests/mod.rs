@@ -55,7 +55,7 @@ impl Observer for NoObserver {
 
     fn removed(&self) {}
 
-    fn answer_request(&self, _: Bytes) -> ResponseFuture {
+    fn respond_to_request(&self, _: Bytes) -> ResponseFuture {
         Box::pin(std::future::ready(None))
     }
 

@@ -1,4 +1,4 @@
-//! How members confirm a leader's vote, and how a leader answers read index requests.
+//! How members confirm a leader's vote, and how a leader responds to read index requests.
 
 use std::time::{Duration, Instant};
 
@@ -39,7 +39,7 @@ impl Three {
         self.runtime.block_on(vote).unwrap()
     }
 
-    /// Returns `None` if no answer came.
+    /// Returns `None` if no response came.
     fn ask(&self, from: usize, to: usize, what: ask::What) -> Option<answer::What> {
         let peers = &self.cluster.member(from).0.peers;
         let connections = peers.connections(Cluster::id(to));
@@ -49,8 +49,8 @@ impl Three {
     /// Whether `follower` confirms this vote to `leader`.
     fn backs(&self, leader: usize, follower: usize, vote: &Vote) -> bool {
         let asked = ask::What::Backing(translate::vote(vote));
-        let answer = self.ask(leader, follower, asked);
-        matches!(answer, Some(answer::What::Backed(_)))
+        let response = self.ask(leader, follower, asked);
+        matches!(response, Some(answer::What::Backed(_)))
     }
 }
 
@@ -76,7 +76,7 @@ fn a_member_with_another_vote_does_not_confirm_a_leader() {
 }
 
 #[test]
-fn a_leader_answers_read_index_requests_with_any_vote() {
+fn a_leader_responds_to_read_index_requests_with_any_vote() {
     let three = Three::start();
     for round in ["1", "2", "3"] {
         let writer = three.cluster.leader();

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{ReplySink, StartError};
 
-/// Proposals without an answer.
+/// Proposals without a response.
 const IN_FLIGHT: usize = 16;
 
 #[test]

@@ -86,7 +86,7 @@ impl Documents {
             while !self.ended {
                 if let Err(refusal) = self.read_chunk().await {
                     (self.unread, self.memory) = (BytesMut::new(), None);
-                    // Many clients read the answer only after they have sent the whole body.
+                    // Many clients read the response only after they have sent the whole body.
                     self.discard().await;
                     return Err(refusal);
                 }

@@ -14,17 +14,17 @@ use http::{HeaderName, HeaderValue, Method, Response};
 pub(super) use keystead_json::handshake::is_handshake;
 use keystead_json::{describe, status};
 
-use super::{Answer, FindRpc, JSON};
+use super::{FindRpc, HttpResponse, JSON};
 use crate::error::{Code, GrpcStatus};
 use crate::net::{HttpRequest, ResponseBody};
 use crate::rpc::Rpc;
 use body::Documents;
 use stream::Exchange;
 
-/// The content type of the gRPC answer. grpc-gateway sends it in this header.
+/// The content type of the gRPC response. grpc-gateway sends it in this header.
 const GRPC_CONTENT_TYPE: HeaderName = HeaderName::from_static("grpc-metadata-content-type");
 
-/// Whether the gateway answers this path, if only with an error.
+/// Whether the gateway serves this path, if only with an error.
 pub(super) fn serves(path: &str) -> bool {
     below_version(path).is_some()
 }
@@ -35,12 +35,12 @@ fn below_version(path: &str) -> Option<&str> {
         .or_else(|| path.strip_prefix("/v3beta/"))
 }
 
-/// Answers a request to the gateway.
-pub(super) async fn answer(
+/// Responds to a request to the gateway.
+pub(super) async fn respond(
     request: HttpRequest,
     find_rpc: FindRpc,
     max_message_bytes: usize,
-) -> Answer {
+) -> HttpResponse {
     // The JSON form of a message may be twice as large, because of base64, names and white space.
     let limit_bytes = 2 * max_message_bytes;
     if is_handshake(&request.head) {
@@ -50,7 +50,7 @@ pub(super) async fn answer(
     post(request, find_rpc, limit_bytes).await
 }
 
-async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> Answer {
+async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> HttpResponse {
     let Some(rpc) = below_version(request.head.uri.path()).and_then(find_rpc) else {
         return refuse(Code::NotFound, "Not Found");
     };
@@ -62,41 +62,45 @@ async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> An
         .unwrap_or_else(|status| refuse(status.code, &status.message))
 }
 
-async fn call(rpc: &Rpc, request: HttpRequest, limit_bytes: usize) -> Result<Answer, GrpcStatus> {
+async fn call(
+    rpc: &Rpc,
+    request: HttpRequest,
+    limit_bytes: usize,
+) -> Result<HttpResponse, GrpcStatus> {
     let method = describe(rpc.path).expect("a test compares the paths with the .proto files");
     let head = headers::for_grpc(rpc.path, &request.head.headers)?;
     let (budget, is_stream) = (request.services.budget(), method.is_server_streaming());
     let length = headers::content_length(&request.head.headers);
     let mut documents = Documents::new(request.body, length, limit_bytes, budget);
     let exchange = if method.is_client_streaming() {
-        let (requests, answers) = request.services.call(head, is_stream).await?;
-        Exchange::of_many(documents, method.input(), requests, answers)
+        let (requests, responses) = request.services.call(head, is_stream).await?;
+        Exchange::of_many(documents, method.input(), requests, responses)
     } else {
         let message = translate::from_json(method.input(), documents.only().await?).await?;
-        let (requests, answers) = request.services.call(head, is_stream).await?;
-        Exchange::of_one(message, documents.into_memory(), requests, answers)
+        let (requests, responses) = request.services.call(head, is_stream).await?;
+        Exchange::of_one(message, documents.into_memory(), requests, responses)
     };
     if is_stream {
         let exchange = exchange.within(headers::time_limit(&request.head.headers));
-        return Ok(stream::answer(exchange, method.output()).await);
+        return Ok(stream::respond(exchange, method.output()).await);
     }
     let message = exchange.only().await?;
     let document = translate::to_json(method.output(), message, "", "").await?;
     Ok(success(ResponseBody::Whole(document)))
 }
 
-fn refuse(code: Code, message: &str) -> Answer {
+fn refuse(code: Code, message: &str) -> HttpResponse {
     status::refuse(code, message).map(ResponseBody::from)
 }
 
-/// Creates a successful answer.
-fn success(body: ResponseBody) -> Answer {
-    let mut answer = Response::new(body);
-    let headers = answer.headers_mut();
+/// Creates a successful response.
+fn success(body: ResponseBody) -> HttpResponse {
+    let mut response = Response::new(body);
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, JSON);
     headers.insert(
         GRPC_CONTENT_TYPE,
         HeaderValue::from_static("application/grpc"),
     );
-    answer
+    response
 }

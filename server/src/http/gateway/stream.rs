@@ -14,10 +14,10 @@ use prost_reflect::MessageDescriptor;
 use tokio::time::{Sleep, sleep};
 
 use super::body::Documents;
-use super::{Answer, success, translate};
+use super::{HttpResponse, success, translate};
 use crate::budget::Share;
 use crate::error::{Code, GrpcStatus};
-use crate::net::{Answers, Received, Requests, ResponseBody};
+use crate::net::{Received, Requests, ResponseBody, Responses};
 
 /// The future that sends the requests of a call.
 type Sending = Pin<Box<dyn Future<Output = Result<(), GrpcStatus>>>>;
@@ -26,7 +26,7 @@ type Sending = Pin<Box<dyn Future<Output = Result<(), GrpcStatus>>>>;
 pub(super) struct Exchange {
     /// None when all requests have been sent.
     sending: Option<Sending>,
-    answers: Answers,
+    responses: Responses,
     /// The end of the client's time limit.
     deadline: Option<Pin<Box<Sleep>>>,
 }
@@ -45,10 +45,10 @@ impl Exchange {
         message: Bytes,
         memory: Option<Share>,
         mut requests: Requests,
-        answers: Answers,
+        responses: Responses,
     ) -> Self {
         let sending = async move {
-            // This fails if the service has already ended the call. The status in its answer tells
+            // This fails if the service has already ended the call. The status in its response tells
             // why.
             if requests.send(message).await.is_ok() {
                 requests.finish();
@@ -58,7 +58,7 @@ impl Exchange {
         };
         Self {
             sending: Some(Box::pin(sending)),
-            answers,
+            responses,
             deadline: None,
         }
     }
@@ -68,7 +68,7 @@ impl Exchange {
         mut documents: Documents,
         kind: MessageDescriptor,
         mut requests: Requests,
-        answers: Answers,
+        responses: Responses,
     ) -> Self {
         let sending = async move {
             while let Some(message) = documents.next(&kind).await? {
@@ -81,12 +81,12 @@ impl Exchange {
         };
         Self {
             sending: Some(Box::pin(sending)),
-            answers,
+            responses,
             deadline: None,
         }
     }
 
-    /// Returns the next answer, or None when the call has ended successfully.
+    /// Returns the next response, or None when the call has ended successfully.
     ///
     /// # Errors
     /// The status of a failed call, or the error in a request.
@@ -104,34 +104,34 @@ impl Exchange {
                 let text = "context deadline exceeded";
                 return Poll::Ready(Err(GrpcStatus::new(Code::DeadlineExceeded, text)));
             }
-            self.answers.poll_message(cx)
+            self.responses.poll_message(cx)
         })
         .await
     }
 
-    /// Returns the answer of a unary call.
+    /// Returns the response of a unary call.
     ///
     /// # Errors
     /// The status of a failed call.
     pub(super) async fn only(mut self) -> Result<Received, GrpcStatus> {
-        let answer = self.next().await?;
+        let response = self.next().await?;
         // Read on until the call's status, which follows the message.
         while self.next().await?.is_some() {}
-        answer.ok_or_else(|| GrpcStatus::new(Code::Internal, "the service returned no response"))
+        response.ok_or_else(|| GrpcStatus::new(Code::Internal, "the service returned no response"))
     }
 }
 
-/// The remaining part of a streamed answer.
+/// The remaining part of a streamed response.
 struct Lines {
     exchange: Exchange,
     kind: MessageDescriptor,
-    /// The first message, which arrived before the HTTP answer started.
+    /// The first message, which arrived before the HTTP response started.
     first: Option<Received>,
 }
 
-/// Answers with one line for each message. It waits for the first message before it sends the HTTP
+/// Responds with one line for each message. It waits for the first message before it sends the HTTP
 /// status, so that a call that fails at once gets the status of its error.
-pub(super) async fn answer(mut exchange: Exchange, kind: MessageDescriptor) -> Answer {
+pub(super) async fn respond(mut exchange: Exchange, kind: MessageDescriptor) -> HttpResponse {
     let first = match exchange.next().await {
         Ok(Some(first)) => Some(first),
         Ok(None) => return Response::new("".into()),

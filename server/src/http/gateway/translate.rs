@@ -33,7 +33,7 @@ const _: () = assert!(read::MAX_NESTED_TXNS == nesting::MAX_NESTED_TXNS);
 pub(super) async fn from_json(kind: MessageDescriptor, body: Bytes) -> Result<Bytes, GrpcStatus> {
     let message = run(body.len(), move || read::message(&kind, &body)).await?;
     message.map_err(|error| match error {
-        // The same transactions get this answer over gRPC.
+        // The same transactions get this response over gRPC.
         Unreadable::TooDeep => Refusal::TooManyOps.into(),
         error => GrpcStatus::new(Code::InvalidArgument, error.to_string()),
     })

@@ -6,15 +6,15 @@ use http::header::{AUTHORIZATION, SEC_WEBSOCKET_VERSION};
 use http::{HeaderMap, HeaderValue, Method, StatusCode};
 use keystead_json::handshake::{self, VERSION};
 
-use crate::http::{Answer, text};
+use crate::http::{HttpResponse, text};
 use crate::net::{HttpRequest, ResponseBody, WebSocketCall, rejection};
 
-/// Answers a handshake. If it is valid, `post` answers the request that the WebSocket carries.
+/// Responds to a handshake. If it is valid, `post` responds to the request that the WebSocket carries.
 pub(super) fn accept(
     mut request: HttpRequest,
     max_message_bytes: usize,
-    post: impl FnOnce(HttpRequest) -> LocalBoxFuture<'static, Answer> + 'static,
-) -> Answer {
+    post: impl FnOnce(HttpRequest) -> LocalBoxFuture<'static, HttpResponse> + 'static,
+) -> HttpResponse {
     let accepted = match handshake::accept(&request.head) {
         Ok(accepted) => accepted,
         Err((status, cause)) => {
@@ -32,14 +32,14 @@ pub(super) fn accept(
     let call = WebSocketCall {
         max_message_bytes,
         start: Box::new(move |body| {
-            let answer = post(HttpRequest { body, ..request });
-            Box::pin(async { answer.await.into_body() })
+            let response = post(HttpRequest { body, ..request });
+            Box::pin(async { response.await.into_body() })
         }),
     };
     accepted.map(|()| ResponseBody::WebSocket(call))
 }
 
-fn refuse(status: StatusCode) -> Answer {
+fn refuse(status: StatusCode) -> HttpResponse {
     let mut refusal = text(status, status.canonical_reason().unwrap_or_default());
     let version = HeaderValue::from_static(VERSION);
     refusal.headers_mut().insert(SEC_WEBSOCKET_VERSION, version);

@@ -36,7 +36,7 @@ impl FrameCounter {
     }
 
     /// Counts the frames of headers and data that the server sends.
-    pub(super) fn answers() -> Self {
+    pub(super) fn responses() -> Self {
         Self::new(0, |kind, _| matches!(kind, DATA | HEADERS))
     }
 
@@ -134,7 +134,7 @@ mod tests {
         for step in 1..=with_preface.len() {
             for (mut counter, bytes, expected) in [
                 (FrameCounter::pings(), &with_preface, 2),
-                (FrameCounter::answers(), &frames, 3),
+                (FrameCounter::responses(), &frames, 3),
             ] {
                 bytes.chunks(step).for_each(|some| counter.read(some));
                 assert_eq!(counter.take(), expected, "cut every {step} bytes");

@@ -20,9 +20,9 @@ use super::stream_windows::StreamWindows;
 use crate::net::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
-/// its answers are sent in several writes. This also limits what a client costs that does not read.
+/// its responses are sent in several writes. This also limits what a client costs that does not read.
 const HELD_BYTES: usize = 64 << 10;
-/// How much buffer an idle connection keeps: enough for the answers of a usual round.
+/// How much buffer an idle connection keeps: enough for the responses of a usual round.
 const KEPT_BYTES: usize = 4 << 10;
 
 /// The socket as h2 sees it.
@@ -40,7 +40,7 @@ struct Socket {
     sent: usize,
     holding: bool,
     pings: FrameCounter,
-    answers: FrameCounter,
+    responses: FrameCounter,
     /// The reason to send when the connection is closed.
     reason: Option<&'static [u8]>,
     /// None if all streams have the full window from their start.
@@ -60,7 +60,7 @@ pub(in crate::net) fn write_buffered(
         sent: 0,
         holding: false,
         pings: FrameCounter::pings(),
-        answers: FrameCounter::answers(),
+        responses: FrameCounter::responses(),
         reason: None,
         windows,
         has_written: false,
@@ -81,12 +81,12 @@ impl WriteBuffer {
 
     /// Whether headers or data were written since the last call.
     pub(in crate::net) fn take_sent(&self) -> bool {
-        self.0.borrow_mut().answers.take() > 0
+        self.0.borrow_mut().responses.take() > 0
     }
 
     /// Returns the code with which h2 has refused a request since the last call, if it has.
     pub(in crate::net) fn take_refusal(&self) -> Option<Reason> {
-        self.0.borrow_mut().answers.take_refusal()
+        self.0.borrow_mut().responses.take_refusal()
     }
 
     /// Sets the reason for the GOAWAY frame that closes the connection.
@@ -111,7 +111,7 @@ impl Socket {
     /// Writes the frames that open windows, unless h2 is in the middle of a frame. Then its next write comes here again.
     fn open_windows(&mut self) {
         if let Some(windows) = &self.windows
-            && self.answers.is_between_frames()
+            && self.responses.is_between_frames()
         {
             windows.write_updates(&mut self.held);
         }
@@ -187,12 +187,12 @@ impl AsyncWrite for BufferedSocket {
         }
         let taken = &bytes[..bytes.len().min(HELD_BYTES)];
         if taken.len() > KEPT_BYTES {
-            // A buffer that grows in steps would move a large answer several times.
+            // A buffer that grows in steps would move a large response several times.
             let room = HELD_BYTES.saturating_sub(socket.held.len());
             socket.held.reserve_exact(room);
         }
         socket.held.extend_from_slice(taken);
-        socket.answers.read(taken);
+        socket.responses.read(taken);
         if !std::mem::replace(&mut socket.has_written, true)
             && let Some(windows) = &socket.windows
         {

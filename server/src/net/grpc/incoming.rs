@@ -21,7 +21,7 @@ pub struct Incoming {
     prefetched: Option<Result<Option<Bytes>, GrpcStatus>>,
     /// None for the gateway's calls, whose memory the gateway counts.
     gate: Option<Gate>,
-    /// The memory of the last message, until the call's answer takes it over. None for a stream, which keeps no message.
+    /// The memory of the last message, until the call's response takes it over. None for a stream, which keeps no message.
     memory: Option<Vec<Share>>,
     /// How much of the body was read.
     read_bytes: usize,

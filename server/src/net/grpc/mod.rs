@@ -21,7 +21,7 @@ use crate::auth::Credential;
 use crate::error::{Code, GrpcStatus};
 pub(crate) use crate::rpc::PREFIX_BYTES;
 pub use incoming::Incoming;
-pub(super) use outgoing::answer;
+pub(super) use outgoing::send_response;
 pub use outgoing::{Closed, Outgoing};
 
 /// Resets the stream of a client that has stalled. After any other code but REFUSED_STREAM, which says that the call did not
@@ -66,7 +66,7 @@ impl Metadata {
     }
 }
 
-/// Refuses a call before anything was sent: the answer has only headers.
+/// Refuses a call before anything was sent: the response has only headers.
 pub(super) fn refuse(respond: &mut SendResponse<Bytes>, status: &GrpcStatus) {
     refuse_with(respond, StatusCode::OK, status);
 }

@@ -51,7 +51,7 @@ impl Outgoing {
             .map_err(|_| Closed)
     }
 
-    /// Continues an answer whose headers have been sent.
+    /// Continues a response whose headers have been sent.
     pub(in crate::net) fn over(stream: SendStream<Bytes>) -> Self {
         Self {
             stream,
@@ -166,8 +166,8 @@ impl Outgoing {
     /// Gives h2 what the client's window has room for. Returns true if that was everything.
     fn send_unsent(&mut self) -> bool {
         while let Some(mut bytes) = self.unsent.pop_front() {
-            // Request capacity for the whole rest. Then each answer fills whole frames in its turn,
-            // instead of all answers sharing a frame byte by byte.
+            // Request capacity for the whole rest. Then each response fills whole frames in its turn,
+            // instead of all responses sharing a frame byte by byte.
             self.stream.reserve_capacity(bytes.len());
             let room = self.stream.capacity().min(bytes.len());
             if room > 0 {
@@ -253,10 +253,13 @@ impl Outgoing {
     }
 }
 
-/// Answers a unary call at once with headers, message and status if the client's flow-control
+/// Responds to a unary call at once with headers, message and status if the client's flow-control
 /// window has room for the message. Otherwise it sends only the headers and returns the open
 /// response with the message, so that the caller can count the waiting bytes.
-pub(in crate::net) fn answer(respond: &mut SendResponse<Bytes>, framed: Bytes) -> Option<Outgoing> {
+pub(in crate::net) fn send_response(
+    respond: &mut SendResponse<Bytes>,
+    framed: Bytes,
+) -> Option<Outgoing> {
     let mut stream = respond.send_response(response_head(), false).ok()?;
     stream.reserve_capacity(framed.len());
     if stream.capacity() < framed.len() {

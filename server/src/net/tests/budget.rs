@@ -1,4 +1,4 @@
-//! Requests and answers within the memory budget.
+//! Requests and responses within the memory budget.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use super::{BIG_BYTES, LIMIT_BYTES, Port};
 use crate::budget::{self, Budget};
 use crate::net::grpc::STALLED;
-use crate::testing::{Answered, Client, GRPC, TIMEOUT, framed, read, request};
+use crate::testing::{CallResult, Client, GRPC, TIMEOUT, framed, read, request};
 
 fn smallest() -> Budget {
     Budget::new(budget::MIN_BYTES, LIMIT_BYTES)
@@ -27,7 +27,7 @@ async fn until(mut holds: impl FnMut() -> bool) {
 }
 
 /// Starts `count` calls with a message of `bytes`.
-fn flood(client: &Client, count: usize, bytes: usize) -> JoinSet<Answered> {
+fn flood(client: &Client, count: usize, bytes: usize) -> JoinSet<CallResult> {
     let message = framed(&vec![7; bytes]);
     let call = |_| {
         let (client, message) = (client.clone(), message.clone());
@@ -50,8 +50,8 @@ async fn large_requests_wait_for_memory_while_small_calls_of_their_connection_pa
     assert_eq!(small, (framed(b"small"), 0, String::new()));
     assert_eq!(budget.requests.used_bytes(), taken.bytes());
     drop(taken);
-    let answered = (framed(&BYTES.to_be_bytes()), 0, String::new());
-    assert_eq!(calls.join_all().await, vec![answered; CALLS]);
+    let responded = (framed(&BYTES.to_be_bytes()), 0, String::new());
+    assert_eq!(calls.join_all().await, vec![responded; CALLS]);
     until(|| budget.requests.used_bytes() + budget.waiting.used_bytes() == 0).await;
 }
 
@@ -72,7 +72,7 @@ async fn a_call_is_refused_when_too_many_wait() {
 async fn a_stream_of_small_messages_outgrows_its_first_window() {
     let port = Port::within(&smallest());
     let client = port.client().await;
-    // The member's settings have arrived after the first answer.
+    // The member's settings have arrived after the first response.
     client.call("/t/Echo", framed(b"")).await;
     let messages: Bytes = framed(&[7; 100]).repeat(3000).into();
     let echoed = client.call("/t/Stream", messages.clone()).await;
@@ -95,7 +95,7 @@ async fn a_request_that_stops_arriving_gives_way_to_one_that_waits() {
 }
 
 #[tokio::test]
-async fn an_answer_that_is_not_read_gives_way_and_its_connection_goes_on() {
+async fn a_response_that_is_not_read_gives_way_and_its_connection_goes_on() {
     let budget = Budget::new(3 * BIG_BYTES, LIMIT_BYTES);
     let port = Port::within(&budget);
     let mut builder = Builder::new();
@@ -104,7 +104,7 @@ async fn an_answer_that_is_not_read_gives_way_and_its_connection_goes_on() {
     let (response, mut stream) = client.open(request("/t/Big", &[GRPC])).await;
     stream.send_data(framed(b""), true).expect("sent");
     let mut body = response.await.expect("a response").into_body();
-    let memory = timeout(TIMEOUT, budget.answers.take(BIG_BYTES)).await;
+    let memory = timeout(TIMEOUT, budget.responses.take(BIG_BYTES)).await;
     memory.expect("in time");
     let reset = loop {
         if let Err(error) = body.data().await.expect("no end") {
@@ -131,14 +131,14 @@ async fn a_connection_whose_socket_is_not_read_gives_way() {
             stream.send_data(framed(b""), true).expect("sent");
             unread.push(response);
         }
-        until(|| budget.answers.used_bytes() > 2 * BIG_BYTES).await;
+        until(|| budget.responses.used_bytes() > 2 * BIG_BYTES).await;
     };
     tokio::select! {
         ended = &mut connection => panic!("{ended:?}"),
         () = asking => {}
     }
     // No task reads the socket from here on.
-    let all = budget.answers.take(budget.answers.limit_bytes());
+    let all = budget.responses.take(budget.responses.limit_bytes());
     drop(timeout(TIMEOUT, all).await.expect("in time"));
-    until(|| budget.answers.used_bytes() == 0).await;
+    until(|| budget.responses.used_bytes() == 0).await;
 }

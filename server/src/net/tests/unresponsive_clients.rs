@@ -1,4 +1,4 @@
-//! Clients that do not read their answers, do not answer pings or ping too often.
+//! Clients that do not read their responses, do not respond to pings or ping too often.
 
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream as StdStream;
@@ -28,7 +28,7 @@ async fn a_client_that_never_reads_does_not_delay_others_and_can_read_later() {
     }
     let quick = port.client().await.call("/t/Echo", framed(b"quick")).await;
     assert_eq!(quick.1, 0, "another client is served meanwhile");
-    // Read all answers at the same time. They share the connection's window, so none arrives
+    // Read all responses at the same time. They share the connection's window, so none arrives
     // completely while another is not read.
     let mut reads = JoinSet::new();
     for response in unread {
@@ -53,23 +53,23 @@ async fn calls_of_a_client_that_never_reads_wait_at_the_memory_limit() {
         stream.send_data(framed(b"x"), true).expect("sent");
         unread.push(response);
     }
-    let answered = || port.pages.load(Ordering::Relaxed);
+    let responded = || port.pages.load(Ordering::Relaxed);
     let many = async {
-        while answered() < 1000 {
+        while responded() < 1000 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
     timeout(TIMEOUT, many).await.expect("in time");
-    // Without a limit, the server would go on until it has answered all calls.
+    // Without a limit, the server would go on until it has responded to all calls.
     let mut before = 0;
-    while before < answered() {
-        before = answered();
+    while before < responded() {
+        before = responded();
         tokio::time::sleep(Duration::from_millis(300)).await;
     }
     assert!(
-        answered() < 2000,
+        responded() < 2000,
         "64 MiB of answers are waiting, from {} calls",
-        answered()
+        responded()
     );
     let mut reads = JoinSet::new();
     for response in unread {
@@ -80,11 +80,11 @@ async fn calls_of_a_client_that_never_reads_wait_at_the_memory_limit() {
         all.iter()
             .all(|(body, code, _)| (body.len(), *code) == (PAGE_BYTES + 5, 0))
     );
-    assert_eq!(answered(), CALLS);
+    assert_eq!(responded(), CALLS);
 }
 
 #[tokio::test]
-async fn a_client_that_does_not_answer_pings_is_disconnected() {
+async fn a_client_that_does_not_respond_to_pings_is_disconnected() {
     let (interval, max_wait) = (Duration::from_millis(100), Duration::from_millis(100));
     let port = Port::with(Keepalive {
         interval,
@@ -113,11 +113,11 @@ async fn a_client_that_pings_too_often_is_told_so_and_disconnected() {
     let (_client, mut connection) = handshake.expect("it speaks HTTP/2");
     let mut pings = connection.ping_pong().expect("asked once");
     let ended = tokio::spawn(connection);
-    let mut answered = 0;
+    let mut responded = 0;
     while pings.ping(Ping::opaque()).await.is_ok() {
-        answered += 1;
+        responded += 1;
     }
-    assert_eq!(answered, 3);
+    assert_eq!(responded, 3);
     let ended = timeout(TIMEOUT, ended).await;
     let error = ended
         .expect("the connection ends")
@@ -128,7 +128,7 @@ async fn a_client_that_pings_too_often_is_told_so_and_disconnected() {
 }
 
 #[tokio::test]
-async fn a_client_may_ping_between_the_parts_of_a_large_answer() {
+async fn a_client_may_ping_between_the_parts_of_a_large_response() {
     const WINDOW_BYTES: usize = 64 << 10;
     let port = Port::open();
     let socket = TcpStream::connect(port.address).await.expect("it listens");
@@ -149,7 +149,10 @@ async fn a_client_may_ping_between_the_parts_of_a_large_answer() {
             .expect("it was received");
         // More than one window has arrived, so the server has written since the last ping.
         if received - pinged_at > WINDOW_BYTES {
-            pings.ping(Ping::opaque()).await.expect("it is answered");
+            pings
+                .ping(Ping::opaque())
+                .await
+                .expect("it gets a response");
             pinged_at = received;
         }
     }

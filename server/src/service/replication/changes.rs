@@ -261,7 +261,7 @@ impl Gap {
     }
 }
 
-/// An unreadable log is answered with UNAVAILABLE, so that the client asks another member.
+/// An unreadable log is rejected with UNAVAILABLE, so that the client asks another member.
 fn failed(member: &LocalMember, error: TailError) -> GrpcStatus {
     if let TailError::Purged = error {
         return Gap::Purged.report(member);

@@ -127,15 +127,15 @@ impl Replication {
         request: PromoteRequest,
     ) -> Result<PromoteResponse, GrpcStatus> {
         let role = self.current_role(metadata).await?;
-        let (member, (answer, answered)) = (self.member.clone(), oneshot::channel());
+        let (member, (response, responded)) = (self.member.clone(), oneshot::channel());
         // Once the source has stopped, no cluster accepts writes. So the promotion goes on if its client leaves.
         spawn_local(async move {
             let promoted = promotion::promote(&member, role, request).await;
-            if let Err(Err(status)) = answer.send(promoted) {
+            if let Err(Err(status)) = response.send(promoted) {
                 tracing::warn!(reason = %status.message, "a promotion failed after its client had disconnected");
             }
         });
-        answered.await.map_err(|_| Refusal::Stopped)?
+        responded.await.map_err(|_| Refusal::Stopped)?
     }
 
     pub(in crate::service) async fn abort(
@@ -180,7 +180,7 @@ impl Replication {
         }
     }
 
-    /// Checks the caller, and returns the role after all changes that were answered before.
+    /// Checks the caller, and returns the role after all changes that got a response before.
     async fn current_role(&self, metadata: &Metadata) -> Result<Role, Refusal> {
         self.member.consensus.read_barrier().await?;
         self.member.require_root(metadata).await?;
@@ -189,7 +189,7 @@ impl Replication {
 }
 
 /// This member may apply a demotion before the leader does, which renews leases without the log. A leader that has
-/// applied it answers no question about leases.
+/// applied it responds to no question about leases.
 async fn leader_stops_renewing(member: &LocalMember) {
     let max_wait = member.config.consensus.election_timeout;
     while leader_request::remaining(&member.consensus, 0, max_wait)

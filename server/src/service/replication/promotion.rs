@@ -178,7 +178,7 @@ fn two_primaries(member: &LocalMember) -> String {
              primaries now (split brain)"
         );
     }
-    // A promotion may have stopped the source since it last answered.
+    // A promotion may have stopped the source since it last responded.
     match (role_status.report.source_is_primary && !has_begun(member)) || role_status.two_primaries
     {
         true => SOURCE_RUNS.to_owned(),

@@ -49,9 +49,9 @@ impl Client {
     }
 
     pub(super) async fn open(&self, path: &str) -> Call {
-        let (answer, send) = self.0.open(request(path, &[GRPC])).await;
+        let (response, send) = self.0.open(request(path, &[GRPC])).await;
         Call {
-            answer: Some(answer),
+            response: Some(response),
             body: None,
             send,
             arrived: BytesMut::new(),
@@ -74,11 +74,11 @@ impl Client {
             lease,
             ..PutRequest::default()
         };
-        let answer: PutResponse = self
+        let response: PutResponse = self
             .unary("/etcdserverpb.KV/Put", &request)
             .await
             .expect("a put");
-        answer.header.expect("a header").revision
+        response.header.expect("a header").revision
     }
 
     pub(super) async fn delete(&self, key: &'static str) -> i64 {
@@ -86,11 +86,11 @@ impl Client {
             key: key.into(),
             ..DeleteRangeRequest::default()
         };
-        let answer: DeleteRangeResponse = self
+        let response: DeleteRangeResponse = self
             .unary("/etcdserverpb.KV/DeleteRange", &request)
             .await
             .expect("a delete");
-        answer.header.expect("a header").revision
+        response.header.expect("a header").revision
     }
 
     pub(super) async fn compact(&self, revision: i64) {
@@ -106,11 +106,11 @@ impl Client {
 
     pub(super) async fn grant(&self, ttl: i64) -> i64 {
         let request = LeaseGrantRequest { ttl, id: 0 };
-        let answer: LeaseGrantResponse = self
+        let response: LeaseGrantResponse = self
             .unary("/etcdserverpb.Lease/LeaseGrant", &request)
             .await
             .expect("a lease");
-        answer.id
+        response.id
     }
 }
 
@@ -119,7 +119,7 @@ pub(super) type Ended = (i32, String);
 
 /// A call that sends and receives any number of messages.
 pub(super) struct Call {
-    answer: Option<h2::client::ResponseFuture>,
+    response: Option<h2::client::ResponseFuture>,
     body: Option<RecvStream>,
     send: SendStream<Bytes>,
     arrived: BytesMut,
@@ -145,14 +145,14 @@ impl Call {
 
     /// Returns the next message, or None when the call has ended.
     pub(super) async fn next_message<M: Message + Default>(&mut self) -> Option<M> {
-        if let Some(answer) = &mut self.answer {
-            let answer = answer.await.expect("an answer");
-            self.answer = None;
-            if answer.headers().contains_key("grpc-status") {
-                self.ended = Some(ended(answer.headers()));
+        if let Some(response) = &mut self.response {
+            let response = response.await.expect("a response");
+            self.response = None;
+            if response.headers().contains_key("grpc-status") {
+                self.ended = Some(ended(response.headers()));
                 return None;
             }
-            self.body = Some(answer.into_body());
+            self.body = Some(response.into_body());
         }
         let body = self.body.as_mut()?;
         loop {

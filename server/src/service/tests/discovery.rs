@@ -28,10 +28,13 @@ struct Dns {
 
 impl Dns {
     fn start(records: BTreeMap<&'static str, Vec<Ipv4Addr>>) -> Self {
-        Self::that_answers_after(Duration::ZERO, records)
+        Self::that_responds_after(Duration::ZERO, records)
     }
 
-    fn that_answers_after(delay: Duration, records: BTreeMap<&'static str, Vec<Ipv4Addr>>) -> Self {
+    fn that_responds_after(
+        delay: Duration,
+        records: BTreeMap<&'static str, Vec<Ipv4Addr>>,
+    ) -> Self {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a free port");
         let limit = Some(Duration::from_millis(50));
         socket.set_read_timeout(limit).expect("it is not zero");
@@ -42,9 +45,11 @@ impl Dns {
             let mut packet = [0; 1500];
             while !stop.load(Ordering::Relaxed) {
                 if let Ok((length, from)) = socket.recv_from(&mut packet) {
-                    let answer = answer(&packet[..length], &records);
+                    let response = response_to(&packet[..length], &records);
                     thread::sleep(delay);
-                    socket.send_to(&answer, from).expect("the answer is sent");
+                    socket
+                        .send_to(&response, from)
+                        .expect("the response is sent");
                 }
             }
         });
@@ -64,8 +69,8 @@ impl Drop for Dns {
     }
 }
 
-/// Answers a query with one question (RFC 1035, section 4; RFC 2782 for SRV).
-fn answer(query: &[u8], records: &BTreeMap<&'static str, Vec<Ipv4Addr>>) -> Vec<u8> {
+/// Responds to a query with one question (RFC 1035, section 4; RFC 2782 for SRV).
+fn response_to(query: &[u8], records: &BTreeMap<&'static str, Vec<Ipv4Addr>>) -> Vec<u8> {
     let mut name = Vec::new();
     let mut at = HEAD_BYTES;
     while query[at] > 0 {
@@ -223,7 +228,7 @@ async fn the_first_name_server_decides_however_fast_the_second_is() {
     let [address, ..] =
         addresses().map(|it| Ipv4Addr::new(127, 202, it.octets()[2], it.octets()[3]));
     let records = BTreeMap::from([("_etcd-server-blue._tcp.cluster.test", vec![address])]);
-    let private = Dns::that_answers_after(Duration::from_millis(200), records);
+    let private = Dns::that_responds_after(Duration::from_millis(200), records);
     let public = Dns::start(BTreeMap::new());
     let dir = tempfile::tempdir().expect("a directory");
     let mut config = config_with_dns(&dir, "me", address, &private);
@@ -234,12 +239,12 @@ async fn the_first_name_server_decides_however_fast_the_second_is() {
     stop(start(config).expect("the private name is found"));
 }
 
-/// A resolver that prefers fast servers would ask the second one after a slow answer.
+/// A resolver that prefers fast servers would ask the second one after a slow response.
 #[tokio::test]
 async fn a_slow_name_server_stays_the_first_for_later_lookups() {
     let names = ["a.cluster.test", "b.cluster.test", "c.cluster.test"];
     let records = names.map(|name| (name, vec![Ipv4Addr::LOCALHOST]));
-    let private = Dns::that_answers_after(Duration::from_millis(50), records.into());
+    let private = Dns::that_responds_after(Duration::from_millis(50), records.into());
     let public = Dns::start(BTreeMap::new());
     let resolver =
         keystead_lookup::Dns::new(&[private.address, public.address]).expect("a resolver");

@@ -51,9 +51,9 @@ async fn resign(client: &Client, leader: Option<LeaderKey>) -> Result<ResignResp
         .await
 }
 
-fn leader_value(answer: LeaderResponse) -> (i64, String) {
-    let kv = answer.kv.expect("a kv");
-    assert!(answer.header.expect("a header").revision >= kv.mod_revision);
+fn leader_value(response: LeaderResponse) -> (i64, String) {
+    let kv = response.kv.expect("a kv");
+    assert!(response.header.expect("a header").revision >= kv.mod_revision);
     (
         kv.create_revision,
         String::from_utf8_lossy(&kv.value).into_owned(),

@@ -39,11 +39,11 @@ async fn count(client: &Client, key: &'static str) -> i64 {
         key: key.into(),
         ..RangeRequest::default()
     };
-    let answer: RangeResponse = client
+    let response: RangeResponse = client
         .unary("/etcdserverpb.KV/Range", &request)
         .await
         .expect("a range");
-    answer.count
+    response.count
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn a_revoked_lease_deletes_its_keys() {
 }
 
 #[test]
-fn renewals_are_answered_in_order_and_with_ttl_zero_for_unknown_leases() {
+fn renewals_get_a_response_in_order_and_with_ttl_zero_for_unknown_leases() {
     with_member(async |client| {
         let (one, two) = (client.grant(60).await, client.grant(70).await);
         let mut call = client
@@ -104,14 +104,14 @@ fn renewals_are_answered_in_order_and_with_ttl_zero_for_unknown_leases() {
             call.send_message(&LeaseKeepAliveRequest { id });
         }
         for (id, ttl) in [(one, 60), (two, 70), (1234, 0), (one, 60)] {
-            let answer: LeaseKeepAliveResponse = call.expect_message().await;
-            assert_eq!((answer.id, answer.ttl), (id, ttl));
-            assert_eq!(answer.header.expect("a header").revision, 1);
+            let response: LeaseKeepAliveResponse = call.expect_message().await;
+            assert_eq!((response.id, response.ttl), (id, ttl));
+            assert_eq!(response.header.expect("a header").revision, 1);
         }
         revoke(&client, one).await.expect("revoked");
         call.send_message(&LeaseKeepAliveRequest { id: one });
-        let answer: LeaseKeepAliveResponse = call.expect_message().await;
-        assert_eq!(answer.ttl, 0, "the revocation was confirmed before");
+        let response: LeaseKeepAliveResponse = call.expect_message().await;
+        assert_eq!(response.ttl, 0, "the revocation was confirmed before");
         call.half_close();
         assert!(
             call.next_message::<LeaseKeepAliveResponse>()

@@ -42,11 +42,11 @@ async fn queue_length(client: &Client) -> i64 {
         range_end: "door0".into(),
         ..RangeRequest::default()
     };
-    let answer: RangeResponse = client
+    let response: RangeResponse = client
         .unary("/etcdserverpb.KV/Range", &request)
         .await
         .expect("a range");
-    answer.count
+    response.count
 }
 
 #[test]

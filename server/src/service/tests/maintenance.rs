@@ -88,7 +88,7 @@ async fn wait_for_alarm(client: &Client, list: &AlarmRequest) -> AlarmResponse {
 }
 
 #[tokio::test]
-async fn status_members_hashes_and_defragmentation_are_answered_as_in_etcd() {
+async fn status_members_hashes_and_defragmentation_are_handled_as_in_etcd() {
     let member = Running::start();
     let client = member.client().await;
     do_put(&client, "k", &"v".repeat(1 << 20)).await;

@@ -13,13 +13,13 @@ use super::standby::{load, promote, run};
 use crate::standby::{Replicator, Report, Switchover};
 
 /// Ends one call to the source.
-type Answer = oneshot::Sender<Result<(), String>>;
+type Responder = oneshot::Sender<Result<(), String>>;
 
 /// A replicator whose calls wait for the test.
-struct Directed(mpsc::Sender<Answer>);
+struct Directed(mpsc::Sender<Responder>);
 
 impl Directed {
-    fn start() -> (Running, mpsc::Receiver<Answer>) {
+    fn start() -> (Running, mpsc::Receiver<Responder>) {
         let (calls, called) = mpsc::channel(1);
         let replicator = Arc::new(Self(calls));
         let standby = Running::start_with(|config| config.replicator = Some(replicator));
@@ -27,9 +27,9 @@ impl Directed {
     }
 
     async fn call<T: Default>(&self) -> Result<T, String> {
-        let (answer, answered) = oneshot::channel();
-        self.0.send(answer).await.expect("the test runs");
-        answered.await.expect("an answer").map(|()| T::default())
+        let (response, responded) = oneshot::channel();
+        self.0.send(response).await.expect("the test runs");
+        responded.await.expect("a response").map(|()| T::default())
     }
 }
 
@@ -52,7 +52,7 @@ impl Replicator for Directed {
 }
 
 /// Waits until `request` calls the source.
-async fn next_call(called: &mut mpsc::Receiver<Answer>, request: impl Future) -> Answer {
+async fn next_call(called: &mut mpsc::Receiver<Responder>, request: impl Future) -> Responder {
     tokio::select! {
         _ = request => panic!("the request has ended"),
         call = called.recv() => call.expect("the member runs"),

@@ -8,8 +8,8 @@ use crate::Config;
 
 async fn assert_refuses_a_call_without_a_user(member: &Running) {
     let (client, request) = (member.client().await, put("k", "v"));
-    let answer: Result<PutResponse, _> = client.unary("/etcdserverpb.KV/Put", &request).await;
-    let refusal = format!("{:?}", answer.expect_err("authentication is on"));
+    let response: Result<PutResponse, _> = client.unary("/etcdserverpb.KV/Put", &request).await;
+    let refusal = format!("{:?}", response.expect_err("authentication is on"));
     assert!(refusal.contains("user name is empty"), "{refusal}");
 }
 

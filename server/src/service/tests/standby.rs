@@ -323,10 +323,10 @@ fn an_interrupted_load_leaves_the_last_whole_state_to_read_save_and_promote() {
     run(async {
         let client = Client::of(&standby).await;
         let keys = async |client: &Client| {
-            let answer = read(client, true).await.expect("a read");
-            let values = Vec::from_iter(answer.kvs.into_iter().map(|kv| kv.value));
+            let response = read(client, true).await.expect("a read");
+            let values = Vec::from_iter(response.kvs.into_iter().map(|kv| kv.value));
             assert_eq!(values, ["old"]);
-            answer.header.map(|header| header.revision)
+            response.header.map(|header| header.revision)
         };
         assert_eq!(role(&client).await, Role::Loading);
         assert_eq!(keys(&client).await, Some(2));

@@ -52,7 +52,7 @@ async fn the_initial_cluster_flags_matter_only_for_a_new_directory() {
     let refused = start(joining()).err().expect("there is no cluster to join");
     assert!(matches!(
         refused,
-        StartError::Bootstrap(BootstrapError::NoAnswer)
+        StartError::Bootstrap(BootstrapError::NoResponse)
     ));
     for config in [config(&dir), joining()] {
         let member = start(config).expect("the member creates a cluster, then restarts in it");

@@ -67,7 +67,7 @@ pub(super) fn check(model: &Model, spec: &[Spec], messages: &[WatchResponse], op
         let header = message.header.as_ref().map_or(0, |header| header.revision);
         if message.created {
             assert!(!message.canceled, "refused: {message:?}");
-            let seen = begin(model, spec.next().expect("one answer per create"), header);
+            let seen = begin(model, spec.next().expect("one response per create"), header);
             assert!(
                 watchers.insert(message.watch_id, seen).is_none(),
                 "an id given twice"

@@ -34,7 +34,7 @@ enum Step {
     Pause,
     /// Sets whether reads of history have to wait for the disk.
     Cold(bool),
-    /// The disk answers one read.
+    /// The disk serves one read.
     FinishRead,
 }
 
@@ -194,7 +194,7 @@ impl Program {
         self.member.hub.drain();
     }
 
-    /// Brings the hub up to date, so that the next request is answered at once. Returns false if
+    /// Brings the hub up to date, so that the next request gets a response at once. Returns false if
     /// the client does not exist or its send buffer is full.
     fn wait_until_current(&mut self, client: usize) -> bool {
         if client >= self.clients.len() || !self.clients[client].stream.has_room() {

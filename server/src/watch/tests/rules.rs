@@ -219,7 +219,7 @@ fn no_progress_is_sent_without_watchers_or_while_one_is_behind() {
 }
 
 #[test]
-fn a_progress_request_is_answered_after_the_events_that_wait_for_the_disk() {
+fn a_progress_request_gets_a_response_after_the_events_that_wait_for_the_disk() {
     let member = member();
     member.put(&[put(1, "a")]);
     let stream = member.hub.open();
@@ -237,7 +237,7 @@ fn a_progress_request_is_answered_after_the_events_that_wait_for_the_disk() {
         now(stream.progress());
         assert!(drain(&stream).is_empty());
     }
-    // The first answer comes although the watcher is still behind.
+    // The first response comes although the watcher is still behind.
     for expected in [3, 4] {
         assert!(member.model.finish_read());
         let messages = drain(&stream);
@@ -289,7 +289,7 @@ fn a_tick_sends_progress_to_the_watchers_that_got_no_event_since_the_last_tick()
 }
 
 #[test]
-fn only_a_cancel_of_a_known_id_is_answered() {
+fn only_a_cancel_of_a_known_id_gets_a_response() {
     let member = member();
     let stream = member.hub.open();
     create(&stream, all());
@@ -426,7 +426,7 @@ fn compaction_cancels_a_watcher_that_it_overtakes() {
     }
     member.model.compact(6);
     let messages = drain(&stream);
-    let last = messages.last().expect("an answer");
+    let last = messages.last().expect("a response");
     assert_eq!(
         (last.canceled, last.compact_revision, revision(last)),
         (true, 6, 0)
@@ -504,14 +504,14 @@ fn a_watcher_far_behind_does_not_delay_one_that_is_nearly_current() {
     );
     create(&stream, all());
     member.put(&[put(2, "b")]);
-    let mut answers = 0;
+    let mut responses = 0;
     while !poll(&stream)
         .iter()
         .any(|message| message.watch_id == 1 && !message.created)
     {
-        answers += 1;
+        responses += 1;
         assert!(
-            answers < 8,
+            responses < 8,
             "the second watcher waits for the first to finish"
         );
     }

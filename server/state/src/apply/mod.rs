@@ -28,8 +28,8 @@ use crate::{
     auth, lease,
 };
 
-/// What each answer may take, even if earlier records of its entry have used up the memory.
-const SMALL_ANSWER_BYTES: usize = 16 << 10;
+/// What each response may take, even if earlier records of its entry have used up the memory.
+const SMALL_RESPONSE_BYTES: usize = 16 << 10;
 
 /// The replicated state, for its only writer.
 pub struct State {
@@ -41,8 +41,8 @@ pub struct State {
     /// Likewise. It is shared with the readers until a record changes it.
     lineage: Arc<Lineage>,
     source_alarms: Alarms,
-    /// The memory for the answers of one entry.
-    answer_bytes: usize,
+    /// The memory for the responses of one entry.
+    response_bytes: usize,
 }
 
 /// Whose log a record comes from, which decides whose alarms apply to it.
@@ -96,7 +96,7 @@ impl State {
             lineage: shared.lineage(),
             source_alarms: Alarms::load(&store, SOURCE_ALARM)?,
             shared: shared.clone(),
-            answer_bytes: limits.answer_bytes.unwrap_or(usize::MAX),
+            response_bytes: limits.response_bytes.unwrap_or(usize::MAX),
         };
         Ok((state, Reader::new(store, shared, limits)))
     }
@@ -149,9 +149,9 @@ impl State {
             requests.commands.iter_mut().for_each(Command::drop_stamps);
         }
         let mut outcomes = Vec::with_capacity(requests.commands.len());
-        let mut left_bytes = self.answer_bytes;
+        let mut left_bytes = self.response_bytes;
         for command in requests.commands {
-            let mut response_budget = ResponseBudget::new(left_bytes.max(SMALL_ANSWER_BYTES));
+            let mut response_budget = ResponseBudget::new(left_bytes.max(SMALL_RESPONSE_BYTES));
             let outcome = self.outcome(
                 command,
                 Log::Own,
@@ -161,7 +161,7 @@ impl State {
             )?;
             if response_budget.is_exceeded() {
                 let revision = self.writer.revision();
-                outcomes.push(outcome.and(Err(Refusal::AnswerDropped { revision })));
+                outcomes.push(outcome.and(Err(Refusal::ResponseDropped { revision })));
             } else {
                 left_bytes = left_bytes.saturating_sub(response_budget.needed_bytes());
                 outcomes.push(outcome);

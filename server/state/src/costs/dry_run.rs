@@ -13,7 +13,7 @@ use crate::kv::range;
 use crate::kv::txn::{all_hold, branch};
 use crate::{Refusal, ResponseBudget};
 
-/// A write whose answer has at most this many rows is not worth a second read.
+/// A write whose response has at most this many rows is not worth a second read.
 const FEW_ROWS: u64 = 8;
 
 /// Whether the response to a transaction may have more than a few rows. It looks only at the request.
@@ -24,7 +24,7 @@ pub fn is_needed(request: &TxnRequest) -> bool {
 /// Reads what the response to a transaction would contain now, and counts it in `response_budget`. Writes nothing.
 ///
 /// # Errors
-/// [`Refusal::AnswerTooLarge`]. Other errors are left to the write itself.
+/// [`Refusal::ResponseTooLarge`]. Other errors are left to the write itself.
 pub fn measure_response(
     read: &impl Read,
     request: &TxnRequest,
@@ -42,7 +42,7 @@ fn read_all(
     for op in branch(request, all_hold(read, request)?) {
         if let Some(Request::RequestTxn(nested)) = &op.request {
             read_all(read, nested, response_budget)?;
-        } else if let Some(range) = answered_range(op) {
+        } else if let Some(range) = returned_range(op) {
             range::select(read, &range, response_budget)?;
         }
     }
@@ -50,7 +50,7 @@ fn read_all(
 }
 
 fn max_rows(request: &TxnRequest) -> u64 {
-    let of_op = |op: &RequestOp| match (&op.request, answered_range(op)) {
+    let of_op = |op: &RequestOp| match (&op.request, returned_range(op)) {
         (Some(Request::RequestTxn(nested)), _) => max_rows(nested),
         (_, None) => 0,
         (_, Some(range)) if range.range_end.is_empty() => 1,
@@ -61,8 +61,8 @@ fn max_rows(request: &TxnRequest) -> u64 {
     of_branch(&request.success).max(of_branch(&request.failure))
 }
 
-/// The range whose rows the answer to an operation contains.
-fn answered_range(op: &RequestOp) -> Option<RangeRequest> {
+/// The range whose rows the response to an operation contains.
+fn returned_range(op: &RequestOp) -> Option<RangeRequest> {
     match op.request.as_ref()? {
         Request::RequestRange(range) => (!range.count_only).then(|| range.clone()),
         Request::RequestDeleteRange(delete) => previous_values(delete),

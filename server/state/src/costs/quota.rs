@@ -21,7 +21,7 @@ pub struct Limits {
     /// etcd's `quota-backend-bytes`: 0 for [`DEFAULT_BYTES`], below 0 for no limit.
     pub quota_bytes: i64,
     /// The memory for the responses of one log entry; `None` for no limit. It may differ between members.
-    pub answer_bytes: Option<usize>,
+    pub response_bytes: Option<usize>,
 }
 
 impl Limits {

@@ -9,9 +9,9 @@ use crate::kv::range::damaged;
 use crate::stamp;
 use crate::{Format, Reader, Refusal};
 
-/// The most changes in one answer. Each answer visits all keys of its range, so a long listing needs large pages.
+/// The most changes in one response. Each response visits all keys of its range, so a long listing needs large pages.
 const PAGE_CHANGES: usize = 10_000;
-/// An answer ends with the change that reaches this size.
+/// A response ends with the change that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;
 
 /// Serves a request whose permissions the caller has checked. It may wait for the disk.

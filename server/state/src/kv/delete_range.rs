@@ -33,7 +33,7 @@ pub(crate) fn delete_range(
     })
 }
 
-/// The range whose rows the answer contains, if the request asks for them.
+/// The range whose rows the response contains, if the request asks for them.
 pub(crate) fn previous_values(request: &DeleteRangeRequest) -> Option<RangeRequest> {
     request.prev_kv.then(|| RangeRequest {
         key: request.key.clone(),

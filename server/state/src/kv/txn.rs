@@ -39,7 +39,7 @@ pub fn is_serializable(request: &TxnRequest) -> bool {
 /// # Errors
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when a requested revision cannot be read;
 /// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows;
-/// [`Refusal::AnswerTooLarge`].
+/// [`Refusal::ResponseTooLarge`].
 pub fn read(
     read: &impl Read,
     request: &TxnRequest,
@@ -52,11 +52,11 @@ pub fn read(
             verify_revision(read, range)?;
         }
     }
-    let answer = |op: &RequestOp| match &op.request {
+    let respond = |op: &RequestOp| match &op.request {
         Some(Request::RequestRange(request)) => execute_range(read, request, response_budget),
         _ => Ok(ResponseOp { response: None }),
     };
-    let responses = ops.iter().map(answer).collect::<Result<_, _>>()?;
+    let responses = ops.iter().map(respond).collect::<Result<_, _>>()?;
     response_budget.check()?;
     Ok(TxnResponse {
         header: Some(header(read.current())),

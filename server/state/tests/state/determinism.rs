@@ -1,4 +1,4 @@
-//! The same log gives the same answers and the same stored bytes, regardless of flushes and restarts.
+//! The same log gives the same responses and the same stored bytes, regardless of flushes and restarts.
 
 use keystead_proto::authpb::permission::Type;
 use keystead_proto::internal::Record;

@@ -1,4 +1,4 @@
-//! Times and authors: which revisions have them, for how long, and what they answer.
+//! Times and authors: which revisions have them, for how long, and what they respond.
 
 use keystead_proto::history::{Cause, ChangesRequest};
 use keystead_proto::internal::{Author, Record};
@@ -108,7 +108,7 @@ fn a_standby_keeps_the_authors_of_its_source_and_dates_the_rest() {
 #[test]
 fn a_time_gives_its_revision_or_says_that_it_is_not_known() {
     let found = |machine: &Machine, time_ms| {
-        let found = revision_at(&machine.reader, time_ms).expect("an answer");
+        let found = revision_at(&machine.reader, time_ms).expect("a response");
         (found.revision, found.known_from_ms)
     };
     let mut machine = Machine::new();
@@ -116,8 +116,8 @@ fn a_time_gives_its_revision_or_says_that_it_is_not_known() {
         &mut machine,
         &[10, 20, 20, 30].map(|ms| at(ms, put("k", "v"))),
     );
-    let answers = [9, 10, 19, 20, 99].map(|ms| found(&machine, ms).0);
-    assert_eq!(answers, [1, 2, 2, 4, 5]);
+    let responses = [9, 10, 19, 20, 99].map(|ms| found(&machine, ms).0);
+    assert_eq!(responses, [1, 2, 2, 4, 5]);
     apply(&mut machine, &[compact(4)]);
     assert_eq!([19, 20].map(|ms| found(&machine, ms)), [(0, 20), (4, 0)]);
 

@@ -37,11 +37,11 @@ impl Machine {
         )
     }
 
-    pub fn with_answer_bytes(bytes: usize) -> Self {
+    pub fn with_response_bytes(bytes: usize) -> Self {
         Self::open(
             tempfile::tempdir().expect("a temporary directory"),
             Limits {
-                answer_bytes: Some(bytes),
+                response_bytes: Some(bytes),
                 ..Limits::default()
             },
         )
@@ -97,7 +97,7 @@ impl Machine {
         self.entry(&[record]).outcomes.remove(0)
     }
 
-    /// Applies records one by one and compares each answer, in the notation of [`show`], with the expected one.
+    /// Applies records one by one and compares each response, in the notation of [`show`], with the expected one.
     #[track_caller]
     pub fn script<const N: usize>(&mut self, steps: [(Record, &str); N]) {
         for (at, (record, expected)) in steps.into_iter().enumerate() {
@@ -105,16 +105,16 @@ impl Machine {
         }
     }
 
-    /// The answer to a range, in the notation of [`show`].
+    /// The response to a range, in the notation of [`show`].
     pub fn range(&self, request: &RangeRequest) -> String {
-        let answer = range::range(&self.reader.store().view(), request);
-        match answer.and_then(|answer| answer.into_response()) {
+        let response = range::range(&self.reader.store().view(), request);
+        match response.and_then(|response| response.into_response()) {
             Ok(response) => crate::records::show_range(&response),
             Err(refusal) => format!("{refusal:?}"),
         }
     }
 
-    /// The answer to a read-only transaction outside of the log, in the notation of [`show`].
+    /// The response to a read-only transaction outside of the log, in the notation of [`show`].
     pub fn read(&self, request: &TxnRequest) -> String {
         match txn::read(
             &self.reader.store().view(),

@@ -1,4 +1,4 @@
-//! Tests the answers of the replicated state: scripts of records with expected answers, and random programs that run on
+//! Tests the responses of the replicated state: scripts of records with expected responses, and random programs that run on
 //! a model too.
 
 mod alarm;

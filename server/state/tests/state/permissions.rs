@@ -275,7 +275,7 @@ fn permitted(permissions: &[Permission], right: Type, key: &str, end: &str) -> b
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
-    /// etcd checks the keys one by one. Every member must reach its answer, because the applier acts on it.
+    /// etcd checks the keys one by one. Every member must reach its response, because the applier acts on it.
     #[test]
     fn a_lease_is_permitted_if_and_only_if_each_of_its_keys_is(
         permissions in vec(a_permission(), 0..6),
@@ -340,12 +340,12 @@ proptest! {
         }
         for (key, end) in requested {
             let (from, to) = (key.as_bytes(), end.as_bytes());
-            for (right, answer) in [
+            for (right, response) in [
                 (Type::Read, auth.permit_read(caller, from, to)),
                 (Type::Write, auth.permit_write(caller, from, to)),
             ] {
                 let expected = permitted(&granted, right, &key, &end);
-                prop_assert_eq!(answer.is_ok(), expected, "{:?} {:?} {:?}", right, key, end);
+                prop_assert_eq!(response.is_ok(), expected, "{:?} {:?} {:?}", right, key, end);
             }
         }
     }

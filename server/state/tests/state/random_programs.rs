@@ -1,4 +1,4 @@
-//! Random programs: every answer of the state must equal the model's.
+//! Random programs: every response of the state must equal the model's.
 
 use keystead_proto::etcdserverpb::compare::{CompareResult, TargetUnion};
 use keystead_proto::etcdserverpb::{
@@ -153,9 +153,9 @@ fn run(programs: Vec<Program>) -> Result<(), TestCaseError> {
             );
             for request in ranges {
                 let view = machine.reader.store().view();
-                let answer =
-                    range::range(&view, &request).and_then(|answer| answer.into_response());
-                prop_assert_eq!(answer, model.range(&request), "{:?}", request);
+                let response =
+                    range::range(&view, &request).and_then(|response| response.into_response());
+                prop_assert_eq!(response, model.range(&request), "{:?}", request);
             }
             prop_assert_eq!(machine.reader.leases(), model.leases());
             for (id, _) in model.leases() {
@@ -171,7 +171,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_answer_equals_the_models(programs in programs()) {
+    fn every_response_equals_the_models(programs in programs()) {
         run(programs)?;
     }
 }

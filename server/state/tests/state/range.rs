@@ -232,9 +232,9 @@ fn a_range_with_a_known_count_is_not_counted_again() {
             &mut ResponseBudget::new(usize::MAX),
         )
     };
-    let answer = read(5).expect("the revision exists");
+    let response = read(5).expect("the revision exists");
     assert_eq!(
-        (answer.rows.len(), answer.more, answer.count),
+        (response.rows.len(), response.more, response.count),
         (2, true, 1000)
     );
     assert!(matches!(read(8), Err(Refusal::FutureRevision)));

@@ -1,7 +1,7 @@
-//! Short constructors for records, and a short notation for answers.
+//! Short constructors for records, and a short notation for responses.
 //!
 //! ```text
-//! @5                        an answer whose header has revision 5
+//! @5                        a response whose header has revision 5
 //! k=v[2.4.3]                key, value, create revision, mod revision, version; "~7" after it for lease 7
 //! ```
 
@@ -212,7 +212,7 @@ pub fn show(outcome: &Outcome) -> String {
 }
 
 fn show_header(header: &Option<ResponseHeader>) -> String {
-    let header = header.expect("every answer has a header");
+    let header = header.expect("every response has a header");
     assert_eq!(
         (header.cluster_id, header.member_id, header.raft_term),
         (0, 0, 0)
@@ -270,7 +270,7 @@ pub fn show_range(range: &RangeResponse) -> String {
 }
 
 pub fn show_txn(txn: &TxnResponse) -> String {
-    let answers: Vec<_> = txn
+    let responses: Vec<_> = txn
         .responses
         .iter()
         .map(|response| match &response.response {
@@ -285,6 +285,6 @@ pub fn show_txn(txn: &TxnResponse) -> String {
     format!(
         "{} {branch} {{{}}}",
         show_header(&txn.header),
-        answers.join("; ")
+        responses.join("; ")
     )
 }

@@ -1,4 +1,4 @@
-//! Answers within a limit of memory.
+//! Responses within a limit of memory.
 
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keystead_proto::etcdserverpb::{DeleteRangeRequest, RangeRequest};
@@ -30,7 +30,7 @@ fn delete_with_previous() -> DeleteRangeRequest {
 }
 
 #[test]
-fn a_read_needs_memory_only_for_its_answer() {
+fn a_read_needs_memory_only_for_its_response() {
     let machine = fill(Machine::new()).restart();
     let best = |target: SortTarget| RangeRequest {
         sort_target: target.into(),
@@ -49,8 +49,8 @@ fn a_read_needs_memory_only_for_its_answer() {
     let sorted = [SortTarget::Key, SortTarget::Mod, SortTarget::Value].map(|it| (best(it), 1));
     for (request, rows) in [(keys, KEYS), (newest, 1)].into_iter().chain(sorted) {
         let response_budget = &mut ResponseBudget::new(VALUE_BYTES * 3 / 2);
-        let answer = range::within(machine.reader.store(), &request, response_budget);
-        assert_eq!(answer.map(|it| it.rows.len()), Ok(rows), "{request:?}");
+        let response = range::within(machine.reader.store(), &request, response_budget);
+        assert_eq!(response.map(|it| it.rows.len()), Ok(rows), "{request:?}");
     }
 }
 
@@ -60,18 +60,18 @@ fn a_read_that_exceeds_its_budget_tells_what_it_needs() {
     let read =
         |mut response_budget| range::within(machine.reader.store(), &all(), &mut response_budget);
     let refused = read(ResponseBudget::new(VALUE_BYTES).measuring_up_to(usize::MAX));
-    let Err(Refusal::AnswerTooLarge { needed_bytes, .. }) = refused else {
+    let Err(Refusal::ResponseTooLarge { needed_bytes, .. }) = refused else {
         panic!("{refused:?}");
     };
     assert_eq!(needed_bytes / VALUE_BYTES, KEYS);
-    let answer = read(ResponseBudget::new(needed_bytes)).expect("it fits");
-    assert_eq!(answer.rows.len(), KEYS);
+    let response = read(ResponseBudget::new(needed_bytes)).expect("it fits");
+    assert_eq!(response.rows.len(), KEYS);
 }
 
 #[test]
 fn members_with_different_memory_apply_a_write_alike() {
     let mut large = fill(Machine::new());
-    let mut small = fill(Machine::with_answer_bytes(3 * VALUE_BYTES));
+    let mut small = fill(Machine::with_response_bytes(3 * VALUE_BYTES));
     let ops = [op(all()), op(delete_with_previous()), op(put_of("z", "1"))];
     let greedy = txn(&if_then_else([], ops, []));
     let modest = txn(&if_then_else([], [op(range_of("z", ""))], []));
@@ -82,7 +82,7 @@ fn members_with_different_memory_apply_a_write_alike() {
     let revision = whole.sealed.last;
     assert_eq!(
         dropped.outcomes[0],
-        Err(Refusal::AnswerDropped { revision })
+        Err(Refusal::ResponseDropped { revision })
     );
     assert_eq!(dropped.outcomes[1], whole.outcomes[1]);
 }

@@ -23,14 +23,14 @@ use crate::blocking::{self, simulated, sleep};
 /// The simulated duration of a copy.
 const SIMULATED_COPY: Duration = Duration::from_millis(300);
 
-type Answer = oneshot::Sender<io::Result<()>>;
+type Responder = oneshot::Sender<io::Result<()>>;
 
 /// The flusher's state for defragmentations.
 pub(super) struct Defrag {
     schedule: Schedule,
     running: Option<Running>,
     /// Requests that came during the running copy, which may lack their compaction. They share the next one.
-    requests: Vec<Answer>,
+    requests: Vec<Responder>,
     /// Whether a compaction has waited for a copy, and has not finished since.
     compaction_is_next: bool,
 }
@@ -39,7 +39,7 @@ pub(super) struct Defrag {
 struct Running {
     since: Instant,
     /// Empty if the copy is automatic.
-    requests: Vec<Answer>,
+    requests: Vec<Responder>,
     cancelled: Arc<AtomicBool>,
     /// What was left of the quota when a compaction began to wait for this copy.
     quota_left_bytes: Option<u64>,
@@ -77,10 +77,12 @@ impl Defrag {
 
 impl Task {
     /// Begins an operator's defragmentation, at once or after the running copy.
-    pub(super) fn request_defragment(&mut self, answer: Answer) {
+    pub(super) fn request_defragment(&mut self, response: Responder) {
         self.defrag.make_way();
-        self.defrag.requests.retain(|answer| !answer.is_closed());
-        self.defrag.requests.push(answer);
+        self.defrag
+            .requests
+            .retain(|response| !response.is_closed());
+        self.defrag.requests.push(response);
         self.begin_requested();
     }
 
@@ -157,7 +159,9 @@ impl Task {
         } else if cancelled && done.is_err() {
             tracing::info!("the defragmentation will restart after a more urgent compaction");
             self.defrag.requests.append(&mut requests);
-            self.defrag.requests.retain(|answer| !answer.is_closed());
+            self.defrag
+                .requests
+                .retain(|response| !response.is_closed());
         } else if let Err(error) = &done {
             tracing::warn!(%error, "failed to defragment");
         }
@@ -165,10 +169,12 @@ impl Task {
             self.defrag.schedule.succeeded();
             self.report_defragmentation(running.since.elapsed());
         }
-        for answer in requests {
+        for response in requests {
             let copy_error = |error: &io::Error| io::Error::new(error.kind(), error.to_string());
             // The caller may have stopped waiting.
-            answer.send(done.as_ref().copied().map_err(copy_error)).ok();
+            response
+                .send(done.as_ref().copied().map_err(copy_error))
+                .ok();
         }
         self.begin_requested();
     }
@@ -187,7 +193,7 @@ impl Task {
     }
 
     /// Starts the copying thread. It gives up when less than `spare_bytes` are free on the disk.
-    fn begin_copy(&mut self, requests: Vec<Answer>, spare_bytes: u64) {
+    fn begin_copy(&mut self, requests: Vec<Responder>, spare_bytes: u64) {
         let cancelled = Arc::new(AtomicBool::new(false));
         self.defrag.running = Some(Running {
             since: Instant::now(),

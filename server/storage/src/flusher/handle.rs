@@ -74,7 +74,7 @@ impl Handle {
 
     /// Replaces the store in use by `imported`. Changes that were applied but not flushed are discarded.
     pub async fn install(&self, imported: Imported) -> io::Result<()> {
-        self.ask(|answer| Command::Install(Box::new(imported), answer))
+        self.ask(|response| Command::Install(Box::new(imported), response))
             .await
     }
 
@@ -97,9 +97,9 @@ impl Handle {
         &self,
         command: impl FnOnce(oneshot::Sender<io::Result<T>>) -> Command,
     ) -> io::Result<T> {
-        let (answer, answered) = oneshot::channel();
-        self.send(command(answer));
-        answered.await.unwrap_or_else(|_| {
+        let (response, responded) = oneshot::channel();
+        self.send(command(response));
+        responded.await.unwrap_or_else(|_| {
             Err(io::Error::new(
                 io::ErrorKind::BrokenPipe,
                 "the flusher has stopped",
@@ -108,7 +108,7 @@ impl Handle {
     }
 
     pub(super) fn send(&self, command: Command) {
-        // If the thread has ended, callers notice it because their answer's channel is closed.
+        // If the thread has ended, callers notice it because their response's channel is closed.
         self.commands.send(command);
     }
 }

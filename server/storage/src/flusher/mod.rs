@@ -238,24 +238,24 @@ impl Task {
             let _turn = metrics.turns.begin();
             match command {
                 Some(Command::Due) | None => self.run_periodic_work().await,
-                Some(Command::Flush(answer)) => {
-                    // The caller may have stopped waiting. The same holds for the answers below.
-                    answer.send(self.flush()).ok();
+                Some(Command::Flush(response)) => {
+                    // The caller may have stopped waiting. The same holds for the responses below.
+                    response.send(self.flush()).ok();
                 }
                 // The store can compact only after it has flushed the compaction's own entry.
                 Some(Command::Compact) => {
                     self.unsynced_compaction = Some(self.host.applied());
                     self.flush_and_report().await;
                 }
-                Some(Command::Defragment(answer)) => self.request_defragment(answer),
+                Some(Command::Defragment(response)) => self.request_defragment(response),
                 Some(Command::Copied(copied)) => self.finish_defragment(copied),
-                Some(Command::BeginImport(answer)) => {
+                Some(Command::BeginImport(response)) => {
                     // The store is about to be replaced, and the import needs the disk.
                     self.defrag.make_way();
-                    answer.send(io_result(self.flusher.begin_import())).ok();
+                    response.send(io_result(self.flusher.begin_import())).ok();
                 }
-                Some(Command::Install(imported, answer)) => {
-                    answer.send(self.install(*imported)).ok();
+                Some(Command::Install(imported, response)) => {
+                    response.send(self.install(*imported)).ok();
                 }
                 Some(Command::Stop { cleanly: true }) => return self.finish(),
                 Some(Command::Stop { cleanly: false }) => return,

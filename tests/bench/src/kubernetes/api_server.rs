@@ -80,8 +80,8 @@ impl ApiServer {
     pub async fn create_event(&self) -> Result<()> {
         let number = fastrand::usize(..);
         let put = self.put(Kind::Event, number, self.objects.event_lease.get());
-        let answer = self.txn(Kind::Event, number, 0, put).await?;
-        ensure!(answer.succeeded, "a new event exists already");
+        let response = self.txn(Kind::Event, number, 0, put).await?;
+        ensure!(response.succeeded, "a new event exists already");
         Ok(())
     }
 
@@ -91,8 +91,8 @@ impl ApiServer {
             ttl: ttl_secs.into(),
             ..Default::default()
         };
-        let answer = self.call(Kind::Event, &self.rpcs.grant, &request).await?;
-        let granted = LeaseGrantResponse::decode(answer)?;
+        let response = self.call(Kind::Event, &self.rpcs.grant, &request).await?;
+        let granted = LeaseGrantResponse::decode(response)?;
         self.objects.event_lease.set(granted.id);
         Ok(())
     }
@@ -150,9 +150,9 @@ impl ApiServer {
     async fn write(&self, kind: Kind, number: usize, write: impl Fn() -> Operation) -> Result<()> {
         let known = self.objects.revision(kind, number);
         loop {
-            let answer = self.txn(kind, number, known.get(), write()).await?;
-            known.set(mod_revision(&answer));
-            if answer.succeeded {
+            let response = self.txn(kind, number, known.get(), write()).await?;
+            known.set(mod_revision(&response));
+            if response.succeeded {
                 return Ok(());
             }
         }
@@ -175,9 +175,9 @@ impl ApiServer {
         write: Operation,
     ) -> Result<TxnResponse> {
         let request = if_unchanged(kind.key(number), revision, write);
-        let answer = TxnResponse::decode(self.call(kind, &self.rpcs.txn, &request).await?)?;
-        self.note_revision(mod_revision(&answer));
-        Ok(answer)
+        let response = TxnResponse::decode(self.call(kind, &self.rpcs.txn, &request).await?)?;
+        self.note_revision(mod_revision(&response));
+        Ok(response)
     }
 
     fn note_revision(&self, revision: i64) {

@@ -31,10 +31,10 @@ pub fn if_unchanged(key: Bytes, revision: i64, write: Operation) -> TxnRequest {
 }
 
 /// The revision of the write, or else the mod revision that the read has found.
-pub fn mod_revision(answer: &TxnResponse) -> i64 {
-    let first = answer.responses.first();
+pub fn mod_revision(response: &TxnResponse) -> i64 {
+    let first = response.responses.first();
     match first.and_then(|operation| operation.response.as_ref()) {
         Some(Response::ResponseRange(range)) => range.kvs.first().map_or(0, |kv| kv.mod_revision),
-        _ => answer.header.as_ref().map_or(0, |header| header.revision),
+        _ => response.header.as_ref().map_or(0, |header| header.revision),
     }
 }

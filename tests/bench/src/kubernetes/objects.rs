@@ -45,7 +45,7 @@ pub struct Objects {
     /// For each kind, the last known mod revision of each object; 0 if it does not exist. Events are never updated, so they have none.
     revisions: [Vec<Cell<i64>>; 3],
     values: Values,
-    /// The newest revision in any answer.
+    /// The newest revision in any response.
     pub newest: Cell<i64>,
     /// A revision that is not above that of the running list.
     pub listing: Cell<Option<i64>>,

@@ -49,10 +49,10 @@ pub async fn receive(mut stream: Stream, objects: Rc<Objects>) -> Result<Infalli
 }
 
 async fn next(stream: &mut Stream) -> Result<WatchResponse> {
-    let answer = WatchResponse::decode(stream.next().await?.context("a watch ended")?)?;
+    let response = WatchResponse::decode(stream.next().await?.context("a watch ended")?)?;
     ensure!(
-        !answer.canceled,
+        !response.canceled,
         "the server cancelled a watcher; is the rate too high for it?"
     );
-    Ok(answer)
+    Ok(response)
 }

@@ -19,7 +19,7 @@ const WRITE_LIMIT: Duration = Duration::from_secs(1);
 #[derive(Clone, Default)]
 pub struct Data {
     keys: BTreeMap<Bytes, (Bytes, i64)>,
-    /// How many writes were tried. Each has its own key, so one without an answer changes no other.
+    /// How many writes were tried. Each has its own key, so one without a response changes no other.
     tried: u64,
 }
 
@@ -38,8 +38,8 @@ impl Data {
 
     /// Writes a key. Returns its revision if the member has acknowledged it.
     pub async fn write(&mut self, server: &Server, request: PutRequest) -> Option<i64> {
-        let answer = request.clone().send(server.channel()).await.ok()?;
-        let revision = answer.header?.revision;
+        let response = request.clone().send(server.channel()).await.ok()?;
+        let revision = response.header?.revision;
         self.keys.insert(request.key, (request.value, revision));
         Some(revision)
     }

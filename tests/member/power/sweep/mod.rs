@@ -130,17 +130,17 @@ async fn a_failed_installation_of_a_snapshot_loses_no_data() {
         let follower = cluster.member(FOLLOWER);
         let before = installed(follower);
         let catching_up = async {
-            let answers = follower.try_restart().await.is_ok();
-            let is_installed = async || (!answers || !marker.exists()).then_some(());
+            let responses = follower.try_restart().await.is_ok();
+            let is_installed = async || (!responses || !marker.exists()).then_some(());
             eventually("the log to be purged", is_installed).await;
-            answers
+            responses
         };
         trial.run(&directory.disk, catching_up).await;
         trial.recover(follower, &mut directory, &mut data).await;
         assert!(installed(follower) > before, "it needed no snapshot");
     })
     .await;
-    // At the revision of a compaction, the members that ran it answer with the hash from before it.
+    // At the revision of a compaction, the members that ran it respond with the hash from before it.
     disarm(&cluster.channel(FOLLOWER)).await;
     let write = async || put("last", "").send(cluster.channel(FOLLOWER)).await.ok();
     eventually("a write", write).await;

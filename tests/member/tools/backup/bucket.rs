@@ -26,7 +26,7 @@ pub(super) struct State {
     pub objects: BTreeMap<String, Vec<u8>>,
     /// The pause after each chunk of a body.
     pub pause: Duration,
-    /// The next request with this method for a part of a snapshot is carried out, and gets no answer.
+    /// The next request with this method for a part of a snapshot is carried out, and gets no response.
     pub stalls: Option<&'static str>,
     /// No object is replaced or deleted, and each write must have the condition that the object is new.
     pub is_locked: bool,
@@ -75,7 +75,7 @@ impl Bucket {
         let mut stream = BufReader::new(stream);
         loop {
             let request = self.read(&mut stream)?;
-            let (status, body) = self.state().answer(&request);
+            let (status, body) = self.state().respond(&request);
             if request.target.ends_with(".1") && request.target.contains("/snapshots/") {
                 let mut state = self.state();
                 if state.stalls.take_if(|it| *it == request.method).is_some() {
@@ -130,7 +130,7 @@ impl Bucket {
 }
 
 impl State {
-    fn answer(&mut self, request: &Request) -> (u16, Vec<u8>) {
+    fn respond(&mut self, request: &Request) -> (u16, Vec<u8>) {
         let target = request.target.trim_start_matches("/bucket");
         let (key, query) = target.split_once('?').unwrap_or((target, ""));
         let key = key.trim_start_matches('/');

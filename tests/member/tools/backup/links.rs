@@ -38,7 +38,7 @@ async fn a_transfer_may_outlast_the_idle_timeout() {
 }
 
 #[tokio::test]
-async fn a_request_without_an_answer_is_repeated_even_in_a_locked_bucket() {
+async fn a_request_without_a_response_is_repeated_even_in_a_locked_bucket() {
     let (bucket, source) = (Bucket::start(None), Server::keystead().await);
     let mut destination = bucket.destination();
     destination.environment.push(SILENCE.to_owned());

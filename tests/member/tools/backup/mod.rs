@@ -218,8 +218,8 @@ fn member_flags(server: &Server) -> Vec<&str> {
 
 /// Writes a key, and returns its revision.
 async fn write(server: &Server, key: &str) -> i64 {
-    let answer = async || put(key, "value").send(server.channel()).await.ok();
-    let header = eventually("a put", answer).await.header;
+    let response = async || put(key, "value").send(server.channel()).await.ok();
+    let header = eventually("a put", response).await.header;
     header.expect("a header").revision
 }
 

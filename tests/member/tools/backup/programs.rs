@@ -153,7 +153,7 @@ async fn change_users(s: &mut Session, random: &mut Random) {
     }
 }
 
-/// The revision, and the answers about the history, the leases, the users and the roles.
+/// The revision, and the responses about the history, the leases, the users and the roles.
 async fn state(s: &mut Session) -> (i64, Vec<String>) {
     let mut leases = s.call(LeaseLeasesRequest {}).await.expect("a list").leases;
     leases.sort_unstable_by_key(|lease| lease.id);

@@ -17,13 +17,13 @@ async fn start() -> Option<(Session, Consumer)> {
 }
 
 async fn attach(s: &mut Session, key: &str, lease: i64) -> i64 {
-    let answer = s
+    let response = s
         .call(PutRequest {
             lease,
             ..put(key, "")
         })
         .await;
-    answer.expect("a put").header.expect("a header").revision
+    response.expect("a put").header.expect("a header").revision
 }
 
 #[tokio::test]

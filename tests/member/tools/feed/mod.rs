@@ -90,7 +90,7 @@ async fn a_feed_continues_while_leaders_die_and_members_are_cut_off() {
         consumer.reach(write(&writer, "without", "").await).await;
         cluster.member(leader).restart().await;
 
-        // This member still answers, and has no news. Its feed must fail, and one with more endpoints must leave it.
+        // This member still responds, and has no news. Its feed must fail, and one with more endpoints must leave it.
         let source = Source::new(client([&cluster.members()[leader]], "root"));
         let mut lone = source.follow(consumer.cursor).await;
         eventually("a batch", async || lone.next().await.ok()).await;

@@ -204,7 +204,7 @@ impl ApiServer {
     }
 
     async fn get(&self, path: &str) -> Value {
-        eventually(path, async || answer(&mut self.curl(path)).await).await
+        eventually(path, async || response_of(&mut self.curl(path)).await).await
     }
 
     /// Creates objects until the future is dropped, and records those that were acknowledged.
@@ -214,7 +214,7 @@ impl ApiServer {
             let object = json!({ "metadata": { "name": format!("object-{number}") } });
             let mut curl = self.curl(CONFIG_MAPS);
             curl.args(["--header", "content-type: application/json"]);
-            if let Some(object) = answer(curl.args(["--data", &object.to_string()])).await {
+            if let Some(object) = response_of(curl.args(["--data", &object.to_string()])).await {
                 created.send_modify(|created| created.push(version_and_name(&object)));
                 if last.elapsed() > Duration::from_secs(1) {
                     println!("writes paused for {:?}", last.elapsed());
@@ -225,12 +225,12 @@ impl ApiServer {
     }
 }
 
-/// The answer of a request that succeeds. Waits a moment after a failure.
-async fn answer(curl: &mut Command) -> Option<Value> {
+/// The response of a request that succeeds. Waits a moment after a failure.
+async fn response_of(curl: &mut Command) -> Option<Value> {
     let output = curl.output().await.expect("curl starts");
-    let answer = serde_json::from_slice(&output.stdout).ok();
-    if answer.is_none() {
+    let response = serde_json::from_slice(&output.stdout).ok();
+    if response.is_none() {
         tokio::time::sleep(Duration::from_millis(200)).await;
     }
-    answer
+    response
 }

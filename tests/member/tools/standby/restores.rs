@@ -15,7 +15,7 @@ async fn compact(site: &Site, revision: i64) {
     compacted.expect("a compaction");
 }
 
-/// The TTL in the answer to a keepalive.
+/// The TTL in the response to a keepalive.
 async fn renew(site: &Site, lease: i64) -> i64 {
     let renew = async || keep_alive(site.cluster.channel(0), lease).await.ok();
     eventually("an answer to a keepalive", renew).await

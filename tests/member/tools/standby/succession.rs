@@ -14,8 +14,8 @@ const UNDO: [&str; 3] = ["promote", "--force", "--bump-revision=0"];
 async fn shows(site: &Site, path: &str, text: &str) {
     let address = site.cluster.members()[0].address();
     eventually(text, async || {
-        let answer = http(address, http::Request::get(path), "").await;
-        answer.text().await.contains(text).then_some(())
+        let response = http(address, http::Request::get(path), "").await;
+        response.text().await.contains(text).then_some(())
     })
     .await;
 }

@@ -82,7 +82,7 @@ impl Storage {
 
     /// Stores an object. It is durable on return, and appears whole or not at all.
     ///
-    /// A name is never used for two contents. So if a bucket refuses to replace an object, as after an attempt whose answer
+    /// A name is never used for two contents. So if a bucket refuses to replace an object, as after an attempt whose response
     /// was lost, that object counts.
     pub(crate) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         use object_store::Error::{AlreadyExists, PermissionDenied, Precondition};

@@ -87,7 +87,7 @@ pub(crate) async fn cluster_id(relay: &Relay) -> Result<u64, Error> {
     Ok(header.unwrap_or_default().cluster_id)
 }
 
-/// This call passes through the log. So only a member that has a quorum and is up to date answers it.
+/// This call passes through the log. So only a member that has a quorum and is up to date responds to it.
 async fn auth_status(relay: &Relay) -> Result<AuthStatusResponse, Error> {
     read(relay, "/etcdserverpb.Auth/AuthStatus", AuthStatusRequest {}).await
 }
@@ -110,8 +110,8 @@ pub(super) async fn ttls(relay: &Relay, ids: Vec<i64>) -> Result<Vec<CopiedLease
 async fn ttl(relay: Relay, id: i64) -> Result<Option<CopiedLease>, Error> {
     let path = "/etcdserverpb.Lease/LeaseTimeToLive";
     let request = LeaseTimeToLiveRequest { id, keys: false };
-    let answer: LeaseTimeToLiveResponse = read(&relay, path, request).await?;
-    let ttl_secs = answer.granted_ttl;
+    let response: LeaseTimeToLiveResponse = read(&relay, path, request).await?;
+    let ttl_secs = response.granted_ttl;
     Ok((ttl_secs > 0).then_some(CopiedLease { id, ttl_secs }))
 }
 

@@ -144,7 +144,7 @@ impl Session {
         }
     }
 
-    /// The answers of a poll and the events fit together only if they come from one member.
+    /// The responses of a poll and the events fit together only if they come from one member.
     fn check_member(&self) -> Result<(), Error> {
         let endpoint = self.watch.endpoint();
         match endpoint.is_current() {

@@ -7,7 +7,7 @@ import java.net.InetSocketAddress;
 import java.time.Duration;
 import java.util.List;
 
-/** Service HOST PORT DRAIN_SECONDS: a web service that is registered while its URL answers, and drains before it stops. */
+/** Service HOST PORT DRAIN_SECONDS: a web service that is registered while its URL responds, and drains before it stops. */
 public class Service {
     public static void main(String[] arguments) throws IOException {
         var host = arguments[0];
@@ -28,7 +28,7 @@ public class Service {
         var client = new Client(List.of(), options -> options.setFromEnv(true));
         var registration = client.register("services/greeter", new Endpoint(address), Check.url("http://" + address + "/"));
 
-        // On SIGTERM the address leaves first. The server keeps answering the callers that have not learned of that yet.
+        // On SIGTERM the address leaves first. The server keeps responding to the callers that have not learned of that yet.
         Runtime.getRuntime().addShutdownHook(new Thread(() -> {
             try (client) {
                 registration.drain(drain);

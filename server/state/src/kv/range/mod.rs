@@ -25,7 +25,7 @@ use ranking::{Candidate, Ranking, SortKey};
 
 /// The result of a range request.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RangeAnswer {
+pub struct RangeResult {
     /// The rows, in the requested order. Each payload is an encoded `KeyValue`.
     pub rows: Vec<Row>,
     /// Whether the limit left out rows.
@@ -36,7 +36,7 @@ pub struct RangeAnswer {
     pub current: i64,
 }
 
-impl RangeAnswer {
+impl RangeResult {
     /// The result as a response message. Its header contains only the revision.
     ///
     /// # Errors
@@ -69,22 +69,22 @@ impl RangeAnswer {
 /// # Errors
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when the requested revision cannot be read;
 /// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows.
-pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeAnswer, Refusal> {
+pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeResult, Refusal> {
     within(read, request, &mut ResponseBudget::new(usize::MAX))
 }
 
 /// Like [`range`], for a result that may be large.
 ///
 /// # Errors
-/// Those of [`range`], and [`Refusal::AnswerTooLarge`].
+/// Those of [`range`], and [`Refusal::ResponseTooLarge`].
 pub fn within(
     read: &impl Read,
     request: &RangeRequest,
     response_budget: &mut ResponseBudget,
-) -> Result<RangeAnswer, Refusal> {
-    let answer = select(read, request, response_budget)?;
+) -> Result<RangeResult, Refusal> {
+    let response = select(read, request, response_budget)?;
     response_budget.check()?;
-    Ok(answer)
+    Ok(response)
 }
 
 /// Like [`within`], for a range that is known to have `count` keys at the request's revision. Counting them at an old
@@ -97,18 +97,18 @@ pub fn with_count(
     request: &RangeRequest,
     count: u64,
     response_budget: &mut ResponseBudget,
-) -> Result<RangeAnswer, Refusal> {
-    let answer = select_counted(read, request, Some(count), response_budget)?;
+) -> Result<RangeResult, Refusal> {
+    let response = select_counted(read, request, Some(count), response_budget)?;
     response_budget.check()?;
-    Ok(answer)
+    Ok(response)
 }
 
-/// Like [`within`], with the store's own errors. The answer lacks its rows if they exceed the budget.
+/// Like [`within`], with the store's own errors. The response lacks its rows if they exceed the budget.
 pub(crate) fn select(
     read: &impl Read,
     request: &RangeRequest,
     response_budget: &mut ResponseBudget,
-) -> Result<RangeAnswer, ReadError> {
+) -> Result<RangeResult, ReadError> {
     select_counted(read, request, None, response_budget)
 }
 
@@ -117,7 +117,7 @@ fn select_counted(
     request: &RangeRequest,
     count: Option<u64>,
     response_budget: &mut ResponseBudget,
-) -> Result<RangeAnswer, ReadError> {
+) -> Result<RangeResult, ReadError> {
     let plan = Plan::of(request);
     let is_get = request.range_end.is_empty() && !plan.filters && !request.keys_only;
     let wants_rows = !request.count_only && response_budget.wants_more();
@@ -132,7 +132,7 @@ fn select_counted(
             count_only: !(is_get && wants_rows),
         })?;
         page.count = count.unwrap_or(page.count);
-        let mut answer = RangeAnswer {
+        let mut response = RangeResult {
             rows: page.rows,
             more: false,
             count: page.count as i64,
@@ -140,8 +140,8 @@ fn select_counted(
         };
         if is_get || !wants_rows || page.count == 0 {
             let fits = |row: &Row| response_budget.spend(row.payload.len() + ROW_BYTES);
-            answer.rows.retain(fits);
-            return Ok(answer);
+            response.rows.retain(fits);
+            return Ok(response);
         }
         let scan = read.scan(&request.key, &request.range_end, page.revision);
         let found = match plan.sort {
@@ -160,8 +160,8 @@ fn select_counted(
             }
             found => {
                 let (rows, matches) = found?;
-                answer.more = (1..matches).contains(&limit_of(request));
-                return Ok(RangeAnswer { rows, ..answer });
+                response.more = (1..matches).contains(&limit_of(request));
+                return Ok(RangeResult { rows, ..response });
             }
         }
     }
@@ -285,7 +285,7 @@ fn rank_by_value(
     })
 }
 
-/// How a request is answered: what is read in key order, and what happens to it afterwards.
+/// How a request gets a response: what is read in key order, and what happens to it afterwards.
 struct Plan {
     /// The most rows to read; 0 for all.
     fetch: usize,

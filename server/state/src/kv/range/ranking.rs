@@ -32,7 +32,7 @@ enum Rank {
     Descending(Reverse<SortKey>),
 }
 
-/// A key that may be part of the answer.
+/// A key that may be part of the response.
 pub(super) enum Candidate {
     Read(Row),
     /// Its row is read only if it stays among the best.

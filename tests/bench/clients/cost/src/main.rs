@@ -48,8 +48,8 @@ impl Caller {
                 client.put(key, value.as_ref(), None).await?;
             }
             (Caller::Etcd(client), Operation::Get) => {
-                let answer = client.get(key, None).await?;
-                ensure!(!answer.kvs().is_empty(), "the key is missing");
+                let response = client.get(key, None).await?;
+                ensure!(!response.kvs().is_empty(), "the key is missing");
             }
         }
         Ok(())

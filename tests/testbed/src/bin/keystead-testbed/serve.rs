@@ -205,7 +205,7 @@ impl Testbed {
                 "the member does not run; its log:\n{}",
                 server.log()
             );
-            server.answers()
+            server.try_read()
         };
         Ok(read.await.ok())
     }

@@ -25,12 +25,12 @@ import java.util.concurrent.TimeUnit.SECONDS
 
 /** Channels of grpc-java find real servers in the registry. */
 class GrpcTest(kind: Kind) : Scenarios(kind) {
-    /** A server that answers with its name. */
+    /** A server that responds with its name. */
     private inner class Backend(name: String) {
         val health = HealthStatusManager()
-        private val naming = ServerCalls.asyncUnaryCall<String, String> { _, answer ->
-            answer.onNext(name)
-            answer.onCompleted()
+        private val naming = ServerCalls.asyncUnaryCall<String, String> { _, response ->
+            response.onNext(name)
+            response.onCompleted()
         }
         private val server = NettyServerBuilder.forAddress(InetSocketAddress("127.0.0.1", 0))
             .addService(ServerServiceDefinition.builder("test.Backend").addMethod(NAME, naming).build())

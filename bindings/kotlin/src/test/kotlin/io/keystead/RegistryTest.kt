@@ -48,18 +48,18 @@ class RegistryTest(kind: Kind) : Scenarios(kind) {
 
     @Test
     fun an_endpoint_leaves_while_its_check_fails() = scenario {
-        // The check runs only when the test has an answer for it.
-        val answers = Channel<suspend () -> Boolean>()
-        val check = Check.suspending { answers.receive()() }.eager().failureThreshold(2).successThreshold(2)
-        launch { answers.send { true } }
+        // The check runs only when the test has a response for it.
+        val responses = Channel<suspend () -> Boolean>()
+        val check = Check.suspending { responses.receive()() }.eager().failureThreshold(2).successThreshold(2)
+        launch { responses.send { true } }
         val registration = register(check)
         assertTrue(registration.state.value is Registered)
         assertNull(registration.failure)
 
         // One failure is below the threshold. It has been counted when the next run begins.
         val counted = CompletableDeferred<Unit>()
-        answers.send { false }
-        answers.send {
+        responses.send { false }
+        responses.send {
             counted.await()
             error("no database")
         }
@@ -74,12 +74,12 @@ class RegistryTest(kind: Kind) : Scenarios(kind) {
         assertTrue(failing.single().failure!!.since > Instant.now().minusSeconds(3600))
         assertEquals(emptyList<ServiceStatus>(), other.services("other"))
 
-        answers.send { withTimeout(1) { awaitCancellation() } }
+        responses.send { withTimeout(1) { awaitCancellation() } }
         until { "Timed out" in registration.failure!!.reason }
-        answers.send { true }
-        answers.send { false }
+        responses.send { true }
+        responses.send { false }
         until { registration.failure!!.reason == "the check returned false" }
-        repeat(2) { answers.send { true } }
+        repeat(2) { responses.send { true } }
         registration.state.first { it is Registered }
         assertEquals(listOf(endpoint), healthy())
         assertNull(registration.failure)

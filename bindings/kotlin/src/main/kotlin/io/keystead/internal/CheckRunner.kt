@@ -17,11 +17,11 @@ internal class CheckRunner(open: Request, private val passes: suspend () -> Bool
     val number: Long get() = handle.number
 
     // Undispatched, so that the handle is closed even if the job is cancelled at once.
-    private val job = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) { handle.use { answerRuns() } }
+    private val job = Callbacks.launch(start = CoroutineStart.UNDISPATCHED) { handle.use { respondToRuns() } }
 
     fun cancel() = job.cancel()
 
-    private suspend fun answerRuns() {
+    private suspend fun respondToRuns() {
         while (true) {
             val timeout = try {
                 Request("Check.next").long(number).await { optional { duration() } } ?: return
@@ -31,7 +31,7 @@ internal class CheckRunner(open: Request, private val passes: suspend () -> Bool
             }
             withTimeoutOrNull(timeout) {
                 val reason = failure()
-                Request("Check.answer").long(number).optional(reason) { text(it) }.now { }
+                Request("Check.respond").long(number).optional(reason) { text(it) }.now { }
             }
         }
     }

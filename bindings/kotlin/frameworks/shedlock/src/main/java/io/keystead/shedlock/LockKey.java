@@ -59,7 +59,7 @@ final class LockKey {
             var holder = Utils.getHostname() + " until " + end;
             written = await(client.txn(new Txn().whenAll(condition).then(new Put(key, holder).lease(lease)))).getSucceeded();
         } finally {
-            // This also undoes a write whose answer was lost.
+            // This also undoes a write whose response was lost.
             if (!written) revokeInBackground(lease);
         }
         if (!written) return Optional.empty();

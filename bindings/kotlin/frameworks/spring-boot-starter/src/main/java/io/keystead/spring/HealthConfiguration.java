@@ -26,10 +26,10 @@ class HealthConfiguration {
     /** Longer than an election, and shorter than the timeout of most probes. */
     private static final Duration DEADLINE = Duration.ofSeconds(3);
 
-    private record Answer(String status, Map<String, Object> details) {}
+    private record Output(String status, Map<String, Object> details) {}
 
     /** A read needs a quorum, and the cluster checks the permission for it afterwards. */
-    private static Answer ask(Client client) {
+    private static Output ask(Client client) {
         var details = new LinkedHashMap<String, Object>();
         details.put("endpoints", client.async().getEndpoints());
         try {
@@ -38,7 +38,7 @@ class HealthConfiguration {
             var problem = failure.getKind() == ErrorKind.PERMISSION_DENIED ? missingUser(client) : Optional.of(failure);
             problem.ifPresent(cause -> details.put("error", cause.getMessage()));
         }
-        return new Answer(details.containsKey("error") ? "DOWN" : "UP", details);
+        return new Output(details.containsKey("error") ? "DOWN" : "UP", details);
     }
 
     /** A read is denied to a deleted user as to any other. Only a call that needs the role root distinguishes the two. */
@@ -65,8 +65,8 @@ class HealthConfiguration {
         @ConditionalOnMissingBean(name = BEAN)
         org.springframework.boot.actuate.health.HealthIndicator indicator(Client client) {
             return () -> {
-                var answer = ask(client);
-                return org.springframework.boot.actuate.health.Health.status(answer.status()).withDetails(answer.details()).build();
+                var response = ask(client);
+                return org.springframework.boot.actuate.health.Health.status(response.status()).withDetails(response.details()).build();
             };
         }
     }
@@ -78,8 +78,8 @@ class HealthConfiguration {
         @ConditionalOnMissingBean(name = BEAN)
         org.springframework.boot.health.contributor.HealthIndicator indicator(Client client) {
             return () -> {
-                var answer = ask(client);
-                return org.springframework.boot.health.contributor.Health.status(answer.status()).withDetails(answer.details()).build();
+                var response = ask(client);
+                return org.springframework.boot.health.contributor.Health.status(response.status()).withDetails(response.details()).build();
             };
         }
     }

@@ -8,7 +8,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use keystead_mvcc::{Query, Read, Row};
 use keystead_proto::etcdserverpb::range_request::SortTarget;
 use keystead_proto::etcdserverpb::{RangeRequest, ResponseHeader};
-use keystead_state::{RangeAnswer, Refusal, ResponseBudget, range};
+use keystead_state::{RangeResult, Refusal, ResponseBudget, range};
 use prost::Message;
 use prost::encoding::{encode_varint, encoded_len_varint};
 
@@ -20,7 +20,7 @@ use crate::member::local_member::LocalMember;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
 
-/// Up to this many rows are read and encoded on the shard's thread. Larger answers get a reader
+/// Up to this many rows are read and encoded on the shard's thread. Larger responses get a reader
 /// thread, so that listing the whole key space does not delay other calls.
 const INLINE_ROWS: u64 = 1000;
 
@@ -29,9 +29,9 @@ const KVS: u8 = 0x12;
 const MORE: u8 = 0x18;
 const COUNT: u8 = 0x20;
 
-/// Answers a range request if the caller has permission. The request must be checked, and the
+/// Responds to a range request if the caller has permission. The request must be checked, and the
 /// applied state current enough for it.
-pub(super) fn answer(
+pub(super) fn respond(
     member: &LocalMember,
     reads: &Rc<StoreReads>,
     request: RangeRequest,
@@ -46,7 +46,7 @@ pub(super) fn answer(
     }
     let is_large = is_large(member, &request);
     let page = Page {
-        largest_bytes: member.budget.largest_answer_bytes(responder.copies()),
+        largest_bytes: member.budget.largest_response_bytes(responder.copies()),
         limit: AtomicI64::new(request.limit),
         request,
     };
@@ -54,20 +54,20 @@ pub(super) fn answer(
         encode(member, &page, &caller, response_budget)
     };
     if is_large {
-        reads.answer_later(responder, read);
+        reads.respond_later(responder, read);
     } else {
-        reads.answer(responder, read);
+        reads.respond(responder, read);
     }
 }
 
 /// Encodes a message of RangeStream with gRPC's prefix. Its only field is `range_response`.
-pub(super) fn stream_message(header: Option<ResponseHeader>, answer: &RangeAnswer) -> Bytes {
-    let body = body_bytes(header.as_ref(), answer);
+pub(super) fn stream_message(header: Option<ResponseHeader>, response: &RangeResult) -> Bytes {
+    let body = body_bytes(header.as_ref(), response);
     let length = 1 + encoded_len_varint(body as u64) + body;
     let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);
     put_prefix(&mut frame, length);
     put_length(&mut frame, 0x0a, body);
-    put_body(&mut frame, header.as_ref(), answer);
+    put_body(&mut frame, header.as_ref(), response);
     frame.freeze()
 }
 
@@ -85,11 +85,11 @@ impl Page {
         &self,
         member: &LocalMember,
         response_budget: &mut ResponseBudget,
-    ) -> Result<RangeAnswer, Refusal> {
+    ) -> Result<RangeResult, Refusal> {
         let unspent = *response_budget;
         loop {
             let limit = self.limit.load(Ordering::Relaxed);
-            let answer = match limit == self.request.limit {
+            let response = match limit == self.request.limit {
                 true => read(member, &self.request, response_budget),
                 false => read(
                     member,
@@ -100,9 +100,11 @@ impl Page {
                     response_budget,
                 ),
             };
-            if answer.is_ok() || limit <= 1 || response_budget.needed_bytes() <= self.largest_bytes
+            if response.is_ok()
+                || limit <= 1
+                || response_budget.needed_bytes() <= self.largest_bytes
             {
-                return answer;
+                return response;
             }
             if limit == self.request.limit {
                 report_shortened(member, &self.request);
@@ -130,38 +132,38 @@ fn encode(
     caller: &Caller,
     response_budget: &mut ResponseBudget,
 ) -> Result<Bytes, Refusal> {
-    let answer = page.read(member, response_budget)?;
+    let response = page.read(member, response_budget)?;
     caller.still_permitted(&member.reader)?;
-    let header = member.headers.at(answer.current);
-    let length = body_bytes(Some(&header), &answer);
+    let header = member.headers.at(response.current);
+    let length = body_bytes(Some(&header), &response);
     let mut frame = BytesMut::with_capacity(PREFIX_BYTES + length);
     put_prefix(&mut frame, length);
-    put_body(&mut frame, Some(&header), &answer);
+    put_body(&mut frame, Some(&header), &response);
     Ok(frame.freeze())
 }
 
-/// A standby that loads a snapshot answers from its last whole revision.
+/// A standby that loads a snapshot responds from its last whole revision.
 fn read(
     member: &LocalMember,
     request: &RangeRequest,
     response_budget: &mut ResponseBudget,
-) -> Result<RangeAnswer, Refusal> {
+) -> Result<RangeResult, Refusal> {
     let store = member.reader.store();
     if let Some(whole) = member.reader.whole_revision() {
         let unspent = *response_budget;
-        let answer = range::within(&store.view_at(whole), request, response_budget);
+        let response = range::within(&store.view_at(whole), request, response_budget);
         // The end of the load compacts that revision.
         if member.reader.whole_revision() == Some(whole) {
-            return answer;
+            return response;
         }
         *response_budget = unspent;
     }
-    let answer = range::within(store, request, response_budget)?;
+    let response = range::within(store, request, response_budget)?;
     member.require_role(Needs::Data)?;
-    Ok(answer)
+    Ok(response)
 }
 
-/// Whether the answer may have too many rows for the shard's thread. Only ranges without a small
+/// Whether the response may have too many rows for the shard's thread. Only ranges without a small
 /// limit are counted, and counting is cheap.
 fn is_large(member: &LocalMember, request: &RangeRequest) -> bool {
     let sorted = request.sort_target() != SortTarget::Key;
@@ -185,37 +187,37 @@ fn count(member: &LocalMember, request: &RangeRequest) -> u64 {
     page.map_or(0, |page| page.count)
 }
 
-fn body_bytes(header: Option<&ResponseHeader>, answer: &RangeAnswer) -> usize {
+fn body_bytes(header: Option<&ResponseHeader>, response: &RangeResult) -> usize {
     let field = |length: usize| 1 + encoded_len_varint(length as u64) + length;
     let header = header.map_or(0, |header| field(header.encoded_len()));
-    let rows: usize = answer
+    let rows: usize = response
         .rows
         .iter()
         .map(|row: &Row| field(row.payload.len()))
         .sum();
-    let count = if answer.count == 0 {
+    let count = if response.count == 0 {
         0
     } else {
-        1 + encoded_len_varint(answer.count as u64)
+        1 + encoded_len_varint(response.count as u64)
     };
-    header + rows + 2 * usize::from(answer.more) + count
+    header + rows + 2 * usize::from(response.more) + count
 }
 
-fn put_body(frame: &mut BytesMut, header: Option<&ResponseHeader>, answer: &RangeAnswer) {
+fn put_body(frame: &mut BytesMut, header: Option<&ResponseHeader>, response: &RangeResult) {
     if let Some(header) = header {
         put_length(frame, HEADER, header.encoded_len());
         header.encode_raw(frame);
     }
-    for row in &answer.rows {
+    for row in &response.rows {
         put_length(frame, KVS, row.payload.len());
         frame.extend_from_slice(&row.payload);
     }
-    if answer.more {
+    if response.more {
         frame.extend_from_slice(&[MORE, 1]);
     }
-    if answer.count != 0 {
+    if response.count != 0 {
         frame.put_u8(COUNT);
-        encode_varint(answer.count as u64, frame);
+        encode_varint(response.count as u64, frame);
     }
 }
 
@@ -231,7 +233,7 @@ mod tests {
 
     use super::*;
 
-    fn answer() -> RangeAnswer {
+    fn result() -> RangeResult {
         let row = |key: &[u8], main: i64| {
             let mut payload = Vec::new();
             let value = vec![b'v'; 200];
@@ -253,7 +255,7 @@ mod tests {
                 stamp: Default::default(),
             }
         };
-        RangeAnswer {
+        RangeResult {
             rows: vec![row(b"a", 2), row(b"b", 3)],
             more: true,
             count: 300,
@@ -263,14 +265,14 @@ mod tests {
 
     #[test]
     fn hand_written_messages_equal_those_of_prost() {
-        let answer = answer();
+        let response = result();
         let header = ResponseHeader {
             cluster_id: 1,
             member_id: u64::MAX,
             revision: 9,
             raft_term: 2,
         };
-        let frame = stream_message(Some(header), &answer);
+        let frame = stream_message(Some(header), &response);
         let message = RangeStreamResponse::decode(&frame[PREFIX_BYTES..]).expect("it is a message");
         assert_eq!(message.encode_to_vec(), frame[PREFIX_BYTES..]);
         let response: RangeResponse = message.range_response.expect("its only field");
@@ -283,8 +285,8 @@ mod tests {
     }
 
     #[test]
-    fn an_empty_answer_is_an_empty_message() {
-        let nothing = RangeAnswer {
+    fn an_empty_response_is_an_empty_message() {
+        let nothing = RangeResult {
             rows: Vec::new(),
             more: false,
             count: 0,

@@ -13,27 +13,27 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::peers::frame;
 
-/// How long an answer that is not urgent may wait for another one.
-pub(super) const DEFERRED_ANSWER_DELAY: Duration = Duration::from_millis(50);
+/// How long a response that is not urgent may wait for another one.
+pub(super) const DEFERRED_RESPONSE_DELAY: Duration = Duration::from_millis(50);
 
-/// Writes answers until all senders are gone. Answers that are not urgent wait for up to `max_wait`.
+/// Writes responses until all senders are gone. Responses that are not urgent wait for up to `max_wait`.
 pub(super) async fn write(
-    mut answers: mpsc::Receiver<Answer>,
+    mut responses: mpsc::Receiver<Answer>,
     mut writer: impl AsyncWrite + Unpin,
     max_wait: Duration,
     sent_bytes: &Counter,
 ) -> io::Result<()> {
     let mut out = BytesMut::new();
-    while let Some(mut answer) = answers.recv().await {
+    while let Some(mut response) = responses.recv().await {
         let until = Instant::now() + max_wait;
         let mut all_deferrable = true;
         loop {
-            all_deferrable &= is_deferrable(&answer);
-            frame::put(&mut out, &answer);
-            answer = match answers.try_recv() {
+            all_deferrable &= is_deferrable(&response);
+            frame::put(&mut out, &response);
+            response = match responses.try_recv() {
                 Ok(next) => next,
                 Err(_) if !all_deferrable => break,
-                Err(_) => match timeout_at(until, answers.recv()).await {
+                Err(_) => match timeout_at(until, responses.recv()).await {
                     Ok(Some(next)) => next,
                     _ => break,
                 },
@@ -48,8 +48,8 @@ pub(super) async fn write(
 }
 
 /// The member that forwarded a batch sees in its own log that the leader accepted it.
-fn is_deferrable(answer: &Answer) -> bool {
-    matches!(answer.what, Some(answer::What::Taken(_)))
+fn is_deferrable(response: &Answer) -> bool {
+    matches!(response.what, Some(answer::What::Taken(_)))
 }
 
 #[cfg(test)]
@@ -70,17 +70,17 @@ mod tests {
         disks: None,
     });
 
-    /// Starts a writer. Returns the far end of its socket, and a function that sends it an answer.
+    /// Starts a writer. Returns the far end of its socket, and a function that sends it a response.
     fn start_writer(max_wait: Duration) -> (DuplexStream, impl AsyncFn(answer::What)) {
         let (near, far) = tokio::io::duplex(1 << 10);
-        let (answers, written) = mpsc::channel(8);
+        let (responses, written) = mpsc::channel(8);
         tokio::spawn(async move { write(written, near, max_wait, &Counter::default()).await });
         let send = async move |what| {
-            let answer = Answer {
+            let response = Answer {
                 id: 1,
                 what: Some(what),
             };
-            answers.send(answer).await.unwrap();
+            responses.send(response).await.unwrap();
             // Lets the writer run before the test continues.
             yield_now().await;
             yield_now().await;
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_not_urgent_leaves_with_the_next_one() {
+    async fn a_response_that_is_not_urgent_leaves_with_the_next_one() {
         let (mut far, send) = start_writer(Duration::from_secs(3600));
         let mut bytes = [0; 1 << 10];
         send(TAKEN).await;
@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_answer_that_is_not_urgent_leaves_alone_after_the_delay() {
+    async fn a_response_that_is_not_urgent_leaves_alone_after_the_delay() {
         let (mut far, send) = start_writer(Duration::from_millis(1));
         send(TAKEN).await;
         assert!(far.read(&mut [0; 1 << 10]).await.unwrap() > 0);

@@ -1,4 +1,4 @@
-//! Converts the results of calls to Python values. The file of each subject converts its own results, with [`answers`]. Rare results become
+//! Converts the results of calls to Python values. The file of each subject converts its own results, with [`responses`]. Rare results become
 //! plain tuples, which the Python half turns into named tuples.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,27 +8,27 @@ use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList};
 
 /// The result of a call.
-pub(crate) trait Answer: Send + 'static {
+pub(crate) trait Output: Send + 'static {
     /// Its Python value.
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>>;
 }
 
-impl<T: Answer> Answer for Option<T> {
+impl<T: Output> Output for Option<T> {
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         self.map_or_else(|| Ok(py.None()), |it| it.to_python(py))
     }
 }
 
-impl Answer for () {
+impl Output for () {
     fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
         Ok(py.None())
     }
 }
 
 /// Each line names the type of a result and the conversion to its Python value.
-macro_rules! answers {
+macro_rules! responses {
     ($($type:ty => |$py:pat_param, $it:pat_param| $value:expr;)+) => {
-        $(impl $crate::answer::Answer for $type {
+        $(impl $crate::output::Output for $type {
             fn to_python(self, py: Python<'_>) -> PyResult<Py<PyAny>> {
                 let ($py, $it) = (py, self);
                 pyo3::IntoPyObjectExt::into_py_any($value, py)
@@ -36,9 +36,9 @@ macro_rules! answers {
         })+
     };
 }
-pub(crate) use answers;
+pub(crate) use responses;
 
-answers! {
+responses! {
     bool => |_, it| it;
     i64 => |_, it| it;
     Vec<i64> => |_, it| it;
