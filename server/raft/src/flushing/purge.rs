@@ -23,6 +23,8 @@ const MAX_WAIT: Duration = Duration::from_secs(10);
 /// The time between two checks of the log's size while a purge is postponed. On a full disk a purge includes the newest
 /// entries, and healthy members acknowledge those before the first check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+/// The pause between the steps of a purge, each of which costs a log record.
+const STEP_PAUSE: Duration = Duration::from_millis(50);
 
 /// The task that purges the log.
 pub(crate) struct Purger {
@@ -48,18 +50,45 @@ impl Purger {
             if known.await.is_err() {
                 continue;
             }
-            if self.raft.trigger().purge_log(position - 1).await.is_err() {
-                return;
-            }
-            // A later purge would replace this one, so a member that stays behind would postpone all of them.
-            while self.is_postponed(position).await {
-                if self.wal.stored_bytes() > self.flusher.log_limit_bytes()
-                    && !failpoint!(RetainLogForFollower)
-                {
-                    self.disconnect_members_before(position);
+            loop {
+                let step = self.next_step(position);
+                if self.raft.trigger().purge_log(step - 1).await.is_err() {
+                    return;
+                }
+                // A later purge would replace this one, so a member that stays behind would postpone all of them.
+                while self.is_postponed(step).await {
+                    if self.is_over_limit() && !failpoint!(RetainLogForFollower) {
+                        self.disconnect_members_before(step);
+                    }
+                }
+                if step == position {
+                    break;
+                }
+                if !self.is_over_limit() {
+                    tokio::time::sleep(STEP_PAUSE).await;
                 }
             }
         }
+    }
+
+    fn is_over_limit(&self) -> bool {
+        self.wal.stored_bytes() > self.flusher.log_limit_bytes()
+    }
+
+    /// How far to purge next on the way to `position`. openraft postpones a purge as a whole, so without steps the entries
+    /// that a member has caught up on would count against the limit. A step ends one entry past the slowest member:
+    /// openraft waits for that member if it is receiving entries, and passes it if it is down.
+    fn next_step(&self, position: Position) -> Position {
+        if self.is_over_limit() {
+            return position;
+        }
+        let first = self.raft.metrics().borrow_watched().purged.next_index();
+        let progress = self.raft.metrics().borrow_watched().replication.clone();
+        let members = progress.unwrap_or_default().into_values();
+        members
+            .map(|matched| matched.next_index() + 1)
+            .filter(|step| *step > first)
+            .fold(position, Position::min)
     }
 
     async fn is_postponed(&self, position: Position) -> bool {

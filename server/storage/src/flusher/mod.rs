@@ -368,7 +368,7 @@ impl Task {
         let log_bytes = self.wal.counters().bytes;
         let (store_bytes, room_bytes) = (self.store.sizes().in_use_bytes, self.space.room()());
         let limit_bytes = match self.space.is_scarce() {
-            true => 0,
+            true => self.retention.scarce_limit_bytes(store_bytes, room_bytes),
             false => self.retention.limit_bytes(store_bytes, room_bytes),
         };
         self.shared

@@ -69,6 +69,12 @@ impl Retention {
         self.keep_bytes + spare_bytes.min(transfer_bytes + store_bytes)
     }
 
+    /// Like `limit_bytes`, while space is scarce. With a limit of 0, one slow sync would cost a follower a snapshot.
+    pub(super) fn scarce_limit_bytes(&self, store_bytes: u64, room_bytes: u64) -> u64 {
+        let usual_bytes = self.limit_bytes(store_bytes, room_bytes);
+        usual_bytes.min(self.step_bytes).min(room_bytes / 2)
+    }
+
     /// Passes the marks outside the newest bytes, until `holds` is true for a mark's position and the bytes after it.
     fn advance(
         &mut self,
@@ -152,6 +158,14 @@ mod tests {
         assert_eq!(retention.during_transfer(5, 10, 0, 5000, 1000), 0);
         assert_eq!(retention.during_transfer(6, 510, 0, 5000, 500), 0);
         assert_eq!(retention.during_transfer(7, 610, 0, 5000, 400), 5);
+    }
+
+    #[test]
+    fn a_scarce_disk_allows_a_slow_follower_at_most_one_segment() {
+        let retention = Retention::new(100, 1000, 0);
+        for (room_bytes, expected) in [(0, 0), (80, 40), (1000, 100), (9000, 1000)] {
+            assert_eq!(retention.scarce_limit_bytes(5000, room_bytes), expected);
+        }
     }
 
     #[test]
