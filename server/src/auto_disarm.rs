@@ -27,6 +27,7 @@ struct Progress {
     /// A member adds its id only at first, so that it does not undo an operator's `alarm disarm`.
     has_checked: bool,
     checks_with_room: u32,
+    has_warned: bool,
 }
 
 /// Runs until the member stops. Returns at once without the flag.
@@ -57,6 +58,13 @@ async fn check(member: &LocalMember, progress: &mut Progress) -> Result<(), Refu
     }
     progress.has_checked = true;
     if is_nearly_full || member.consensus.metrics().flusher.has_reserves.get() == 0 {
+        if !is_nearly_full && alarmed.contains(&own) && !progress.has_warned {
+            progress.has_warned = true;
+            tracing::warn!(
+                "the store is below its quota, but NOSPACE stays until there is room for the disk reserve; free disk \
+                 space, or disarm the alarm"
+            );
+        }
         progress.checks_with_room = 0;
         return Ok(());
     }

@@ -102,6 +102,7 @@ impl Flusher {
         let step = self.find_superseded(target)?;
         self.hashed_rows.forget(&step.superseded, target);
         let deleted = self.retry_once(|flusher| flusher.remove(&step, target))?;
+        self.close_unneeded_reserve();
         self.forget_in_index(&step.keys, target);
         if step.finished {
             self.keep_hash();

@@ -92,6 +92,11 @@ impl Flusher {
         self.reserve_is_open
     }
 
+    /// Closes the reserve if twice its size is free.
+    pub(crate) fn close_unneeded_reserve(&mut self) {
+        self.reserve_is_open &= self.free_in_map() < 2 * self.shared.options.reserve_bytes;
+    }
+
     /// The free space in the map, with the reserve.
     pub fn free_in_map(&self) -> u64 {
         let in_use = self.shared.in_use_bytes.load(Ordering::Relaxed);
@@ -214,7 +219,7 @@ impl Flusher {
         self.begin_hash(batch);
         self.durable = durable;
         self.update_sizes(&env)?;
-        self.reserve_is_open &= self.free_in_map() < 2 * self.shared.options.reserve_bytes;
+        self.close_unneeded_reserve();
         AtomicCounters::add(&self.shared.counters.flushes, 1);
         AtomicCounters::add(&self.shared.counters.rows_flushed, rows);
         Ok((rows, commit))

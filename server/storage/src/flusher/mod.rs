@@ -424,6 +424,10 @@ impl Task {
         if finished {
             self.report_compaction(reached, since.elapsed());
             self.defrag.compacted();
+            // No flush may follow, because the alarm refuses puts.
+            if !self.wal.lacks_space() {
+                self.space.on_success(&self.flusher);
+            }
         }
         if finished || self.next_step.is_none() {
             self.compacting_since = None;
