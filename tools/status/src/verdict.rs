@@ -218,6 +218,7 @@ fn down(cluster: &Cluster) -> Option<Finding> {
     let effect = match (cluster.status.response.leader, working - quorum) {
         (0, _) => "",
         (_, 0) => "; one more failure would stop the cluster",
+        _ if cluster.leader().is_none() => "",
         _ => "; the cluster still works",
     };
     let advice = format!(
