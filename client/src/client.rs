@@ -47,7 +47,7 @@ pub struct Client {
     queue_watches: Arc<QueueWatches>,
     idle_queues: Arc<IdleQueues>,
     slots: Arc<Slots>,
-    /// For the client of a lock or an election: how often the sessions had been ended when that was created.
+    /// For the client of an election: how often the sessions had been ended when that was created.
     epoch: Option<u64>,
 }
 
@@ -176,7 +176,7 @@ impl Client {
         self.call
     }
 
-    /// The same client for a lock or an election, which must not be acquired again after [`Client::end_sessions`].
+    /// The same client for an election, which must not be won again after [`Client::end_sessions`].
     pub(crate) fn until_sessions_end(&self) -> Client {
         Client {
             epoch: Some(self.sessions.ledger().epoch()),

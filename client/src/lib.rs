@@ -216,7 +216,15 @@
 //! They continue while the application's runtime is blocked, and after it has ended. A process that hangs therefore
 //! keeps its locks; only a [`Check`] notices that. A forked child must create its own clients.
 //!
-//! [`Client::shutdown`] releases everything. So does a normal exit of the process, within a second.
+//! [`Client::shutdown`] releases everything. So does a normal exit of the process, within a second, as in the
+//! other languages. Other threads still run during the exit, so first stop those that work under a lock. To leave the
+//! leases to expire instead, call [`Client::close`].
+//!
+//! Logs of `keystead-io` reach only the global `tracing` subscriber, not one from `set_default`. [`Telemetry`] is called
+//! on that thread too: it must not block, and should spawn tasks through a `Handle` of the application's runtime.
+//!
+//! That thread ignores `tokio::time::pause`, which makes timeouts and [`Watcher::lag`] unreliable. A test that pauses time
+//! calls `keystead_client::background::use_runtime_of_this_thread()` before it creates its client.
 //!
 //! # Cargo features
 //!

@@ -4,6 +4,7 @@
 use std::future::pending;
 use std::time::Duration;
 
+use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
@@ -53,6 +54,16 @@ impl TimeLimit {
             tries_once: true,
             ..TimeLimit::after(limit)
         }
+    }
+
+    /// The rest of this limit for a task of `runtime`. Its clock differs from the caller's once a test has paused time.
+    pub(crate) fn on_clock_of(self, runtime: &Handle) -> TimeLimit {
+        let deadline = self.deadline.and_then(|deadline| {
+            let left = deadline.saturating_duration_since(Instant::now());
+            let _entered = runtime.enter();
+            Instant::now().checked_add(left)
+        });
+        TimeLimit { deadline, ..self }
     }
 
     pub(crate) fn has_passed(self) -> bool {

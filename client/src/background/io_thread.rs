@@ -1,5 +1,6 @@
 //! An I/O thread: it runs background tasks, and revokes the leases of its clients before it ends.
 
+use std::cell::Cell;
 use std::io;
 use std::pin::Pin;
 use std::sync::{Arc, Weak};
@@ -24,6 +25,11 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Only a thread that is stuck takes this long to end, for example in a logger whose lock the exiting thread holds.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+thread_local! {
+    /// It has no destructor, so an exit handler can still read it.
+    static IS_IO_THREAD: Cell<bool> = const { Cell::new(false) };
+}
 
 /// The runtime of an I/O thread that has not started yet.
 #[derive(Debug)]
@@ -62,6 +68,7 @@ impl IoRuntime {
         let ended = Arc::<(Mutex<bool>, Condvar)>::default();
         let report = ended.clone();
         let run = move || {
+            IS_IO_THREAD.set(true);
             if let Some(runtime) = self.runtime.take() {
                 runtime.block_on(main);
                 runtime.block_on(self.executor.revoke_leases());
@@ -94,8 +101,16 @@ pub struct IoThread {
 impl IoThread {
     /// Waits for the end of the thread. The caller has made its `main` complete.
     pub fn join(self) {
+        self.join_within(JOIN_TIMEOUT);
+    }
+
+    pub(super) fn join_within(self, limit: Duration) {
+        // A panic hook or a logger may call `exit` on this very thread.
+        if IS_IO_THREAD.get() {
+            return;
+        }
         let (ended, changed) = &*self.ended;
-        if *changed.wait_while_for(ended.lock(), |ended| !*ended, JOIN_TIMEOUT) {
+        if *changed.wait_while_for(ended.lock(), |ended| !*ended, limit) {
             let _ = self.thread.join();
         }
     }

@@ -2,6 +2,7 @@
 //! when the process exits.
 
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 use std::{io, mem, process};
 
 use tokio::runtime::Builder;
@@ -10,6 +11,9 @@ use tokio::sync::oneshot;
 use super::io_thread::{Executor, IoRuntime, IoThread};
 use crate::mutex::Mutex;
 use crate::platform::process::{at_exit, exit_has_ended_threads};
+
+/// How long a stuck thread delays the exit. Revocations take at most half of it.
+const EXIT_TIMEOUT: Duration = Duration::from_secs(2);
 
 static RUNNING: Mutex<Option<Running>> = Mutex::new(None);
 /// The process that started the thread. A forked child has a copy of `RUNNING`, but not the thread.
@@ -49,6 +53,6 @@ extern "C" fn stop() {
     let running = RUNNING.lock().take();
     if let Some(Running { thread, keep, .. }) = running {
         drop(keep);
-        thread.join();
+        thread.join_within(EXIT_TIMEOUT);
     }
 }

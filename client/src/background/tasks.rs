@@ -22,7 +22,7 @@ tokio::task_local! {
 }
 
 /// Makes the clients that this thread creates from now on use its runtime instead of an I/O thread. This is for the
-/// command line, which runs no other code there and releases its locks itself.
+/// command line, which runs no other code there and releases its locks itself, and for tests with paused time.
 pub fn use_runtime_of_this_thread() {
     USES_OWN_RUNTIME.set(true);
 }

@@ -45,7 +45,6 @@ const PROGRESS_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Which keys to cache, and the size limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[must_use = "options do nothing until they are passed to `cache_with`"]
 pub struct CacheOptions {
     /// The keys to cache.
     pub keys: KeyRange,

@@ -51,8 +51,10 @@ impl Election {
             match self.campaign(value.clone()).await {
                 Ok(leadership) => {
                     let term = Term(Arc::new(leadership));
+                    let mut must_stop = self.client.sessions().ledger().leader_stop_signal();
                     tokio::select! {
                         biased;
+                        _ = must_stop.wait_for(|it| *it) => {}
                         _ = term.0.lost() => {}
                         ended = work(term.0.clone()) => if let Err(error) = ended {
                             tracing::warn!(?election, %error, "the leader's work failed; resigning");

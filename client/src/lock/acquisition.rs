@@ -145,7 +145,7 @@ async fn attempt(
         value: request.value,
         when_held: request.when_held,
         with: request.with,
-        limit,
+        limit: limit.on_clock_of(client.tasks().executor().runtime()),
     };
     session.run(acquisition.run(reply));
     acquired

@@ -56,7 +56,7 @@ impl Client {
     /// that this client shares between its locks.
     pub fn lock(&self, name: impl Into<Bytes>) -> Lock {
         Lock {
-            client: self.until_sessions_end(),
+            client: self.clone(),
             name: name.into(),
             session_source: SessionSource::default(),
         }

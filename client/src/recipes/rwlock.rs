@@ -49,7 +49,7 @@ impl Client {
     /// ten seconds that this client shares between its locks.
     pub fn rwlock(&self, name: impl Into<Bytes>) -> RwLock {
         RwLock {
-            client: self.until_sessions_end(),
+            client: self.clone(),
             name: name.into(),
             session_source: SessionSource::default(),
         }

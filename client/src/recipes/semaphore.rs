@@ -42,7 +42,7 @@ impl Client {
     /// seconds that this client shares between its locks.
     pub fn semaphore(&self, name: impl Into<Bytes>, permits: NonZeroU32) -> Semaphore {
         Semaphore {
-            client: self.until_sessions_end(),
+            client: self.clone(),
             name: name.into(),
             permits,
             session_source: SessionSource::default(),

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once, Weak};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -31,6 +31,10 @@ pub(crate) struct Ledger {
     unsettled: watch::Sender<()>,
     /// Has a receiver for each session that has not tried to revoke its lease.
     unrevoked: watch::Sender<()>,
+    /// Whether leaders must stop. Has a receiver for each leader whose work is running.
+    leaders: watch::Sender<bool>,
+    /// The result of [`Ledger::close`], which all its callers share.
+    close_result: OnceCell<Result<()>>,
     registered: Once,
 }
 
@@ -43,6 +47,8 @@ impl Ledger {
             epoch: AtomicU64::new(0),
             unsettled: watch::Sender::new(()),
             unrevoked: watch::Sender::new(()),
+            leaders: watch::Sender::new(false),
+            close_result: OnceCell::new(),
             registered: Once::new(),
         }
     }
@@ -78,6 +84,17 @@ impl Ledger {
         self.epoch.load(Ordering::SeqCst)
     }
 
+    /// Becomes true when a leader must drop its work, and then this receiver.
+    pub(crate) fn leader_stop_signal(&self) -> watch::Receiver<bool> {
+        self.leaders.subscribe()
+    }
+
+    /// Waits until the leaders have dropped their work. An exit skips this, because it may block their runtime.
+    pub(crate) async fn stop_leaders(&self) {
+        self.leaders.send_replace(true);
+        let _ = timeout(self.options.deadline, self.leaders.closed()).await;
+    }
+
     /// Closes the current sessions.
     pub(crate) async fn end_sessions(&self) -> Result<()> {
         self.epoch.fetch_add(1, Ordering::SeqCst);
@@ -88,6 +105,11 @@ impl Ledger {
 
     /// Closes all sessions for good. It also waits for those that were dropped and are revoking their leases.
     pub(crate) async fn close(&self) -> Result<()> {
+        let result = self.close_result.get_or_init(|| self.close_once()).await;
+        result.clone()
+    }
+
+    async fn close_once(&self) -> Result<()> {
         self.settled().await;
         let sessions = self.sessions.lock().take();
         let revoked = close_all(sessions.unwrap_or_default()).await;

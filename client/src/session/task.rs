@@ -17,7 +17,7 @@ use super::names::Names;
 use super::renewal::KeepaliveGuard;
 use crate::background::Tasks;
 use crate::backoff::ATTEMPTS;
-use crate::channel::{Channel, rpc};
+use crate::channel::{Channel, closed, rpc};
 use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::options::CallOptions;
@@ -41,6 +41,8 @@ pub(crate) struct SessionHandle {
     closed_with_client: AtomicBool,
     /// Closing the client does not revoke the lease.
     expires_on_close: AtomicBool,
+    /// The task has nothing left to revoke.
+    released: Arc<AtomicBool>,
 }
 
 enum Order {
@@ -59,12 +61,14 @@ impl SessionHandle {
         unrevoked: Obligation,
     ) -> Arc<SessionHandle> {
         let (orders, receiver) = unbounded_channel();
+        let released = Arc::new(AtomicBool::new(false));
         let task = Task {
             validity: validity.clone(),
             channel: channel.clone(),
             unrevoked: Some(unrevoked),
             options,
             revoke_failed: false,
+            released: released.clone(),
             client: Some(client),
         };
         channel.tasks().spawn(async move {
@@ -78,6 +82,7 @@ impl SessionHandle {
             closed: AtomicBool::new(false),
             closed_with_client: AtomicBool::new(false),
             expires_on_close: AtomicBool::new(false),
+            released,
         })
     }
 
@@ -140,10 +145,14 @@ impl SessionHandle {
     /// Closes the session and waits until its lease is revoked.
     pub(crate) async fn close(&self) -> Result<()> {
         self.closed.store(true, Ordering::Relaxed);
-        let (reply, closed) = oneshot::channel();
+        let (reply, revoked) = oneshot::channel();
         let _ = self.orders.send(Order::Close(reply));
-        // Only a shutdown ends the task early, and that has closed the session.
-        closed.await.unwrap_or(Ok(()))
+        match revoked.await {
+            Ok(result) => result,
+            // The task has ended, usually in a shutdown.
+            Err(_) if self.released.load(Ordering::Acquire) => Ok(()),
+            Err(_) => Err(closed()),
+        }
     }
 }
 
@@ -159,6 +168,7 @@ struct Task {
     options: CallOptions,
     /// The session counts as revoked, but the server may still have its lease.
     revoke_failed: bool,
+    released: Arc<AtomicBool>,
     /// `None` once the revocation is being repeated in the background.
     client: Option<Weak<()>>,
     unrevoked: Option<Obligation>,
@@ -176,7 +186,9 @@ impl Task {
                         jobs.spawn(job);
                     }
                     Some(Order::Close(reply)) => {
-                        let _ = reply.send(self.revoke().await);
+                        let revoked = self.revoke().await;
+                        self.released.store(revoked.is_ok(), Ordering::Release);
+                        let _ = reply.send(revoked);
                     }
                     None => break,
                 },

@@ -5,7 +5,7 @@ use std::time::Duration;
 use std::{fmt, io};
 
 /// How to start a member.
-#[derive(Clone, Debug)]
+#[derive(Clone)]
 pub struct ServerOptions {
     /// The data directory, which is kept afterwards. By default a temporary one, which is deleted at the end.
     pub directory: Option<PathBuf>,
@@ -22,6 +22,14 @@ pub struct ServerOptions {
     /// How long the start may take.
     pub start_timeout: Duration,
 }
+
+// Arguments and the values of variables may be secrets.
+debug_fields!(ServerOptions, |it|
+    directory: it.directory,
+    binary: it.binary,
+    environment: it.environment.iter().map(|(name, _)| name).collect::<Vec<_>>(),
+    start_timeout: it.start_timeout
+);
 
 impl Default for ServerOptions {
     fn default() -> ServerOptions {

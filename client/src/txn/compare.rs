@@ -13,7 +13,6 @@ use crate::namespace::Namespace;
 /// let unchanged = Compare::mod_revision("config", Relation::Equal, 7);
 /// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[must_use = "a compare has an effect only in a transaction"]
 pub struct Compare {
     /// The key, or a range in which every key must fulfil the condition.
     pub keys: KeyRange,

@@ -30,7 +30,6 @@ use compare::Compare;
 ///     .otherwise([Op::Range(Range::new(KeyRange::key("owner")))]);
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-#[must_use = "a transaction does nothing until it is passed to `txn`"]
 pub struct Txn {
     /// The conditions. An empty list always holds.
     pub when: Vec<Compare>,

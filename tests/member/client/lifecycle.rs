@@ -119,7 +119,9 @@ async fn ending_the_sessions_ends_a_campaign_loop_but_not_the_client() -> Result
     let client = connect(&server);
     let election = client.election("election");
     let _leadership = election.campaign("").await?;
+    let lock = client.lock("lock");
     client.end_sessions().await?;
+    assert!(lock.lock().await?.held());
     let refused = election.campaign("").await.expect_err("it has ended");
     assert_eq!(refused.kind, Kind::Closed);
     assert!(client.election("election").campaign("").await?.held());
