@@ -215,7 +215,8 @@ function* availability({ members, status }) {
         "If most members have lost their data, restore a backup, or run `keystead recover` on one that has its data.",
     };
   } else if (down.length > 0) {
-    const effect = working.length > quorum ? "; the cluster still works" : "; one more failure would stop the cluster";
+    const works = down.some(({ id }) => id === status.leader) ? "" : "; the cluster still works";
+    const effect = working.length > quorum ? works : "; one more failure would stop the cluster";
     yield {
       tone: "warning",
       sentence: `${areDown}${status.leader === 0n ? "" : effect}.`,
