@@ -171,13 +171,13 @@ async fn a_member_that_lists_only_itself_joins_the_cluster_at_its_join_urls() {
             .flag("--initial-advertise-peer-urls")
             .to_owned()
     });
-    // Nothing responds to the first member, so it bootstraps. Its cluster never dials the second one.
-    for index in 0..2 {
+    cluster.member(1).set_flag("--join-peer-urls", &urls[0]);
+    // The first member bootstraps. Its cluster never dials the second one.
+    for (index, url) in urls.iter().enumerate() {
         let member = cluster.member(index);
-        let alone = format!("{}={}", member.flag("--name"), urls[index]);
+        let alone = format!("{}={url}", member.flag("--name"));
         member.set_flag("--initial-cluster", &alone);
         member.set_flag("--initial-cluster-state", "auto");
-        member.set_flag("--join-peer-urls", &urls[1 - index]);
         member.launch();
         voters(&cluster, index + 1).await;
     }

@@ -94,9 +94,6 @@ pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), C
         }
         config.auto_promote = true;
         config.join_peer_urls = advertised(flags, "join-peer-urls")?;
-    } else if flags.text("join-peer-urls").is_some() {
-        let message = "--join-peer-urls needs --initial-cluster-state=auto";
-        return Err(ConfigError::Invalid(message.to_owned()));
     }
     let lacks_advertised_urls =
         flags.get("listen-client-urls").is_some() && flags.get("advertise-client-urls").is_none();
@@ -109,19 +106,28 @@ pub fn apply(flags: &FlagSet, gates: Gates, config: &mut Config) -> Result<(), C
     Ok(())
 }
 
-/// Returns a warning if the gate `SetMemberLocalAddr` has no effect.
+/// Returns a warning for each setting that has no effect.
 pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
+    let mut warnings = Vec::from_iter(local_addr_warning(flags, config));
+    if config.cluster_state != ClusterState::Auto && flags.text("join-peer-urls").is_some() {
+        warnings
+            .push("--join-peer-urls has no effect without --initial-cluster-state=auto".to_owned());
+    }
+    warnings
+}
+
+fn local_addr_warning(flags: &FlagSet, config: &Config) -> Option<String> {
     let is_on = gates::of(flags).is_ok_and(|gates| gates.set_member_local_addr);
     if !is_on || config.peer_local_ip.is_some() {
-        return Vec::new();
+        return None;
     }
     let why = match config.peer_tls {
         None => "it applies only to members with certificates for each other",
         Some(_) => "--initial-advertise-peer-urls has no IP address that other hosts can reach",
     };
-    vec![format!(
+    Some(format!(
         "feature gate SetMemberLocalAddr has no effect: {why}"
-    )]
+    ))
 }
 
 /// Returns the first advertised IP address that is neither loopback nor unspecified, as etcd does.

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_storage::data_dir::Identity;
-use tokio::time::{Instant, sleep};
+use tokio::net::lookup_host;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::PeerTls;
 use crate::member_state::incarnation::random_id;
@@ -38,7 +39,7 @@ pub struct EmptyMember<'a> {
     pub initial_members: &'a [Member],
     /// The member's sorted peer URLs. It need not be an initial member.
     pub peer_urls: &'a [String],
-    /// Where members may run that are not initial members. Only those that respond and have a cluster count.
+    /// Where members may run that are not initial members. A sole initial member waits for those whose host resolves.
     pub join_peer_urls: &'a [String],
     /// Whether it keeps the data of a cluster from which it was removed.
     pub was_removed: bool,
@@ -84,10 +85,14 @@ impl EmptyMember<'_> {
             // The leader need not be an initial member.
             let members = rosters.iter().flatten().flat_map(|it| &it.members);
             learned = members.flat_map(|it| it.peer_urls.clone()).collect();
-            let decision = match self.decide(&Vec::from_iter(urls.into_iter().zip(rosters))) {
-                Ok(Start::Bootstrap(identity)) => self
-                    .check_bootstrap(identity, bootstrap_listener.contacts(), opened)
-                    .map_err(str::to_owned),
+            let responses = Vec::from_iter(urls.into_iter().zip(rosters));
+            let decision = match self.decide(&responses) {
+                Ok(Start::Bootstrap(identity)) => {
+                    self.check_silent_hosts(&responses).await.and_then(|()| {
+                        self.check_bootstrap(identity, bootstrap_listener.contacts(), opened)
+                            .map_err(str::to_owned)
+                    })
+                }
                 decision => decision,
             };
             match decision {
@@ -112,6 +117,25 @@ impl EmptyMember<'_> {
         let former_id = bootstrap_listener.contacts().listed_as;
         bootstrap_listener.close().await;
         Ok(former_id)
+    }
+
+    /// The members at the join URLs may have a quorum without a sole initial member. The error is the reason to wait.
+    async fn check_silent_hosts(
+        &self,
+        responses: &[(String, Result<Roster, String>)],
+    ) -> Result<(), String> {
+        if self.initial_members.len() > 1 {
+            return Ok(());
+        }
+        for (url, response) in responses {
+            if let Err(error) = response
+                && self.join_peer_urls.contains(url)
+                && resolves(url).await
+            {
+                return Err(unreachable_reason(url, error));
+            }
+        }
+        Ok(())
     }
 
     /// Checks for a cluster that no initial member has, with the `contacts` since the ports were `opened`. The error is the
@@ -204,9 +228,7 @@ impl EmptyMember<'_> {
                 && let Some((url, Err(error))) = own.next()
                 && !failpoint!(BootstrapWithoutPeers)
             {
-                return Err(format!(
-                    "the member at {url} may have a cluster, and cannot be reached: {error}"
-                ));
+                return Err(unreachable_reason(url, error));
             }
         }
         let (cluster_id, member_id) = (self.cluster_id, me.id);
@@ -221,6 +243,17 @@ impl EmptyMember<'_> {
             }),
         })
     }
+}
+
+fn unreachable_reason(url: &str, error: &str) -> String {
+    format!("the member at {url} may have a cluster, and cannot be reached: {error}")
+}
+
+/// Whether the host of a peer URL has an address. The name of a pod has none unless the pod exists.
+async fn resolves(url: &str) -> bool {
+    let (_, authority) = url.split_once("://").unwrap_or_default();
+    let lookup = timeout(DIAL_TIMEOUT, lookup_host(authority.to_owned()));
+    matches!(lookup.await, Ok(Ok(_)))
 }
 
 #[cfg(test)]
@@ -307,6 +340,31 @@ mod tests {
         ] {
             let waits = decide(me, Some(empty()), third).unwrap_err();
             assert!(waits.contains(reason), "{waits}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_sole_initial_member_waits_for_a_silent_join_url_that_resolves() {
+        let members = members(&[]);
+        for (listed, join_url, response, waits) in [
+            (1, "http://127.0.0.1:1", None, true),
+            (1, "http://127.0.0.1:1", Some(empty()), false),
+            (3, "http://127.0.0.1:1", None, false),
+            // Without a port, the lookup fails before it asks a name server.
+            (1, "http://absent", None, false),
+        ] {
+            let empty_member = EmptyMember {
+                cluster_id: CLUSTER,
+                initial_members: &members[..listed],
+                peer_urls: &[url(1)],
+                join_peer_urls: &[join_url.to_owned()],
+                was_removed: false,
+                listeners: &[],
+                tls: None,
+            };
+            let responses = [(join_url.to_owned(), response.ok_or("refused".to_owned()))];
+            let checked = empty_member.check_silent_hosts(&responses).await;
+            assert_eq!(checked.is_err(), waits, "{listed} {responses:?}");
         }
     }
 

@@ -91,6 +91,7 @@ async fn an_agent_is_ready_only_after_it_has_stored_a_restorable_state() {
         eventually(cause, async || {
             let (status, text) = get(agent.http, "/readyz").await;
             assert_eq!(status, 503);
+            assert_eq!(get(agent.http, "/metrics?ready").await.0, 503);
             text.contains(cause).then_some(())
         })
         .await;

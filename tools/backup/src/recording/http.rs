@@ -23,7 +23,12 @@ pub(super) async fn serve(listener: TcpListener, backup: &Backup) -> Infallible 
 
 fn respond<B>(request: &Request<B>, backup: &Backup) -> Response<Full<Bytes>> {
     let reads = matches!(*request.method(), Method::GET | Method::HEAD);
-    let (status, text) = match request.uri().path() {
+    let path = match (request.uri().path(), request.uri().query()) {
+        // The Helm chart's probe, which must also succeed with an image that lacks `/readyz`.
+        ("/metrics", Some("ready")) => "/readyz",
+        (path, _) => path,
+    };
+    let (status, text) = match path {
         "/metrics" if reads => (StatusCode::OK, backup.metrics.text()),
         "/readyz" if reads => match backup.metrics.readiness(backup.options.write_interval) {
             Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
