@@ -86,7 +86,9 @@ def operate(release: Release) -> None:
         run("kubectl uncordon node")
     assert len(release.pod_ids() & pods) == 2, "scaling restarted a permanent member"
     assert_refused(release.upgrade_command("--set replicas=1"), "would lose the quorum")
-    assert_refused(release.upgrade_command("--set fullnameOverride=other"), "would start an empty cluster")
+    assert "keeps its installed name" in release.upgrade("--set fullnameOverride=other --dry-run=server")
+    existing = ",".join(f"existingSecrets.{name}=keystead-{name}" for name in ["peer", "server", "admin"])
+    assert_refused(release.upgrade_command(f"--set {existing} --set-json users=[]"), "would delete the certificates")
     assert release.secrets() == secrets, "an upgrade regenerated a certificate"
 
     volume = get("pvc data-keystead-0")["spec"]["volumeName"]
@@ -107,7 +109,8 @@ def lose_quorum(release: Release) -> set[int]:
     print("lose two volumes, and recover as the manual says")
     run("kubectl delete pvc/data-keystead-0 pvc/data-keystead-2 pod/keystead-0 pod/keystead-2")
     wait_until("the log has the advice", lambda: "keystead recover" in run("kubectl logs keystead-0"))
-    stop, recover, start, grow = guide("Recover from quorum loss")
+    choose, *steps = guide("Recover from quorum loss")
+    stop, recover, start, grow = (choose + it for it in steps)
     run(stop)
     run(recover)
     assert_refused(recover, "there is nothing to recover")
@@ -273,6 +276,15 @@ def aliases() -> None:
     run("helm uninstall parent --wait")
 
 
+def renaming() -> None:
+    print("change and forget a name override")
+    release = Release("keystead-named")
+    release.install("--set replicas=1,fullnameOverride=first")
+    for name in ["second", ""]:
+        assert_refused(release.upgrade_command(f"--set fullnameOverride={name}"), "would start an empty cluster")
+    release.uninstall()
+
+
 def print_diagnostics() -> None:
     subprocess.run(["kubectl", "get", "pods,pvc,events"], check=False)
     for pod in run("kubectl get pods --output name").split():
@@ -280,7 +292,7 @@ def print_diagnostics() -> None:
         subprocess.run(["kubectl", "logs", pod, "--all-containers", "--tail=40"], check=False)
 
 
-PARTS = {part.__name__: part for part in [lifecycle, snapshots, unguarded_scaling, aliases]}
+PARTS = {part.__name__: part for part in [lifecycle, snapshots, unguarded_scaling, aliases, renaming]}
 
 if __name__ == "__main__":
     try:

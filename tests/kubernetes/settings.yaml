@@ -1,6 +1,7 @@
 # The optional settings, so that the API server validates what they render.
 args: [--quota-backend-bytes, 1000000000]
-env: [{ name: ETCD_MAX_TXN_OPS, value: "256" }]
+env: [{ name: ETCD_MAX_TXN_OPS, value: 256 }]
+preStopHook: true
 podAnnotations: { scrape: true }
 podLabels: { build: 20261229 }
 priorityClassName: system-cluster-critical

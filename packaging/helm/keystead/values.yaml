@@ -1,4 +1,6 @@
-# values.schema.json refuses unknown keys, except top-level ones that begin with `x-`, as for YAML anchors.
+# values.schema.json refuses unknown keys, except top-level ones that begin with `x-`, as for YAML anchors. To drop a key
+# that a release has stored, edit the output of `helm get values RELEASE -o yaml`, and upgrade with `--values` in place
+# of `--reuse-values`.
 
 image:
   # The image that you built from packaging/Containerfile. Required.
@@ -16,6 +18,10 @@ fullnameOverride: ""
 
 # 1, 3 or 5. A cluster cannot shrink to 1.
 replicas: 3
+
+# Keeps an evicted member running while a scale-down needs it for the quorum. Otherwise a member stops after 3 seconds.
+# Set it to false for an image without `keystead container-pre-stop`, whose members would stop at once.
+preStopHook: true
 
 # More flags for `keystead serve`, such as --quota-backend-bytes=4294967296.
 args: []

@@ -2,11 +2,28 @@
 `helm upgrade --reuse-values` keeps the defaults of the installed chart, so a value that an earlier chart lacks may be nil.
 */}}
 
-{{- define "keystead.name" -}}
+{{- define "keystead.requestedName" -}}
 {{- $chart := .Values.nameOverride | default .Chart.Name -}}
 {{- $name := contains $chart .Release.Name | ternary .Release.Name (print .Release.Name "-" $chart) -}}
 {{- /* Kubernetes appends a hash to the name of a StatefulSet, and the result must fit in a label. */ -}}
 {{- .Values.fullnameOverride | default $name | trunc 52 | trimSuffix "-" -}}
+{{- end -}}
+
+{{/* A cluster that was installed with the default name keeps it, because an earlier chart ignored the overrides. */}}
+{{- define "keystead.name" -}}
+{{- $name := include "keystead.requestedName" . -}}
+{{- $default := include "keystead.requestedName" (dict "Values" dict "Chart" .Chart "Release" .Release) -}}
+{{- if and (ne $name $default) (include "keystead.isInstalled" (list . $default)) (not (include "keystead.isInstalled" (list . $name))) -}}
+{{- $name = $default -}}
+{{- end -}}
+{{- $name -}}
+{{- end -}}
+
+{{/* Takes (list ROOT NAME). Empty unless the release has a StatefulSet of members with this name. */}}
+{{- define "keystead.isInstalled" -}}
+{{- $release := (first .).Release -}}
+{{- $labels := lookup "apps/v1" "StatefulSet" $release.Namespace (last .) | dig "metadata" "labels" dict -}}
+{{- if and (eq (get $labels "app.kubernetes.io/instance") $release.Name) (eq (get $labels "app.kubernetes.io/component") "member") }}true{{ end -}}
 {{- end -}}
 
 {{/*
@@ -37,6 +54,13 @@ app.kubernetes.io/component: {{ last . }}
 {{- if not (kindIs "invalid" $value) }}{{ $_ := set $map $key (include "keystead.text" $value) }}{{ end -}}
 {{- end -}}
 {{ toYaml $map }}
+{{- end -}}
+
+{{/* An entry of `env`, whose value must be a string. */}}
+{{- define "keystead.envVar" -}}
+{{- $entry := deepCopy . -}}
+{{- if not (kindIs "invalid" .value) }}{{ $_ := set $entry "value" (include "keystead.text" .value) }}{{ end -}}
+{{ toJson $entry }}
 {{- end -}}
 
 {{/* "helm", "certManager" or "existingSecrets". */}}
@@ -111,7 +135,7 @@ admin: { ca: client, commonName: root, usages: [digital signature, client auth] 
 {{- /* A certificate without a subject needs an alternative name. */}}
 gateway: { ca: client, dnsNames: [gateway-client.invalid], usages: [digital signature, client auth] }
 {{- end }}
-{{- range .Values.users }}
+{{- range .Values.users | default list }}
 {{- $user := include "keystead.text" . }}
 user-{{ $user }}: { ca: client, commonName: {{ quote $user }}, usages: [digital signature, client auth] }
 {{- end }}

@@ -24,27 +24,31 @@ spec:
             - {{ quote .Values.backup.url }}
             - --profile=/etc/keystead/admin
             - --http=0.0.0.0:2381
-            {{- range .Values.backup.args }}
+            {{- range .Values.backup.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
-          env: {{ toJson .Values.backup.env }}
+          env:
+            {{- range .Values.backup.env | default list }}
+            - {{ include "keystead.envVar" . }}
+            {{- end }}
           ports:
             - { name: metrics, containerPort: 2381 }
           readinessProbe:
-            httpGet: { path: /readyz, port: metrics }
+            # The same as /readyz, which an earlier image lacks.
+            httpGet: { path: "/metrics?ready", port: metrics }
             periodSeconds: 3
             timeoutSeconds: 3
           resources: {{ toJson .Values.backup.resources }}
           volumeMounts:
             - { name: admin, mountPath: /etc/keystead/admin }
             - { name: tmp, mountPath: /tmp }
-            {{- range .Values.backup.volumeMounts }}
+            {{- range .Values.backup.volumeMounts | default list }}
             - {{ toJson . }}
             {{- end }}
       volumes:
         {{- include "keystead.adminVolume" . | nindent 8 }}
         - { name: tmp, emptyDir: {} }
-        {{- range .Values.backup.volumes }}
+        {{- range .Values.backup.volumes | default list }}
         - {{ toJson . }}
         {{- end }}
 {{- end }}

@@ -16,11 +16,9 @@
 {{- fail "restore into 1 or 3 replicas, unset the restore's source, and then scale up" }}
 {{- end }}
 
-{{- $defaultName := include "keystead.name" (dict "Values" dict "Chart" .Chart "Release" .Release) }}
-{{- $default := lookup "apps/v1" "StatefulSet" .Release.Namespace $defaultName }}
-{{- $isRenamed := not (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) }}
-{{- if and $isRenamed (eq (dig "metadata" "labels" "app.kubernetes.io/instance" "" $default) .Release.Name) }}
-{{- fail (printf "renaming %s to %s would start an empty cluster; unset nameOverride and fullnameOverride" $defaultName $name) }}
+{{- $backup := .Values.backup }}
+{{- if and (not (kindIs "invalid" $backup.enabled)) (ne (empty $backup.enabled) (empty $backup.url)) }}
+{{- fail "backup.enabled contradicts backup.url: the backup runs if the URL is set" }}
 {{- end }}
 
 {{- with .Values.existingSecrets | default dict | values | compact }}
@@ -29,6 +27,12 @@
 {{- end }}
 {{- if or $.Values.certManager.enabled $.Values.users $.Values.gatewayCertificate ($.Values.service).dnsNames }}
 {{- fail "with existingSecrets the chart issues no certificates: unset certManager.enabled, users, gatewayCertificate and service.dnsNames" }}
+{{- end }}
+{{- $ca := lookup "v1" "Secret" $.Release.Namespace (print $name "-peer-ca") }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" $ca) $.Release.Name }}
+{{- if eq (dig "metadata" "labels" "app.kubernetes.io/component" "" $ca) "certificate" }}
+{{- fail "existingSecrets would delete the certificates and CAs that this release has generated; set it only at an installation" }}
+{{- end }}
 {{- end }}
 {{- end }}
 

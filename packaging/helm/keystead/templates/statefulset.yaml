@@ -49,22 +49,22 @@ spec:
             - {{ quote $restore }}
             - --skip-if-exists
             {{- include "keystead.memberFlags" . | nindent 12 }}
-            {{- range .Values.restore.args }}
+            {{- range .Values.restore.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # An earlier image would refuse the flag.
             - { name: KEYSTEAD_SKIP_IF_SERVING, value: /etc/keystead/admin }
-            {{- range .Values.restore.env }}
-            - {{ toJson . }}
+            {{- range .Values.restore.env | default list }}
+            - {{ include "keystead.envVar" . }}
             {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
             - { name: admin, mountPath: /etc/keystead/admin }
             - { name: tmp, mountPath: /tmp }
-            {{- range .Values.restore.volumeMounts }}
+            {{- range .Values.restore.volumeMounts | default list }}
             - {{ toJson . }}
             {{- end }}
       {{- end }}
@@ -94,7 +94,7 @@ spec:
             - --auto-compaction-retention=1h
             # A browser has no client certificate; `keystead ui` serves the web UI.
             - --enable-ui=false
-            {{- range .Values.args }}
+            {{- range .Values.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
           env:
@@ -107,8 +107,8 @@ spec:
             - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }
             - { name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379" }
             - { name: ETCD_JOIN_PEER_URLS, value: {{ include "keystead.joinPeerUrls" . | quote }} }
-            {{- range .Values.env }}
-            - {{ toJson . }}
+            {{- range .Values.env | default list }}
+            - {{ include "keystead.envVar" . }}
             {{- end }}
           ports:
             - { name: client, containerPort: 2379 }
@@ -124,6 +124,7 @@ spec:
             timeoutSeconds: 3
           lifecycle:
             preStop:
+              {{- if .Values.preStopHook }}
               exec:
                 command:
                   - keystead
@@ -133,6 +134,9 @@ spec:
                   {{- range until (min $replicas 3 | int) }}
                   - --permanent={{ $name }}-{{ . }}
                   {{- end }}
+              {{- else }}
+              sleep: { seconds: 3 }
+              {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
@@ -145,7 +149,7 @@ spec:
         {{- include "keystead.adminVolume" . | nindent 8 }}
         {{- if $restore }}
         - { name: tmp, emptyDir: {} }
-        {{- range .Values.restore.volumes }}
+        {{- range .Values.restore.volumes | default list }}
         - {{ toJson . }}
         {{- end }}
         {{- end }}
