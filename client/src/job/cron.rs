@@ -11,8 +11,10 @@ use jiff::{Timestamp, ZonedDateTime};
 
 use crate::error::{Error, Result};
 
-/// A job that starts this long after its tick causes a warning. Two crontab schedules differ by at least a minute.
-const MISMATCH_SECS: i64 = 60;
+/// A job that starts less than this long after its tick never causes a warning, because starting takes time.
+const MIN_MISMATCH_SECS: i64 = 5;
+/// A job that starts this long after its tick always causes one. Two crontab schedules differ by at least a minute.
+const MAX_MISMATCH_SECS: i64 = 60;
 
 /// The schedule of a job as a cron expression in a time zone, for [`Client::cron_job`](crate::Client::cron_job).
 ///
@@ -70,7 +72,8 @@ impl Cron {
 
     /// Describes a firing that is so long after its tick that the scheduler probably has another schedule.
     pub(super) fn mismatch(&self, fired: i64, tick: i64) -> Option<String> {
-        if fired - tick < MISMATCH_SECS {
+        let half_period = self.after(tick).map_or(i64::MAX, |next| (next - tick) / 2);
+        if fired - tick < half_period.clamp(MIN_MISMATCH_SECS, MAX_MISMATCH_SECS) {
             return None;
         }
         let show = |time| Some(self.local(time)?.strftime("%a %F %T %Z").to_string());
@@ -173,6 +176,21 @@ mod tests {
                     assert_eq!(around, (Some(pair[0]), Some(pair[1])), "{cron} at {time}");
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_short_period_tolerates_a_shorter_delay() {
+        let tick = 86_400;
+        for (expression, limit) in [
+            ("*/6 * * * * *", 5),
+            ("*/30 * * * * *", 15),
+            ("* * * * *", 30),
+            ("0 * * * *", 60),
+        ] {
+            let cron = Cron::new(expression, Some("UTC")).expect("it is valid");
+            assert_eq!(cron.mismatch(tick + limit - 1, tick), None);
+            assert!(cron.mismatch(tick + limit, tick).is_some(), "{cron}");
         }
     }
 

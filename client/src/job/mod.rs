@@ -154,7 +154,7 @@ impl Job {
         self.claim(Some(tick)).await
     }
 
-    /// The warning that a start logs if it is a minute or more after its cron tick, for callers that have no log.
+    /// The warning that a start logs if it is long after its cron tick, for callers that have no log.
     #[doc(hidden)]
     pub fn schedule_warning(&self, tick: Option<Tick>) -> Option<String> {
         let tick = tick.unwrap_or(Tick::clock(Duration::ZERO));

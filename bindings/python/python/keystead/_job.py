@@ -49,7 +49,7 @@ class ClientJobs:
 
         With `cron`, each scheduled time runs once. `zone` is its time zone, by default this host's. With `every`
         instead, a period begins with a run and the server measures it. `tick` specifies the time to run for: a `Tick`,
-        or a function that returns one at each start. A start that is a minute or more after its cron tick logs a warning.
+        or a function that returns one at each start. A start that is long after its cron tick logs a warning.
         With `keystead.apscheduler.trigger` or `keystead.celery.schedule`, the scheduler uses the job's own schedule.
 
         A start waits for earlier runs and through an outage: for the time between this tick and the next, plus 70 s.
