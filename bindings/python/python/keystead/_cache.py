@@ -24,8 +24,9 @@ class CacheMethods(ReopenedAfterFork, Mapping[bytes | Any, KeyValue]):
     All keys are of one revision at any moment. Reading sends nothing and returns the keys as they were
     `lag().staleness` seconds ago. Call `sync()` to be sure that earlier writes are included.
 
-    Each loop over the cache, its `items()` or its `values()` sees one revision. Separate lookups, including those of
-    `dict(cache)`, may see different ones: use `snapshot()` for keys that belong together.
+    `snapshot()`, `dict(cache.items())` and each loop over `items()` or `values()` see one revision. `dict(cache)`,
+    `{**cache}` and `for key in cache: cache[key]` look up each key separately, so they may see half a transaction, or
+    raise `KeyError` for a key that was just deleted.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
     child, its first use waits until the keys are loaded again.
