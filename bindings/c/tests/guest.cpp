@@ -192,6 +192,20 @@ struct UsedByCallback {
     std::optional<Client> client;
 } used_by_callback;
 
+/// Causes an event while the program's globals are destroyed.
+struct UsedByListener {
+    ~UsedByListener() {
+        if (!client) return;
+        std::atomic<bool> ran = false;
+        const WatchListener later = client->watch("exiting").on_event([&](auto&) { ran = true; });
+        client->put("exiting", "");
+        while (!ran) std::this_thread::yield();
+    }
+
+    std::optional<Client> client;
+    WatchListener listener;
+} used_by_listener;
+
 void exit_as(const std::string& how, const std::string& endpoint) {
     if (how == "global") global = std::make_unique<Node>(endpoint);
     if (how == "static") static const Node node(endpoint);
@@ -207,6 +221,11 @@ void exit_as(const std::string& how, const std::string& endpoint) {
         // LeakSanitizer must find the callback that never runs.
         [[maybe_unused]] static const Running running = client.async().queue("late").dequeue().then(too_late, too_late);
     }
+    if (how == "listener") {
+        const auto too_late = [](auto&&) { fail(__LINE__, "a listener ran during the exit"); };
+        const Client& client = used_by_listener.client.emplace(connect(endpoint));
+        used_by_listener.listener = client.watch("exiting").on_event(too_late);
+    }
     if (how == "detached") {
         std::thread([watch = connect(endpoint).watch(prefix("nothing/"))]() mutable {
             for (const Event& event : watch.events()) std::puts(event.kv.key.c_str());
@@ -215,7 +234,7 @@ void exit_as(const std::string& how, const std::string& endpoint) {
 }
 
 void the_process_exits_cleanly(const char* program, const std::string& endpoint) {
-    for (const char* how : {"global", "static", "thread_local", "callback", "detached"}) {
+    for (const char* how : {"global", "static", "thread_local", "callback", "listener", "detached"}) {
         const pid_t child = fork();
         if (child == 0) _exit(execl(program, program, how, endpoint.c_str(), nullptr));
         int status = 0;

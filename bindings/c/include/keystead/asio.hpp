@@ -38,7 +38,7 @@ public:
     AsioCall(Call<T>& call, const net::any_io_executor& executor)
         : ended_(executor, 1),
           result_(promise_.get_future()),
-          running_(call.notify(
+          running_(call.then_nonblocking(
               [this](auto&&... result) {
                   promise_.set_value(std::forward<decltype(result)>(result)...);
                   ended_.try_send(NetError(), true);

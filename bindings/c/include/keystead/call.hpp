@@ -41,11 +41,6 @@ public:
 
 namespace detail {
 
-class Campaigns;
-
-template <class T>
-class AsioCall;
-
 template <class T>
 struct Awaited {
     using Type = T;
@@ -192,8 +187,8 @@ public:
     std::future<T> future() {
         const auto promise = std::make_shared<std::promise<T>>();
         auto future = promise->get_future();
-        notify([promise](auto&&... result) { promise->set_value(std::forward<decltype(result)>(result)...); },
-               [promise](const Error& error) { promise->set_exception(std::make_exception_ptr(error)); });
+        then_nonblocking([promise](auto&&... result) { promise->set_value(std::forward<decltype(result)>(result)...); },
+                         [promise](const Error& error) { promise->set_exception(std::make_exception_ptr(error)); });
         return future;
     }
 
@@ -204,21 +199,20 @@ public:
         return start(ks_start, std::move(on_result), std::move(on_error));
     }
 
+    /// Like `then`, for functions that only pass the result on, for example by setting an atomic flag. They run on a
+    /// second thread, concurrently with those of `then`, so use this to learn of a loss in time. They must not block or
+    /// wait for a call: futures and stop signals need the same thread.
+    template <class OnResult, class OnError>
+    Running then_nonblocking(OnResult on_result, OnError on_error) {
+        return start(ks_start_nonblocking, std::move(on_result), std::move(on_error));
+    }
+
 #ifdef KEYSTEAD_COROUTINES
     /// Waits for the result in a coroutine. Destroying the coroutine cancels the call.
     detail::Awaiter<T> operator co_await() { return {call_.release(), read_}; }
 #endif
 
 private:
-    friend class detail::Campaigns;
-    friend class detail::AsioCall<T>;
-
-    /// Like `then`, for the library's own functions, which never block and must not wait behind the application's.
-    template <class OnResult, class OnError>
-    Running notify(OnResult on_result, OnError on_error) {
-        return start(ks_start_nonblocking, std::move(on_result), std::move(on_error));
-    }
-
     template <class OnResult, class OnError>
     Running start(decltype(&ks_start) start_call, OnResult on_result, OnError on_error) {
         using Callbacks = detail::Callbacks<T, OnResult, OnError>;

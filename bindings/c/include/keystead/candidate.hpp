@@ -13,6 +13,8 @@ namespace keystead {
 
 namespace detail {
 
+class Campaigns;
+
 /// What a candidate's thread shares with the callbacks of its calls and with its owner. The mutex guards all fields.
 struct Candidacy {
     std::mutex mutex;
@@ -113,7 +115,7 @@ private:
     }
 
     bool is_elected(Candidacy& shared) const {
-        Running running = campaign().notify(
+        Running running = campaign().then_nonblocking(
             [&](Leadership elected) {
                 shared.change([&] {
                     shared.leadership = std::move(elected);
@@ -134,7 +136,7 @@ private:
         const StopSignal stop(shared);
         std::optional<Running> watching;
         try {
-            watching = shared.leadership->async().lost().notify(on_loss, on_loss);
+            watching = shared.leadership->async().lost().then_nonblocking(on_loss, on_loss);
             if (!stop.requested()) work(*shared.leadership, stop);
         } catch (const std::exception& error) {
             // The resignation reports a loss.

@@ -105,11 +105,17 @@ public:
     using Owner::Owner;
 
     /// Calls a function with the `Loss` when the session is lost. It must not throw. It runs in turn with the other
-    /// callbacks; if those may block, wait for `lost()` or its future instead.
+    /// callbacks; if those may block, use `on_lost_nonblocking`.
     template <class Callback>
     Running on_lost(Callback callback) const {
         // The wait itself fails only when the client is closed.
         return async().lost().then(callback, [callback](const Error&) mutable { callback(Loss::Revoked); });
+    }
+
+    /// Like `on_lost`, but a blocked callback does not delay it. It must not block: see `Call::then_nonblocking`.
+    template <class Callback>
+    Running on_lost_nonblocking(Callback callback) const {
+        return async().lost().then_nonblocking(callback, [callback](const Error&) mutable { callback(Loss::Revoked); });
     }
 };
 

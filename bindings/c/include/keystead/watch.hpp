@@ -1,6 +1,7 @@
 // Watches: every change of some keys, in order.
 #pragma once
 
+#include <keystead/exit.hpp>
 #include <keystead/kv.hpp>
 #include <keystead/thread.hpp>
 
@@ -217,8 +218,18 @@ public:
     /// A `std::exception` of `callback` is printed to stderr, and the next change is delivered. `on_error` gets the
     /// error that ends the watch, unless the client was closed. With `state_first` and `OnGap::Diff`, a compaction
     /// is no such error.
+    ///
+    /// The first callback may run before the result is stored, so it must not use that variable without
+    /// synchronization. To stop from a callback, use `on_event_while`.
+    ///
+    /// `exit` ends the callbacks before it destroys the globals that existed when the first listener was created. It
+    /// waits for running ones for a second at most.
     WatchListener on_event(std::function<void(const Event&)> callback,
                            std::function<void(const Error&)> on_error = detail::print_watch_error) &&;
+
+    /// Like `on_event`, but cancels the watch when `callback` returns false.
+    WatchListener on_event_while(std::function<bool(const Event&)> callback,
+                                 std::function<void(const Error&)> on_error = detail::print_watch_error) &&;
 
     /// Cancels the watch and drops what was not read. Another thread may be reading; its loop ends.
     void cancel() {
@@ -267,6 +278,8 @@ public:
     WatchListener(WatchListener&&) noexcept = default;
 
     WatchListener& operator=(WatchListener other) noexcept {
+        // A running callback may be reading the fields.
+        cancel();
         shared_.swap(other.shared_);
         thread_.swap(other.thread_);
         return *this;
@@ -275,7 +288,7 @@ public:
     ~WatchListener() { cancel(); }
 
     /// Cancels the watch and waits for a running callback; none runs afterwards. So do not hold a mutex that the
-    /// callback needs. The callback itself may cancel or destroy its listener, which does not wait.
+    /// callback needs. Once the listener is stored, its callback may cancel or destroy it, which does not wait.
     void cancel() const {
         if (!shared_ || thread_->is_forked()) return;
         shared_->cancelled.set();
@@ -289,21 +302,27 @@ private:
     struct Shared {
         explicit Shared(Watch&& source) : watch(std::move(source)) {}
 
-        void deliver(const std::function<void(const Event&)>& callback,
+        void deliver(const std::function<bool(const Event&)>& callback,
                      const std::function<void(const Error&)>& on_error) {
             try {
-                for (const Event& event : watch.events()) call(callback, event);
+                for (const Event& event : watch.events()) {
+                    call([&] {
+                        if (callback(event)) return;
+                        cancelled.set();
+                        watch.cancel();
+                    });
+                }
             } catch (const Error& error) {
                 watch.cancel();
-                if (error.kind() != ErrorKind::Closed) call(on_error, error);
+                if (error.kind() != ErrorKind::Closed) call([&] { on_error(error); });
             }
         }
 
-        template <class T>
-        void call(const std::function<void(const T&)>& callback, const T& argument) {
+        template <class Callback>
+        void call(Callback callback) {
             const std::lock_guard<std::recursive_mutex> lock(calling);
             try {
-                if (!cancelled.is_set()) callback(argument);
+                if (!cancelled.is_set()) permit.run(callback);
             } catch (const std::exception& error) {
                 std::fprintf(stderr, "keystead: the callback of a watch threw an exception: %s\n", error.what());
             }
@@ -311,10 +330,11 @@ private:
 
         Watch watch;
         detail::Flag cancelled;
+        detail::ExitPermit permit;
         std::recursive_mutex calling;
     };
 
-    WatchListener(Watch&& watch, std::function<void(const Event&)> callback, std::function<void(const Error&)> on_error)
+    WatchListener(Watch&& watch, std::function<bool(const Event&)> callback, std::function<void(const Error&)> on_error)
         : shared_(std::make_shared<Shared>(std::move(watch))) {
         // The first callback may use this listener, so it waits until that is complete.
         const std::lock_guard<std::recursive_mutex> lock(shared_->calling);
@@ -330,6 +350,15 @@ private:
 
 inline WatchListener Watch::on_event(std::function<void(const Event&)> callback,
                                      std::function<void(const Error&)> on_error) && {
+    auto always = [changed = std::move(callback)](const Event& event) {
+        changed(event);
+        return true;
+    };
+    return std::move(*this).on_event_while(std::move(always), std::move(on_error));
+}
+
+inline WatchListener Watch::on_event_while(std::function<bool(const Event&)> callback,
+                                           std::function<void(const Error&)> on_error) && {
     return {std::move(*this), std::move(callback), std::move(on_error)};
 }
 

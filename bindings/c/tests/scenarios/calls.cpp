@@ -55,6 +55,23 @@ SCENARIO(a_blocked_callback_delays_no_future_and_no_leader) {
     ended.get();
 }
 
+SCENARIO(a_blocked_callback_delays_no_nonblocking_loss_notice) {
+    const Session session = client.session(60s);
+    std::atomic<bool> serial = false, nonblocking = false;
+    session.on_lost([&](Loss) { serial = true; });
+    session.on_lost_nonblocking([&](Loss) { nonblocking = true; });
+    std::packaged_task<void()> blocking([&] {
+        session.close();
+        until([&] { return nonblocking.load(); });
+        expect(!serial);
+    });
+    std::future<void> ended = blocking.get_future();
+    client.async().get("k").then([&](auto&&) { blocking(); }, [](auto&&) { std::abort(); });
+    ended.wait();
+    until([&] { return serial.load(); });
+    ended.get();
+}
+
 SCENARIO(the_lock_of_a_dropped_future_is_released) {
     const Lock held = other.lock("x");
     static_cast<void>(client.async().lock("x").future());

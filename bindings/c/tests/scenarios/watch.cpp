@@ -36,6 +36,19 @@ SCENARIO(a_callback_gets_every_change_although_it_raises) {
     expect(seen == "12");
 }
 
+SCENARIO(the_first_callback_can_stop_its_watch) {
+    for (const char* key : {"k/1", "k/2"}) client.put(key, "");
+    const auto calls = std::make_shared<std::atomic<int>>(0);
+    WatchListener listener;
+    listener = client.watch(prefix("k/"), {.state_first = true}).on_event_while([calls](const Event&) {
+        ++*calls;
+        return false;
+    });
+    // The thread destroys the callback when it ends.
+    until([&] { return calls.use_count() == 1; });
+    expect(*calls == 1);
+}
+
 SCENARIO(the_destructor_of_a_listener_waits_for_its_callback) {
     for (const char* key : {"k/1", "k/2"}) client.put(key, "");
     std::atomic<int> started = 0, returned = 0;
