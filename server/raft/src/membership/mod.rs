@@ -233,6 +233,9 @@ fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
         }
     }
     // Without the strict check, a request may remove the last voter.
+    if voters.is_empty() {
+        return Err(Refusal::NotEnoughStarted);
+    }
     let membership = Membership::new(vec![voters], nodes);
     membership
         .map(After::Members)
