@@ -121,7 +121,7 @@ impl Job {
         self
     }
 
-    /// The same job, for a scheduler whose schedule is no [`Cron`]. `times` are its latest scheduled times before the
+    /// The same job, for a scheduler whose schedule is no `Cron`. `times` are its latest scheduled times before the
     /// tick that is started next. Those that were due since the last run and have not run are recorded as skipped.
     pub fn with_earlier_ticks(mut self, times: impl IntoIterator<Item = SystemTime>) -> Job {
         let times = times.into_iter().filter_map(|time| since_epoch(time).ok());
