@@ -6,6 +6,10 @@ use std::{fmt, iter};
 pub(super) enum Cron {}
 
 impl Cron {
+    pub(super) fn mismatch(&self, _: i64, _: i64) -> Option<String> {
+        match *self {}
+    }
+
     pub(super) fn after(&self, _: i64) -> Option<i64> {
         match *self {}
     }
