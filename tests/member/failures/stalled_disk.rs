@@ -4,10 +4,11 @@ use std::time::Duration;
 
 use http::Request;
 use keystead_tests::{Cluster, Kind, Server, eventually, http};
+use tokio::time::timeout;
 use tonic::Code;
 
 use super::streams::{end, watch};
-use super::{leader_among, logs, put_eventually};
+use super::{TIMEOUT, leader_among, logs, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
 
 /// Waits until a page has the status `code`, and returns its text.
@@ -76,7 +77,8 @@ async fn leader_is_replaced(disk_name: &str) {
     if disk_name == "log" {
         let reopened = watch(cluster.channel(sick), false).await;
         for stream in [&mut events, &mut reopened.expect("the stream opens")] {
-            let status = end(stream).await.expect("an error");
+            let status = timeout(2 * TIMEOUT, end(stream)).await;
+            let status = status.expect("it ends in time").expect("an error");
             assert_eq!(status.code(), Code::Unavailable);
             assert!(status.message().contains("lags behind"), "{status}");
         }

@@ -17,7 +17,7 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::connection::{ConnectionError, LogEvent, LogSession};
 use super::translate::{self, InvalidMessage};
@@ -178,12 +178,13 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let began = Instant::now();
         self.check_heartbeat_delay(began);
         let append = translate::append(&request);
-        let result = self
-            .ask(ask::What::Append(append), |response| match response {
-                answer::What::Appended(appended) => Some(translate::parse_appended(&appended)),
-                _ => None,
-            })
-            .await?;
+        let response = self.ask(ask::What::Append(append), |response| match response {
+            answer::What::Appended(appended) => Some(translate::parse_appended(&appended)),
+            _ => None,
+        });
+        // openraft would wait for ever. A member whose disk hangs needs the next heartbeats to learn that it lags behind.
+        let response = timeout(self.peers.shared.timing.election / 2, response).await;
+        let result = response.map_err(|elapsed| NetworkError::new(&elapsed))??;
         if result.as_ref().is_err_and(is_conflict) {
             tracing::warn!(
                 peer = format!("{:016x}", self.target),
