@@ -1,7 +1,8 @@
 //! Transfers the leadership to another member, on request, because of a slow disk, or before this member stops.
 //!
 //! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if the target responded
-//! recently and has almost the whole log. If the target does not take over in time, an election ends the term.
+//! recently and has almost the whole log. If the target does not take over in time, an election ends the term. If this
+//! member wins it, the transfer starts again.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ pub(crate) struct LeadershipTransfer {
 #[derive(Debug, PartialEq, Eq)]
 enum Progress {
     Done,
-    /// The target is ready, and the transfer was not started yet.
+    /// The target is ready, and the transfer was not started in this term.
     Ready,
     NotYet,
     Refused(Refusal),
@@ -78,19 +79,19 @@ impl LeadershipTransfer {
 
     async fn transfer(&self, target: u64) -> Result<(), Refusal> {
         let mut metrics = self.raft.metrics();
-        let mut requested = false;
+        let mut requested_term = None;
         loop {
-            let progress = self.progress(&metrics.borrow_watched(), target, requested);
+            let progress = self.progress(&metrics.borrow_watched(), target, requested_term);
             match progress {
                 Progress::Done => return Ok(()),
                 Progress::Refused(refusal) => return Err(refusal),
                 Progress::Ready => {
                     let to = format!("{target:016x}");
                     tracing::info!(to, "transferring the leadership");
+                    requested_term = Some(metrics.borrow_watched().current_term);
                     let trigger = self.raft.trigger();
                     let begun = trigger.transfer_leader(target).await;
                     begun.map_err(|_| Refusal::Stopped)?;
-                    requested = true;
                 }
                 Progress::NotYet => {
                     // No metric changes when a response becomes too old, so the state is also checked after a heartbeat
@@ -108,14 +109,14 @@ impl LeadershipTransfer {
         &self,
         metrics: &RaftMetrics<TypeConfig>,
         target: u64,
-        requested: bool,
+        requested_term: Option<u64>,
     ) -> Progress {
         let leader = metrics.current_leader;
         if leader == Some(target) {
             return Progress::Done;
         }
         if leader != Some(metrics.id) {
-            return match (requested, leader) {
+            return match (requested_term.is_some(), leader) {
                 // The election is still in progress.
                 (true, None) => Progress::NotYet,
                 (true, Some(_)) => Progress::Refused(Refusal::TransferTimeout),
@@ -126,7 +127,7 @@ impl LeadershipTransfer {
         if !membership.voter_ids().any(|voter| voter == target) {
             return Progress::Refused(Refusal::BadTransferee);
         }
-        if !requested && self.is_fit(metrics, target) {
+        if requested_term != Some(metrics.current_term) && self.is_fit(metrics, target) {
             return Progress::Ready;
         }
         Progress::NotYet
@@ -138,12 +139,12 @@ impl LeadershipTransfer {
             .heartbeat
             .as_ref()
             .and_then(|responded| responded.get(&id));
-        let responses = match responded {
+        let is_responsive = match responded {
             Some(Some(at)) => at.elapsed() < SILENT_HEARTBEATS * self.heartbeat,
             _ => false,
         };
         let last = metrics.last_log_index.map_or(0, position_after);
-        responses && last <= entries(metrics, id) + LAG_ENTRIES
+        is_responsive && last <= entries(metrics, id) + LAG_ENTRIES
     }
 
     /// The most up-to-date voter that `is_wanted` and can lead. `None` also if this member does not lead.
