@@ -223,25 +223,29 @@ async fn new_initial_members_do_not_bootstrap_beside_one_that_has_a_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_history_that_an_older_copy_began_is_not_mixed_with_the_original_one() {
-    // The first member must lead until it is killed, so that the older copy cannot repeat its own term.
+    // The leader must stay until it is killed, so that the older copy cannot repeat its own term.
     let cluster = Cluster::start_direct(Kind::Keystead, 3, &["--election-timeout", "3000"]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
-    cluster.member(2).terminate();
-    let reverted = cluster.member(1);
+    let leader = cluster.leader().await;
+    let (copied, absent) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.member(absent).terminate();
+    let reverted = cluster.member(copied);
     let older = reverted.directory().join("older");
     reverted.terminate();
     copy(&data(reverted), &older);
     reverted.restart().await;
     // The log records that an entry is committed with the next one.
     for value in ["only copy", "of", "these writes"] {
-        put_eventually(&cluster, 0, "k", value).await;
+        put_eventually(&cluster, leader, "k", value).await;
     }
-    (0..2).for_each(|member| cluster.member(member).kill());
-    cluster.member(1).wipe();
-    copy(&older, &data(cluster.member(1)));
-    (1..3).for_each(|member| cluster.member(member).launch());
-    put_eventually(&cluster, 1, "k", "other").await;
-    cluster.member(0).launch();
+    cluster.member(leader).kill();
+    cluster.member(copied).kill();
+    cluster.member(copied).wipe();
+    copy(&older, &data(cluster.member(copied)));
+    cluster.member(copied).launch();
+    cluster.member(absent).launch();
+    put_eventually(&cluster, copied, "k", "other").await;
+    cluster.member(leader).launch();
     eventually("a member to stop", async || {
         let mut logs = cluster.members().iter().map(Server::log);
         logs.any(|log| log.contains(OTHER_HISTORY) || log.contains("older copy"))

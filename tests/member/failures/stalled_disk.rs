@@ -77,7 +77,7 @@ async fn leader_is_replaced(disk_name: &str) {
     if disk_name == "log" {
         let reopened = watch(cluster.channel(sick), false).await;
         for stream in [&mut events, &mut reopened.expect("the stream opens")] {
-            let status = timeout(2 * TIMEOUT, end(stream)).await;
+            let status = timeout(TIMEOUT, end(stream)).await;
             let status = status.expect("it ends in time").expect("an error");
             assert_eq!(status.code(), Code::Unavailable);
             assert!(status.message().contains("lags behind"), "{status}");
