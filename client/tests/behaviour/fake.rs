@@ -41,7 +41,7 @@ pub enum Act {
     Response,
     /// Run it, and respond to it after the client has responded to a ping.
     ResponsePonged,
-    /// Run it, and respond to it after the client has cancelled it: the response was under way.
+    /// Execute the request, and send its response only after the client has cancelled the call.
     ResponseCancelled,
     /// Run it and respond with these messages and status OK.
     Messages(Vec<Bytes>),

@@ -105,7 +105,7 @@ pub(super) async fn serve(
     }
 }
 
-/// Takes the call out of a response that accepts a WebSocket.
+/// If the response accepts a WebSocket, removes the attached call, which starts after the upgrade.
 fn note_upgrade(
     response: Response<ResponseBody>,
     offered: Option<OnUpgrade>,

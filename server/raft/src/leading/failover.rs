@@ -194,7 +194,7 @@ impl Follower {
     }
 }
 
-/// The loss is in this member's responses to pings until this is dropped.
+/// While this exists, the member reports in its responses to pings that it has lost its leader.
 struct Report<'a>(&'a Shared);
 
 impl<'a> Report<'a> {

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::layout::{ChainDir, Chunk, Entry, Head, Label};
 use crate::time::{RunTime, Time};
 
-/// The recorder stops reading at this size, and the source's log or history must keep the rest. It covers a storage
+/// The backup agent stops reading at this size, and the source's log or history must keep the rest. It covers a storage
 /// outage of about five minutes at 1,000 small writes a second.
 const QUEUE_BYTES: usize = 64 << 20;
 /// The size at which a chunk is full.
