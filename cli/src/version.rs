@@ -2,11 +2,15 @@
 
 use keystead_server::REPORTED_VERSION;
 
+/// The abbreviated commit of this build, or empty if it is unknown.
+pub const COMMIT: &str = env!("KEYSTEAD_COMMIT");
+
 /// The output of `--version`. `reported` replaces the reported etcd version.
 pub fn text(reported: Option<&str>) -> String {
     format!(
-        "etcd Version: {}\nGit SHA: none\nGo Version: none\nGo OS/Arch: {}/{}\nkeystead Version: {}\n",
+        "etcd Version: {}\nGit SHA: {}\nGo Version: none\nGo OS/Arch: {}/{}\nkeystead Version: {}\n",
         reported.unwrap_or(REPORTED_VERSION),
+        if COMMIT.is_empty() { "none" } else { COMMIT },
         match std::env::consts::OS {
             "macos" => "darwin",
             other => other,

@@ -114,6 +114,8 @@ pub struct Config {
     pub auto_disarm_nospace: bool,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
+    /// The commit of the binary, or empty. The binary provides it, so that a new commit does not rebuild this crate.
+    pub commit: &'static str,
     /// How idle connections are checked with pings.
     pub keepalive: Keepalive,
     /// Whether the JSON gateway serves the gRPC services over HTTP.
@@ -328,6 +330,7 @@ impl Default for Config {
             auto_compaction: AutoCompaction::Off,
             auto_disarm_nospace: false,
             reported_version: REPORTED_VERSION.into(),
+            commit: "",
             keepalive: Keepalive::default(),
             grpc_gateway: true,
             ui: true,

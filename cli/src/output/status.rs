@@ -72,7 +72,8 @@ fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
         State::Unstarted => "not started",
         state => state.name(),
     };
-    let version = member.release().or(status.map(|it| it.version.clone()));
+    let release = member.build().or_else(|| member.release());
+    let version = release.or(status.map(|it| it.version.clone()));
     let cells = [
         Some(text(member.name.as_bytes(), false)),
         Some(format!("{:x}", member.id)),
@@ -135,6 +136,7 @@ fn cluster_json(cluster: &Cluster) -> Value {
             "role": role(cluster, member),
             "client_urls": member.urls,
             "release": member.release(),
+            "commit": member.commit(),
             "etcd_version": status.map(|it| &it.version),
             "lag_entries": member.lag_entries,
             "file_bytes": status.map(|it| it.db_size_bytes),

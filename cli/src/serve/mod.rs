@@ -72,6 +72,7 @@ fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
         "keystead"
     };
     let mut config = keystead_config::build(flags, suffix)?;
+    config.commit = version::COMMIT;
     let source = keystead_config::standby_source(flags)?.map(connect_options);
     if let Some(tls) = source.as_ref().map(|source| source.tls.clone()) {
         let own = tls.identity.map(|identity| identity.certificate);

@@ -87,10 +87,14 @@ fn identity(member: &LocalMember, families: &mut Families) {
             1.0,
         )],
     );
+    let build = [
+        ("version", env!("CARGO_PKG_VERSION").to_owned()),
+        ("commit", member.config.commit.to_owned()),
+    ];
     families.gauges(
         "keystead_build_info",
-        "1 for the label 'version' with Keystead's own version.",
-        [([("version", env!("CARGO_PKG_VERSION").to_owned())], 1.0)],
+        "1, with Keystead's own version and commit in the labels.",
+        [(build, 1.0)],
     );
     families.gauge(
         "keystead_cluster_format",

@@ -71,6 +71,21 @@ async fn status_follows_the_loss_of_a_quorum() {
 }
 
 #[tokio::test]
+async fn status_shows_the_version_and_the_commit_of_the_binary() {
+    let server = Server::start(Kind::Keystead, &[], &[]).await;
+    let server = server.expect("it is built");
+    let (_, version, _) = run(&server, "version").await;
+    let field = |name| version.lines().find_map(|line| line.strip_prefix(name));
+    let expected = match (field("keystead Version: "), field("Git SHA: ")) {
+        (Some(number), Some("none")) => format!(" Keystead {number} "),
+        (Some(number), Some(commit)) => format!(" Keystead {number}+{commit} "),
+        _ => panic!("{version}"),
+    };
+    let (_, status, _) = run(&server, "status").await;
+    assert!(status.contains(&expected), "{status}");
+}
+
+#[tokio::test]
 async fn status_tells_a_dead_endpoint_from_a_refused_user() {
     let server = Server::start(Kind::Keystead, &[], &[]).await;
     let server = server.expect("it is built");

@@ -139,7 +139,7 @@ impl Cluster {
 }
 
 impl Member {
-    /// The product with its own version, as in "Keystead 0.1.0". Unknown without metrics, because the status of Keystead
+    /// The product with its own version, as in "Keystead 0.2.0". Unknown without metrics, because the status of Keystead
     /// has a version of etcd.
     pub fn release(&self) -> Option<String> {
         let (metrics, status) = (self.metrics.as_ref()?, self.status.as_ref()?);
@@ -148,6 +148,21 @@ impl Member {
             None if metrics.are_of_keystead() => "Keystead".to_owned(),
             None => format!("etcd {}", status.response.version),
         })
+    }
+
+    /// The commit from which it was built, if it reports one.
+    pub fn commit(&self) -> Option<&str> {
+        let info = self
+            .metrics
+            .as_ref()?
+            .samples("keystead_build_info")
+            .next()?;
+        Some(info.label("commit")).filter(|commit| !commit.is_empty())
+    }
+
+    /// The release with the commit, as in "Keystead 0.2.0+1a2b3c4", if the member reports both.
+    pub fn build(&self) -> Option<String> {
+        Some(format!("{}+{}", self.release()?, self.commit()?))
     }
 }
 

@@ -285,8 +285,9 @@ fn lag(member: &Member) -> Option<Finding> {
 fn versions(cluster: &Cluster) -> Option<Finding> {
     let members = || cluster.members.iter();
     let releases = distinct(members().filter_map(Member::release));
+    let builds = distinct(members().filter_map(Member::build));
     let reported = members().filter_map(|it| Some(it.status.as_ref()?.response.version.clone()));
-    let mut kinds = [releases, distinct(reported)].into_iter();
+    let mut kinds = [releases, builds, distinct(reported)].into_iter();
     let running = list(kinds.find(|versions| versions.len() > 1)?);
     let sentence = format!("The members run different versions: {running}.");
     Some(Finding::new(Warning, sentence).advise("Finish the upgrade, one member at a time."))

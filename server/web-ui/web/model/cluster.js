@@ -235,7 +235,7 @@ export function isKeystead(metrics) {
 }
 
 /**
- * The product with its own version, as in "Keystead 0.1.0". Unknown without metrics, because the status of Keystead has
+ * The product with its own version, as in "Keystead 0.2.0". Unknown without metrics, because the status of Keystead has
  * a version of etcd.
  * @param {Member} member
  */
@@ -243,4 +243,14 @@ export function releaseOf({ metrics, status }) {
   if (!metrics || !status) return undefined;
   const version = metrics.samples("keystead_build_info")[0]?.labels.get("version");
   return version ? `Keystead ${version}` : isKeystead(metrics) ? "Keystead" : `etcd ${status.version}`;
+}
+
+/**
+ * The release with the commit, as in "Keystead 0.2.0+1a2b3c4", if the member reports both.
+ * @param {Member} member
+ */
+export function buildOf(member) {
+  const release = releaseOf(member);
+  const commit = member.metrics?.samples("keystead_build_info")[0]?.labels.get("commit");
+  return release && commit ? `${release}+${commit}` : undefined;
 }

@@ -4,7 +4,7 @@
 
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
 import { certificates } from "./certificates.js";
-import { releaseOf } from "./cluster.js";
+import { buildOf, releaseOf } from "./cluster.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
 /** @import { Finding } from "./finding.d.ts" */
@@ -302,8 +302,10 @@ function* speed({ members, status }, rates) {
  */
 function* versions({ members }) {
   const releases = new Set(members.flatMap((member) => releaseOf(member) ?? []));
-  const running = releases.size > 1 ? releases : new Set(members.flatMap(({ status }) => status?.version ?? []));
-  if (running.size < 2) return;
+  const builds = new Set(members.flatMap((member) => buildOf(member) ?? []));
+  const reported = new Set(members.flatMap(({ status }) => status?.version ?? []));
+  const running = [releases, builds, reported].find((versions) => versions.size > 1);
+  if (!running) return;
   yield {
     tone: "warning",
     sentence: `The members run different versions: ${list(running)}.`,

@@ -5,7 +5,7 @@ import { h } from "../dom/element.js";
 import { follow } from "../dom/live.js";
 import { href } from "../dom/route.js";
 import { count, hexId, latency, number, percent, rate, size } from "../formats/units.js";
-import { clusterSource, isKeystead, leaderOf, releaseOf } from "../model/cluster.js";
+import { buildOf, clusterSource, isKeystead, leaderOf, releaseOf } from "../model/cluster.js";
 import { recentRates } from "../model/rates.js";
 import { FAR_BEHIND_ENTRIES, findings, nameOf, NEARLY_FULL } from "../model/verdict.js";
 import { chart } from "../widgets/chart.js";
@@ -146,7 +146,7 @@ function state(member) {
 function version(member) {
   if (!member.status) return blank();
   const api = `API of etcd ${member.status.version}`;
-  return h("span", { title: api }, releaseOf(member) ?? api);
+  return h("span", { title: api }, buildOf(member) ?? releaseOf(member) ?? api);
 }
 
 /** @param {number | undefined} lag */
