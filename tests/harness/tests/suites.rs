@@ -19,6 +19,7 @@ macro_rules! suites {
 
 suites! {
     c: "bindings/c/check",
+    compatibility: ". tests/harness/tools && with_python python3 -B tests/compatibility/names.py",
     etcdctl: ". tests/harness/tools && with_python tests/oracle/compare-etcdctl",
     examples: "examples/run",
     holders: "tests/holders/run",
