@@ -45,6 +45,11 @@ pub(super) fn recover(
     recent_bytes_max: usize,
 ) -> Result<RecoveredLog, OpenError> {
     let mut segments = open_segments(files)?;
+    // The last process may have ended between naming a segment and syncing the directory. A power cut would then take the
+    // segment away, with everything that this process has acknowledged in it.
+    if !segments.is_empty() {
+        files.sync_dir().map_err(io_error(files, "sync", ""))?;
+    }
     sync_newest(files, &segments)?;
     let mut scan = Scan {
         files,

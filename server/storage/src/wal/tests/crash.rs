@@ -316,6 +316,9 @@ fn a_failed_call_acknowledges_nothing_and_loses_no_acknowledged_step() {
             &models,
         );
         assert_eq!(models[left], found, "call {after} failed, once: {once}");
+        let is_rename = |event: &&Event| matches!(event, Event::Rename { .. });
+        let unsynced = disk.renaming.iter().find(is_rename);
+        assert!(unsynced.is_none(), "the log relies on {unsynced:?}");
     }
     assert!(
         failures > calls,
