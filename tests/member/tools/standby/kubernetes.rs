@@ -39,7 +39,8 @@ async fn kube_apiserver_moves_from_etcd_without_a_restart() {
     standby.reached(put(&source.client(), "k", "v").await).await;
     let endpoints = format!("{},{}", source.endpoints(), standby.endpoints());
     let directory = tempfile::tempdir().expect("a directory");
-    let api = ApiServer::start(&program, directory.path(), &endpoints).await;
+    // Compactions must reach the standby too.
+    let api = ApiServer::start(&program, directory.path(), &endpoints, "10s").await;
 
     let listed = api.get(CONFIG_MAPS).await;
     let from = listed["metadata"]["resourceVersion"].as_str();
@@ -124,7 +125,8 @@ async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512
 
     let directory = tempfile::tempdir().expect("a directory");
     let endpoint = format!("http://{}", server.address());
-    let api = ApiServer::start(&program, directory.path(), &endpoint).await;
+    // The default interval. A list that outlasts two compactions starts again.
+    let api = ApiServer::start(&program, directory.path(), &endpoint, "5m").await;
     eventually("kube-apiserver to become ready", async || {
         let ready = api.curl("/readyz").output().await.expect("curl starts");
         ready.status.success().then_some(())
@@ -162,7 +164,12 @@ struct ApiServer {
 }
 
 impl ApiServer {
-    async fn start(program: &str, directory: &Path, endpoints: &str) -> ApiServer {
+    async fn start(
+        program: &str,
+        directory: &Path,
+        endpoints: &str,
+        compaction_interval: &str,
+    ) -> ApiServer {
         let authority = Authority::new(directory, "ca");
         let issued = authority.issue("apiserver");
         let tokens = directory.join("tokens.csv");
@@ -183,8 +190,7 @@ impl ApiServer {
             "--service-cluster-ip-range=10.0.0.0/24".to_owned(),
             // The default one refuses a loopback address.
             "--endpoint-reconciler-type=none".to_owned(),
-            // Compactions must reach the standby too.
-            "--etcd-compaction-interval=10s".to_owned(),
+            format!("--etcd-compaction-interval={compaction_interval}"),
         ];
         let api = ApiServer {
             _process: Process::start(program, &flags.each_ref().map(String::as_str)),
