@@ -17,32 +17,59 @@ use super::enable_downgrade;
 /// The keys whose writes each member has acknowledged.
 type Acknowledged = Arc<[Mutex<Vec<String>>; 3]>;
 
-/// The binary of the earlier release. `None` in a short run, unless `KEYSTEAD_EARLIER_BIN` names it.
-fn earlier_release() -> Option<PathBuf> {
-    if let Some(binary) = std::env::var_os("KEYSTEAD_EARLIER_BIN") {
-        return Some(binary.into());
+const LAST_RELEASE: &str = "37e7fae";
+/// It supports only format 1, and predates the directory `member/`.
+const FIRST_FORMAT_RELEASE: &str = "2611bff";
+
+/// Builds the binary of a commit. A short run reports a skip instead.
+fn release(commit: &str) -> Option<PathBuf> {
+    if !is_long() {
+        skip("only the long run builds the earlier release");
+        return None;
     }
-    is_long().then(|| {
-        let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/build-earlier");
-        let built = Command::new(script).output().expect("the script runs");
-        assert!(
-            built.status.success(),
-            "{}",
-            String::from_utf8_lossy(&built.stderr)
-        );
-        String::from_utf8_lossy(&built.stdout).trim().into()
-    })
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/build-earlier");
+    let built = block_in_place(|| Command::new(script).arg(commit).output());
+    let built = built.expect("the script runs");
+    let errors = String::from_utf8_lossy(&built.stderr);
+    assert!(built.status.success(), "{errors}");
+    Some(String::from_utf8_lossy(&built.stdout).trim().into())
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
-    let Some(earlier) = block_in_place(earlier_release) else {
-        return skip("only the long run builds the earlier release");
+async fn the_last_release_is_upgraded_and_rolled_back_under_writes() {
+    let provided = std::env::var_os("KEYSTEAD_EARLIER_BIN").map(PathBuf::from);
+    if let Some(earlier) = provided.or_else(|| release(LAST_RELEASE)) {
+        roll(&earlier, false).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_release_of_the_first_format_can_return_until_the_format_rises() {
+    let Some(earlier) = release(FIRST_FORMAT_RELEASE) else {
+        return;
     };
+    let mut cluster = roll(&earlier, true).await;
+    let enabled = enable_downgrade(cluster.channel(0)).await;
+    enabled.expect("all members are upgraded");
+    cluster.assert_equal().await;
+    block_in_place(|| cluster.member(2).terminate());
+    move_files_up(cluster.member(2));
+    cluster.member(2).set_program(&earlier);
+    let ended = cluster.member(2).try_restart().await;
+    ended.expect_err("the earlier release refuses the data directory");
+    let log = cluster.member(2).log();
+    assert!(
+        log.contains("of version 2, and this release reads version 1"),
+        "{log}"
+    );
+}
+
+/// Starts a cluster of the earlier release, upgrades it, rolls it back and upgrades it again. No write may be lost.
+async fn roll(earlier: &Path, is_first_format: bool) -> Cluster {
     let cluster = Cluster::prepare(Kind::Keystead, 3, &[]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
     for member in 0..3 {
-        cluster.member(member).set_program(&earlier);
+        cluster.member(member).set_program(earlier);
         cluster.member(member).launch();
     }
     cluster.ready().await;
@@ -57,16 +84,16 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
             )
         })
         .collect();
-    for program in [keystead(), earlier.clone(), keystead()] {
+    for program in [keystead(), earlier.to_owned(), keystead()] {
         for member in 0..3 {
             block_in_place(|| cluster.member(member).terminate());
-            if program == earlier {
+            if is_first_format && program == earlier {
                 move_files_up(cluster.member(member));
             }
             cluster.member(member).set_program(&program);
             cluster.member(member).restart().await;
             wait_for_writes(&acknowledged).await;
-            if program != earlier && member < 2 {
+            if is_first_format && program != earlier && member < 2 {
                 let refused = enable_downgrade(cluster.channel(member)).await;
                 refused.expect_err("the last member is older");
             }
@@ -76,20 +103,7 @@ async fn a_cluster_is_upgraded_and_taken_back_under_writes() {
     writers.join_all().await;
     cluster.assert_equal().await;
     assert_stored(cluster.channel(0), &acknowledged).await;
-
-    let enabled = enable_downgrade(cluster.channel(0)).await;
-    enabled.expect("all members are upgraded");
-    cluster.assert_equal().await;
-    block_in_place(|| cluster.member(2).terminate());
-    move_files_up(cluster.member(2));
-    cluster.member(2).set_program(&earlier);
-    let ended = cluster.member(2).try_restart().await;
-    ended.expect_err("the earlier release refuses the data directory");
-    let log = cluster.member(2).log();
-    assert!(
-        log.contains("of version 2, and this release reads version 1"),
-        "{log}"
-    );
+    cluster
 }
 
 /// The step that docs/upgrading.md asks for before a release that does not know the directory `member/`.
