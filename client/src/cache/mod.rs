@@ -347,7 +347,7 @@ impl Inner {
             if let Ok(position) = timeout(delay, &mut there).await {
                 return position;
             }
-            self.reflector.watcher().request_progress();
+            self.reflector.watcher().request_dedicated_progress();
             delay = PROGRESS_REQUEST_INTERVAL;
         }
     }

@@ -1,13 +1,9 @@
 //! Asks for the store's revision with one linearizable read for all concurrent callers. A caller that arrives during a
 //! read waits for the next one, because the running read may miss writes that the caller must see.
 
-use bytes::Bytes;
-
 use super::reflector::Reflector;
 use crate::client::Client;
 use crate::error::Result;
-use crate::key_range::KeyRange;
-use crate::kv::range::Range;
 use crate::mutex::Mutex;
 
 /// The reads of one cache.
@@ -68,32 +64,16 @@ impl ReadIndex {
             newest.started
         };
         let before = reflector.contents().position();
-        let read = client
-            .range(one_key(&reflector.watcher().watch().keys))
-            .await?;
+        let read = client.range(reflector.watcher().revision_read()).await?;
         let store = StoreRevision {
             revision: read.header.revision,
             before: before.revision,
             restores: before.restores,
         };
         if reflector.contents().position().revision < store.revision {
-            reflector.watcher().request_progress();
+            reflector.watcher().request_dedicated_progress();
         }
         self.newest.lock().store = Some((number, store));
         Ok(store)
-    }
-}
-
-/// A read of the first cached key, which the user is certainly allowed to read.
-fn one_key(keys: &KeyRange) -> Range {
-    // A cache may begin at the empty key; a range may not.
-    let first = if keys.key.is_empty() {
-        Bytes::from_static(&[0])
-    } else {
-        keys.key.clone()
-    };
-    Range {
-        keys_only: true,
-        ..Range::new(KeyRange::key(first))
     }
 }

@@ -63,6 +63,8 @@ struct State {
     partial: PartialRevision,
     /// Everything up to this revision was taken by the watcher.
     delivered: i64,
+    /// The watcher has requested a progress notice of at least this revision.
+    requested_progress: Option<i64>,
     /// The watch was on a stream once, or begins with the state and needs none.
     started: bool,
     /// `Disconnected` was delivered or is queued, and no later notice has ended that interruption.
@@ -126,6 +128,7 @@ impl Feed {
             confirmed: 0,
             partial: PartialRevision::default(),
             delivered: start.saturating_sub(1).max(0),
+            requested_progress: None,
             started: state_first,
             interruption_reported: false,
             gap_closed: false,
@@ -151,7 +154,7 @@ impl Feed {
         matches!(self.state.lock().phase, Phase::Pending | Phase::Active)
     }
 
-    pub(super) fn has_ended(&self) -> bool {
+    pub(crate) fn has_ended(&self) -> bool {
         matches!(self.state.lock().phase, Phase::Ended(_))
     }
 
@@ -173,6 +176,11 @@ impl Feed {
     /// The first revision that is still missing; `None` when the server chooses it.
     pub(super) fn next_revision(&self) -> Option<i64> {
         self.state.lock().next_revision()
+    }
+
+    /// The revision for which the watch awaits a progress response. `None` while it is not on a stream.
+    pub(super) fn awaited_progress(&self) -> Option<i64> {
+        self.state.lock().awaited_progress()
     }
 
     /// The request that continues the watch under `watch_id`, and the reassembly for its responses.
@@ -221,6 +229,7 @@ impl Feed {
                 state.push(Notice::Resumed { revision: cursor });
             }
         }
+        state.report_requested_progress();
         drop(state);
         self.changed.notify_waiters();
     }
@@ -235,6 +244,7 @@ impl Feed {
             if !on {
                 break;
             }
+            state.report_requested_progress();
         }
         drop(state);
         self.changed.notify_waiters();
@@ -253,14 +263,10 @@ impl Feed {
         state.cursor = Some(revision);
         state.confirmed = state.confirmed.max(revision);
         state.confirm_current(current_at);
-        if self.settings.progress {
-            if matches!(state.notices.back(), Some(Notice::Progress { .. })) {
-                state.pop_back();
-            }
-            if state.bytes < self.settings.buffer_bytes {
-                state.push(Notice::Progress { revision });
-            }
+        if self.settings.progress && state.bytes < self.settings.buffer_bytes {
+            state.push_progress(revision);
         }
+        state.report_requested_progress();
         drop(state);
         self.changed.notify_waiters();
     }
@@ -300,6 +306,10 @@ impl Feed {
         }
         state.started = true;
         state.partial = PartialRevision::default();
+        if cause == ResetCause::Restored {
+            // The restored cluster may never reach the requested revision.
+            state.requested_progress = state.requested_progress.and(Some(0));
+        }
         state.phase = match cause {
             _ if !self.settings.fail_on_gap => Phase::Gap(cause),
             ResetCause::Restored => Phase::Ended(Some(restored())),
@@ -334,6 +344,18 @@ impl Feed {
     }
 
     // Called by the watcher.
+
+    /// Queues a progress notice as soon as everything up to `revision` has arrived.
+    pub(crate) fn request_progress(&self, revision: i64) {
+        let mut state = self.state.lock();
+        state.requested_progress = state.requested_progress.max(Some(revision));
+        state.report_requested_progress();
+        // Waking the watcher without a notice would restart its read of the state.
+        if state.requested_progress.is_none() {
+            drop(state);
+            self.changed.notify_waiters();
+        }
+    }
 
     /// The earliest time to read the state again after a refusal.
     pub(crate) fn retry_at(&self) -> Option<Instant> {
@@ -505,6 +527,30 @@ impl State {
         self.confirm_current(now);
         self.push(notice);
         true
+    }
+
+    fn awaited_progress(&self) -> Option<i64> {
+        self.requested_progress
+            .filter(|_| matches!(self.phase, Phase::Active))
+    }
+
+    fn report_requested_progress(&mut self) {
+        if let Some(revision) = self.awaited_progress()
+            && self.cursor >= Some(revision)
+            && self.partial.events == 0
+        {
+            self.requested_progress = None;
+            // Not the cursor, which is ahead of the store if the watch starts in the future.
+            self.push_progress(revision.max(self.confirmed));
+        }
+    }
+
+    /// Replaces a progress notice at the end of the buffer, so that unread ones do not accumulate.
+    fn push_progress(&mut self, revision: i64) {
+        match self.notices.back_mut() {
+            Some(Notice::Progress { revision: unread }) => *unread = revision.max(*unread),
+            _ => self.push(Notice::Progress { revision }),
+        }
     }
 
     /// Reports an interruption to the watcher, once.

@@ -5,17 +5,21 @@ mod resync;
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use tokio::time::{sleep, sleep_until, timeout_at};
+use tonic::Code;
 
 use crate::backoff::ATTEMPTS;
 use crate::channel::Effect;
 use crate::client::Client;
 use crate::deadline;
 use crate::error::{Error, Kind, Result};
+use crate::key_range::KeyRange;
+use crate::kv::range::Range;
 use crate::mutex::Mutex;
 use crate::watch::feed::{Feed, Idle, Settings};
 use crate::watch::notice::{Lag, Notice};
-use crate::watch::stream::StreamHandle;
+use crate::watch::stream::{StreamHandle, responses_follow_events};
 use crate::watch::{OnGap, Watch};
 use known_keys::KnownKeys;
 use resync::{Page, Resync};
@@ -187,9 +191,54 @@ impl Watcher {
         self.handle.notify(&self.feed);
     }
 
-    /// Asks the server for progress, if the watch has a dedicated stream. On a shared stream, etcd does not respond
-    /// while another watch begins above the store's revision.
-    pub(crate) fn request_progress(&self) {
+    /// Requests a [`Notice::Progress`], also without [`Watch::progress`], and returns the store's current revision.
+    /// The notice follows all changes up to that revision, and has that revision or a later one unless the cluster is
+    /// restored in between.
+    ///
+    /// This method does not wait for the notice, and another task may be reading the watch. The request outlasts
+    /// reconnects. Several requests may share one notice.
+    ///
+    /// # Errors
+    /// No notice was requested. `Closed`: the watch has ended. `Unimplemented`: the server is etcd before 3.4.25 or
+    /// 3.5.8, which reports progress ahead of events. Otherwise as for [`Client::range`].
+    pub async fn request_progress(&self) -> Result<i64> {
+        if self.feed.has_ended() {
+            return Err(Error::local(
+                Kind::Closed,
+                Code::Cancelled,
+                "the watch has ended",
+            ));
+        }
+        let in_order = async {
+            if responses_follow_events(self.handle.clone()).await {
+                return Ok(());
+            }
+            let text =
+                "this etcd reports progress ahead of events; upgrade it to 3.4.25, 3.5.8 or later";
+            Err(Error::local(Kind::Unimplemented, Code::Unimplemented, text))
+        };
+        let (read, ()) = tokio::try_join!(self.client.range(self.revision_read()), in_order)?;
+        self.feed.request_progress(read.header.revision);
+        self.handle.notify(&self.feed);
+        Ok(read.header.revision)
+    }
+
+    /// A linearizable read of the first watched key, which the user is certainly allowed to read.
+    pub(crate) fn revision_read(&self) -> Range {
+        // A watch may begin at the empty key; a range may not.
+        let first = if self.watch.keys.key.is_empty() {
+            Bytes::from_static(&[0])
+        } else {
+            self.watch.keys.key.clone()
+        };
+        Range {
+            keys_only: true,
+            ..Range::new(KeyRange::key(first))
+        }
+    }
+
+    /// Sends a single progress request, if the watch has a dedicated stream.
+    pub(crate) fn request_dedicated_progress(&self) {
         self.handle.request_progress();
     }
 

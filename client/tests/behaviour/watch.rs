@@ -859,6 +859,97 @@ async fn a_progress_response_applies_only_to_watches_older_than_its_request() {
 }
 
 #[tokio::test]
+async fn requested_progress_outlasts_ignored_requests_and_a_reconnect() {
+    let mut server = WatchServer::start().await;
+    let (watcher, mut stream) = begin(&default_client(&server), &mut server, all()).await;
+    server.set(|store| store.revision = 20);
+    assert_eq!(watcher.request_progress().await, Ok(20));
+    for _ in 0..3 {
+        stream.progress_request().await;
+    }
+    stream.disconnect();
+    expect_notices(&watcher, ["disconnected"]).await;
+    // The next member is behind at first.
+    server.set(|store| store.revision = 12);
+    let (mut stream, request) = opened(&mut server).await;
+    stream.progress_request().await;
+    stream.progress();
+    stream.puts(request.watch_id, &[("a", 15)]);
+    server.set(|store| store.revision = 20);
+    let expected = ["resumed 10", "15: +a", "progress 20"];
+    expect_with_progress(&mut stream, &watcher, expected).await;
+}
+
+/// Like `expect_notices`, while the server responds to every progress request.
+async fn expect_with_progress<const N: usize>(
+    stream: &mut Stream,
+    watcher: &Watcher,
+    expected: [&str; N],
+) {
+    let respond = async {
+        loop {
+            stream.progress_request().await;
+            stream.progress();
+        }
+    };
+    tokio::select! {
+        () = expect_notices(watcher, expected) => {}
+        () = respond => {}
+    }
+}
+
+#[tokio::test]
+async fn late_responses_to_repeated_progress_requests_do_not_skip_the_history_of_a_new_watch() {
+    let mut server = WatchServer::start().await;
+    let client = default_client(&server);
+    let (first, mut stream) = begin(&client, &mut server, all()).await;
+    server.set(|store| store.revision = 20);
+    assert_eq!(first.request_progress().await, Ok(20));
+    for _ in 0..3 {
+        stream.progress_request().await;
+    }
+    stream.progress();
+    expect_notices(&first, ["progress 20"]).await;
+    let watch = Watch {
+        start_revision: 5,
+        ..all()
+    };
+    let (behind, request) = tokio::join!(client.watch(watch), stream.create_one());
+    let behind = behind.expect("it was created");
+    assert_eq!(behind.request_progress().await, Ok(20));
+    stream.progress_request().await;
+    // This responds to the second request. The third was ignored.
+    stream.progress();
+    stream.puts(request.watch_id, &[("a", 7)]);
+    expect_with_progress(&mut stream, &behind, ["7: +a", "progress 20"]).await;
+}
+
+#[tokio::test]
+async fn requested_progress_follows_the_state_of_a_restored_cluster() {
+    let mut server = WatchServer::start().await;
+    let (watcher, stream) = begin(&default_client(&server), &mut server, all()).await;
+    server.set(|store| store.revision = 20);
+    assert_eq!(watcher.request_progress().await, Ok(20));
+    server.set(|store| store.revision = 5);
+    stream.disconnect();
+    let _behind = opened(&mut server).await;
+    expect_notices(&watcher, ["disconnected", "Restored 5 page 0: "]).await;
+    let _stream = opened(&mut server).await;
+    expect_notices(&watcher, ["progress 5"]).await;
+}
+
+#[tokio::test]
+async fn a_progress_request_fails_on_an_old_etcd_and_after_the_watch_has_ended() {
+    let mut server = WatchServer::start().await;
+    server.set(|store| store.version = "3.5.7");
+    let (watcher, _stream) = begin(&default_client(&server), &mut server, all()).await;
+    let request = async || watcher.request_progress().await.map_err(|error| error.kind);
+    assert_eq!(request().await, Err(Kind::Unimplemented));
+    watcher.cancel();
+    assert_eq!(request().await, Err(Kind::Closed));
+}
+
+#[tokio::test]
 async fn a_refused_watch_returns_the_reason_and_does_not_affect_others() {
     let mut server = WatchServer::start().await;
     let client = default_client(&server);

@@ -51,6 +51,46 @@ async fn every_watch_reports_all_events_once_and_in_order_when_the_member_is_kil
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn requested_progress_arrives_although_another_watch_starts_in_the_future() {
+    on_each(async |server| {
+        let client = client(server);
+        let put = async |key| {
+            client
+                .put(key, "")
+                .await
+                .expect("the member runs")
+                .header
+                .revision
+        };
+        let watch_from = async |start_revision| {
+            let watch = Watch {
+                start_revision,
+                ..Watch::new(KeyRange::key("k"))
+            };
+            client.watch(watch).await.expect("the member runs")
+        };
+        let written = put("k").await;
+        let revision = put("other").await;
+        let future = watch_from(revision + 1).await;
+        let bystander = watch_from(0).await;
+        let asking = watch_from(written).await;
+        assert_eq!(asking.request_progress().await, Ok(revision));
+        assert!(matches!(next(&asking).await, Notice::Events { .. }));
+        assert_eq!(next(&asking).await, Notice::Progress { revision });
+        // The server would never respond for this watch, which is up to date already.
+        let later = watch_from(revision + 9).await;
+        assert_eq!(later.request_progress().await, Ok(revision));
+        assert_eq!(next(&later).await, Notice::Progress { revision });
+        put("k").await;
+        for watcher in [future, bystander, asking] {
+            let notice = next(&watcher).await;
+            assert!(matches!(notice, Notice::Events { .. }), "{notice:?}");
+        }
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_watch_that_missed_compacted_events_reports_exactly_the_differences() {
     on_each(async |server| {
         let client = client(server);

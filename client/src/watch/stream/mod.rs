@@ -1,13 +1,14 @@
 //! The gRPC stream that all watches of a client share, and the handle through which watchers reach its task. The task
 //! (`watch_stream.rs`, with its health checks in `health.rs`) never waits for a slow watcher.
 //!
-//! A cache must ask the server for progress, so its watch gets a dedicated stream (`StreamHandles::dedicated`).
+//! A cache needs progress without delay, so its watch gets a dedicated stream (`StreamHandles::dedicated`).
 //!
 //! The task runs while there are watches. Watchers notify it by queueing their feeds, each at most once.
 
 mod health;
 mod open_stream;
 mod progress_order;
+mod requested_progress;
 mod watch_stream;
 
 use std::sync::{Arc, Weak};
@@ -16,6 +17,7 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::WatchCreateRequest;
 use tokio::sync::Notify;
 
+pub(crate) use self::progress_order::responses_follow_events;
 use self::watch_stream::WatchStream;
 use super::feed::{Feed, Settings};
 use crate::channel::{Channel, closed};

@@ -9,7 +9,7 @@ use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
     WatchCancelRequest, WatchCreateRequest, WatchProgressRequest, WatchRequest, WatchResponse,
 };
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep_until};
 
 use crate::channel::{Receiver, Sender};
 use crate::error::Result;
@@ -36,6 +36,15 @@ pub(super) struct OpenStream {
     /// The newest watch id when the unanswered progress request was sent. The response does not cover later watches,
     /// which may still have to receive their history.
     pub(super) progress_newest_id: Option<i64>,
+    /// The number of progress requests sent. The server may have ignored any of them.
+    pub(super) progress_requests: u64,
+    pub(super) progress_responses: u64,
+    /// The application has requested progress, so several requests may be under way at once.
+    pub(super) progress_overlaps: bool,
+    /// The attempts to get the progress that the application has requested, and when the next one is due.
+    pub(super) progress_due: Option<(u32, Instant)>,
+    /// The highest revision in any response's header.
+    pub(super) revision: i64,
     /// The read that checks whether the stream hangs.
     pub(super) check: Option<Check>,
     /// Whether progress responses follow all earlier events. `None` until the server has told its version.
@@ -70,6 +79,11 @@ impl OpenStream {
             awaiting_since: now,
             progress_asked: None,
             progress_newest_id: None,
+            progress_requests: 0,
+            progress_responses: 0,
+            progress_overlaps: false,
+            progress_due: None,
+            revision: 0,
             check: None,
             progress_in_order: None,
             version: Box::pin(progress_in_order),
@@ -119,6 +133,16 @@ impl OpenStream {
     /// Requests progress. The timeout starts with the first unanswered request.
     pub(super) fn ask_progress(&mut self) {
         self.progress_asked.get_or_insert_with(Instant::now);
+        self.send_progress_request();
+    }
+
+    /// Makes a progress request for the application due at once.
+    pub(super) fn schedule_progress_request(&mut self) {
+        self.progress_due = Some((0, Instant::now()));
+    }
+
+    pub(super) fn send_progress_request(&mut self) {
+        self.progress_requests += 1;
         self.progress_newest_id.get_or_insert(self.newest_id);
         self.send(RequestUnion::ProgressRequest(WatchProgressRequest {}));
     }
@@ -133,6 +157,14 @@ impl OpenStream {
 pub(super) async fn checked(check: &mut Option<Check>) -> Result<Header> {
     match check {
         Some(check) => check.read.as_mut().await,
+        None => pending().await,
+    }
+}
+
+/// Resolves when the attempt is due. Never resolves without one.
+pub(super) async fn due(attempt: Option<(u32, Instant)>) {
+    match attempt {
+        Some((_, when)) => sleep_until(when).await,
         None => pending().await,
     }
 }

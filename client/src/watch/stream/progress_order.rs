@@ -10,7 +10,7 @@ use crate::channel::rpc;
 use crate::options::CallOptions;
 
 /// Asks the cluster for its version. Servers that do not tell it are newer than the ones with this fault.
-pub(super) async fn responses_follow_events(handle: Arc<StreamHandle>) -> bool {
+pub(crate) async fn responses_follow_events(handle: Arc<StreamHandle>) -> bool {
     let options = CallOptions {
         requires_leader: false,
         ..handle.call

@@ -9,7 +9,7 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::WatchResponse;
 use tokio::time::{Instant, sleep_until};
 
-use super::open_stream::{OpenStream, checked};
+use super::open_stream::{OpenStream, checked, due};
 use super::progress_order::responses_follow_events;
 use super::{StreamHandle, closed};
 use crate::channel::{DEMOTED, Effect, Failure, Pacer, rpc};
@@ -61,7 +61,13 @@ pub(super) struct Slot {
     pub(super) active: Option<(i64, Reassembler)>,
     /// The watch has left the stream, and the server has not confirmed it. etcd may send a watch's whole history before
     /// it responds to the creation; once it confirms the cancellation, no older events follow.
-    leaving: bool,
+    pub(super) leaving: bool,
+    /// The start revision in the latest creation request.
+    pub(super) start_revision: i64,
+    /// The store's revision at that creation, if the watch starts at or before it; otherwise 0.
+    history_end: i64,
+    /// The number of progress requests before that creation, if they may overlap.
+    earlier_progress_requests: u64,
     /// The server denied the watch, which is created once more with a new token.
     denied: bool,
 }
@@ -147,11 +153,19 @@ impl WatchStream {
             {
                 feed.off_stream(Some(failure));
             }
+            if let Some(stream) = stream.as_deref_mut()
+                && feed.awaited_progress().is_some()
+            {
+                stream.schedule_progress_request();
+            }
             let slot = self.slots.entry(feed.number).or_insert_with(|| Slot {
                 feed,
                 queued: false,
                 active: None,
                 leaving: false,
+                start_revision: 0,
+                history_end: 0,
+                earlier_progress_requests: 0,
                 denied: false,
             });
             slot.enqueue(&mut self.queue);
@@ -229,6 +243,9 @@ impl WatchStream {
                 {
                     stream.cache_waits = true;
                     stream.ask_progress();
+                }
+                () = due(stream.progress_due), if stream.progress_in_order == Some(true) => {
+                    self.repeat_progress_request(stream);
                 }
                 checked = checked(&mut stream.check) => {
                     if let Some(end) = self.checked(stream, checked) {
@@ -328,6 +345,12 @@ impl WatchStream {
             let id = stream.newest_id;
             let (request, reassembler) = slot.feed.request(id);
             slot.active = Some((id, reassembler));
+            slot.start_revision = request.start_revision;
+            slot.earlier_progress_requests = if stream.progress_overlaps {
+                stream.progress_requests
+            } else {
+                0
+            };
             stream.create(number, request);
         }
         None
@@ -349,6 +372,7 @@ impl WatchStream {
         if header.raft_term >= self.term {
             (self.term, self.term_member) = (header.raft_term, header.member_id);
         }
+        stream.revision = stream.revision.max(header.revision);
         if response.created {
             return self.created(stream, response, header);
         }
@@ -390,6 +414,7 @@ impl WatchStream {
 
     /// Handles the response to a progress request that was sent at the time `when`.
     fn progress(&mut self, stream: &mut OpenStream, revision: i64, when: Instant) {
+        stream.progress_responses += 1;
         let newest = stream.progress_newest_id.take();
         let cache_waits = std::mem::take(&mut stream.cache_waits);
         if stream.progress_in_order != Some(true) {
@@ -404,10 +429,23 @@ impl WatchStream {
         } else {
             newest.unwrap_or(0)
         };
+        let mut ask_again = false;
         for (_, number) in stream.ids.iter().filter(|&(&id, _)| id <= newest) {
-            if let Some(slot) = self.slots.get(number) {
+            let Some(slot) = self.slots.get(number) else {
+                continue;
+            };
+            // The response to a creation can overtake older progress responses, which say nothing about the watch's
+            // history. Their revision is at most `history_end`, and there is at most one for each earlier request.
+            if revision > slot.history_end
+                || stream.progress_responses > slot.earlier_progress_requests
+            {
                 slot.feed.progress(revision, when);
+            } else {
+                ask_again |= slot.feed.awaited_progress().is_some();
             }
+        }
+        if ask_again {
+            stream.schedule_progress_request();
         }
     }
 
@@ -451,7 +489,12 @@ impl WatchStream {
             return Some(End::Behind);
         }
         slot.denied = false;
+        let has_history = (1..=header.revision).contains(&slot.start_revision);
+        slot.history_end = if has_history { header.revision } else { 0 };
         slot.feed.created(header.revision);
+        if slot.feed.awaited_progress().is_some() {
+            stream.schedule_progress_request();
+        }
         None
     }
 
