@@ -13,7 +13,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
 
-/// Imports an exported file: writes the keys that differ from the cluster's, all in one revision
+/// Imports an exported file: writes the keys that differ from the cluster's, in one revision if they fit
 #[derive(Args)]
 #[command(after_help = "Example: keystead import config.json --prune --dry-run")]
 pub struct Import {

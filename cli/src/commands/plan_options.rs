@@ -14,7 +14,7 @@ pub struct PlanOptions {
     /// Only print what would be done
     #[arg(long)]
     dry_run: bool,
-    /// Use several revisions if the changes do not fit in one request. Readers may then see a partial result
+    /// Use several revisions for more than one request can hold, even if existing keys change. Readers may then see a partial result
     #[arg(long)]
     split: bool,
     /// Allow a prefix without a trailing slash to change keys under similar prefixes: `app` also matches `app2/db`

@@ -18,7 +18,7 @@ use crate::terminal::report;
 /// Reverts the changes of a revision, or restores a prefix to an earlier state
 #[derive(Args)]
 #[command(after_help = "\
-All changes are applied in one revision. Keys that were modified later or have a lease are listed and left unchanged. The command is safe to repeat.
+Changes that fit in one request are applied in one revision. Keys that were modified later or have a lease are listed and left unchanged. The command is safe to repeat.
 
 Example: keystead undo 1042
 Example: keystead undo --prefix config/ '10m ago' --dry-run")]

@@ -70,7 +70,22 @@ async fn a_write_of_another_client_to_any_key_stops_all_changes() {
 }
 
 #[tokio::test]
-async fn what_exceeds_one_request_needs_split_and_is_validated_first() {
+async fn new_keys_that_exceed_one_request_take_several_revisions() {
+    on_each(&[], async |server| {
+        let value = "x".repeat(100_000);
+        save(server, file(30, &value, None));
+        let report = ok(server, "import file").await;
+        assert!(report.ends_with("Changed 30 keys between revisions 2 and 3\n"));
+        ok(server, "del a/ --prefix").await;
+        let report = ok(server, "undo 4").await;
+        assert!(report.ends_with("Changed 30 keys between revisions 5 and 6\n"));
+        assert_eq!(contents(server, "a/").await.matches(&value).count(), 30);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn a_large_change_to_existing_keys_needs_split_and_is_validated_first() {
     let limits = [
         "--max-request-bytes=20000",
         "--max-txn-ops=10",
@@ -78,7 +93,13 @@ async fn what_exceeds_one_request_needs_split_and_is_validated_first() {
     ];
     on_each(&limits, async |server| {
         let (long, too_long) = ("x".repeat(5000), "x".repeat(3_000_000));
+        ok(server, "put a/0007 old").await;
         for (text, options, refusal) in [
+            (
+                file(7, &long, Some(("z", &too_long))),
+                "",
+                "\"z\" is too large",
+            ),
             (file(50, "v", None), "", "--split allows"),
             (file(8, &long, None), "", "--split allows"),
             (
@@ -91,7 +112,7 @@ async fn what_exceeds_one_request_needs_split_and_is_validated_first() {
             save(server, text);
             fails(server, &format!("import file{options}"), refusal).await;
         }
-        assert_eq!(revision(&connect(server)).await, 1);
+        assert_eq!(revision(&connect(server)).await, 2);
         save(server, file(50, &long, None));
         assert!(
             ok(server, "import file --split")
@@ -126,6 +147,7 @@ async fn what_exceeds_one_request_needs_split_and_is_validated_first() {
 async fn a_split_import_that_exceeds_the_quota_writes_nothing() {
     on_each(&["--quota-backend-bytes=4000000"], async |server| {
         save(server, file(10, &"x".repeat(500_000), None));
+        fails(server, "import file", "quota").await;
         fails(server, "import file --split", "quota").await;
         assert_eq!(revision(&connect(server)).await, 1);
         assert_eq!(ok(server, "alarm list").await, "");

@@ -28,8 +28,8 @@ pub(crate) struct Write {
     pub expected: i64,
 }
 
-/// Makes the writes, and returns the first and the last revision. With `may_split`, writes that exceed one request take
-/// several.
+/// Makes the writes, and returns the first and the last revision. Writes that exceed one request take several if
+/// `may_split` is set, or if they only create keys: no reader can then see a mix of old and new values.
 pub(crate) async fn commit(
     client: &Client,
     writes: &[Write],
@@ -38,10 +38,21 @@ pub(crate) async fn commit(
     if writes.is_empty() {
         return Ok(None);
     }
-    let parts = match may_split {
-        true => split(client, writes).await?,
-        false => vec![writes],
-    };
+    if !may_split {
+        match send(client, &[writes]).await {
+            Err(Error::Interrupted { cause, .. }) if is_too_large(&cause) => {
+                if !writes.iter().all(Write::creates_key) {
+                    return Err(too_large(writes, cause));
+                }
+            }
+            outcome => return outcome,
+        }
+    }
+    send(client, &split(client, writes).await?).await
+}
+
+/// Sends each part as one transaction.
+async fn send(client: &Client, parts: &[&[Write]]) -> Result<Option<(i64, i64)>, Error> {
     let (mut revisions, mut written) = (None, 0);
     for part in parts {
         let revision = match client.txn(transaction(part)).await {
@@ -49,7 +60,6 @@ pub(crate) async fn commit(
             Err(error) if error.kind == Kind::LeaseNotFound => {
                 return Err(Error::Conflict { written });
             }
-            Err(error) if is_too_large(&error) && !may_split => return Err(too_large(part, error)),
             Err(cause) => return Err(Error::Interrupted { written, cause }),
         };
         revisions.get_or_insert((revision, revision)).1 = revision;
@@ -128,6 +138,10 @@ fn too_large(writes: &[Write], cause: keystead_client::Error) -> Error {
 }
 
 impl Write {
+    fn creates_key(&self) -> bool {
+        self.expected == 0
+    }
+
     fn compare(&self) -> Compare {
         Compare::mod_revision(self.key.clone(), Relation::Equal, self.expected)
     }

@@ -25,7 +25,7 @@ pub enum Error {
         /// The keys that earlier parts of a split plan have written.
         written: usize,
     },
-    /// The writes exceed one request.
+    /// The writes exceed one request, and change an existing key.
     #[error(
         "the changes of {keys} keys do not fit into one revision ({cause}), so no key was changed; --split allows several revisions"
     )]

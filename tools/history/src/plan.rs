@@ -115,7 +115,8 @@ impl Plan {
         self.report
     }
 
-    /// Makes all writes in one revision. With `may_split`, writes that exceed one request take several revisions.
+    /// Makes all writes in one revision. Writes that exceed one request take several if they only create keys, or with
+    /// `may_split`.
     ///
     /// # Errors
     /// [`Error::Conflict`] and [`Error::Interrupted`] say how many keys were changed. After [`Error::TooLarge`],
