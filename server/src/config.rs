@@ -82,7 +82,7 @@ pub struct Config {
     pub discovery: Option<Discovery>,
     /// Whether a new member creates its cluster or joins it.
     pub cluster_state: ClusterState,
-    /// Where a new member in the start mode `auto` looks for a cluster, in addition to the initial members.
+    /// Unless empty, the only peer URLs with which members other than the initial ones join in the start mode `auto`.
     pub join_peer_urls: Vec<String>,
     /// Whether the member, if it is a learner, asks for a vote as soon as it has caught up.
     pub auto_promote: bool,

@@ -54,4 +54,5 @@ pub use keystead_bootstrap::{BootstrapError, DiscoveryError, RegistryError, Self
 pub use keystead_storage::halt::abort_on_panic;
 /// Certificates and the rules for them.
 pub use keystead_tls as tls;
+pub use lifecycle::restore_guard::RestoreGuard;
 pub use lifecycle::running_member::{Removal, RunningMember, StartError};

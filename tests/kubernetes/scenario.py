@@ -231,7 +231,7 @@ def log_in_to_gateway(release: Release) -> None:
 
 
 def unguarded_scaling() -> None:
-    print("apply `helm template` with existing Secrets, and grow a single member with kubectl")
+    print("apply `helm template` with existing Secrets, and add pods to a single member with kubectl")
     release = Release("keystead-applied")
     template = f"helm template {release.name} {CHART} --values values.yaml --set users=null"
     # The chart's certificates stand in for the user's own.
@@ -242,18 +242,20 @@ def unguarded_scaling() -> None:
     release.wait_for_members(1)
     release.keystead("put app/writes/1 1")
     release.scale(3)
+    wait_until("an added pod waits", lambda: "does not join" in run(f"kubectl logs {release.name}-1"))
+    release.scale(1)
+    release.wait_for_members(1)
+    run(f"{template},replicas=3 | kubectl apply --filename -")
     release.wait_for_members(3)
 
-    print("delete the volume of the only listed member")
-    run(f"kubectl delete pvc/data-{release.name}-0 pod/{release.name}-0")
-    release.wait_for_members(3)
-    release.assert_has({1})
-
-    print("lose the quorum by applying 1 replica, and regain it with 3")
+    print("lose the quorum by applying 1 replica, lose that pod's volume, and regain the quorum with kubectl")
     run(f"{template},replicas=1 | kubectl apply --filename -")
     wait_until("one pod is left", lambda: len(release.pod_ids()) == 1)
-    assert_refused(f"kubectl exec {release.name}-0 -- keystead get app/writes/1", "Error:")
-    run(f"{template},replicas=3 | kubectl apply --filename -")
+    pod = f"pod/{release.name}-0"
+    wait_until("the pod has the settings of 1 replica", lambda: "envFrom" in get(pod)["spec"]["containers"][0])
+    run(f"kubectl delete pvc/data-{release.name}-0 {pod}")
+    wait_until("the empty pod waits", lambda: "may have a cluster" in run(f"kubectl logs {pod}"))
+    release.scale(3)
     release.wait_for_members(3)
     release.assert_has({1})
     release.scale(0)

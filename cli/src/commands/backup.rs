@@ -175,7 +175,7 @@ impl Restore {
             return Ok(());
         }
         let bump = self.member.bump()?;
-        let Some(config) = self.member.config(program).await? else {
+        let Some((config, _guard)) = self.member.config(program).await? else {
             return Ok(());
         };
         if has_peers(&config)

@@ -1,18 +1,19 @@
 //! `snapshot`: saves a member's data to a file, and restores members from one. `status` and `restore` work on files without
 //! any server, as in etcdutl.
 
+use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use keystead_client::{Client, ConnectOptions, Kind, SnapshotProgress};
-use keystead_config::{parse_urls, read_config_file};
+use keystead_client::{Client, SnapshotProgress};
+use keystead_config::{parse_urls, read_config_file, read_environment};
 use keystead_server::config::{ClusterState, DEFAULT_PEER_URL};
 use keystead_server::snapshot::{Bump, Progress, RestoreError, Restored};
-use keystead_server::{BootstrapError, Config, offline, snapshot};
+use keystead_server::{BootstrapError, Config, RestoreGuard, offline, snapshot};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
@@ -88,9 +89,9 @@ pub struct NewMember {
     /// Do nothing if the data directory has been used, as an init container must
     #[arg(long)]
     skip_if_exists: bool,
-    /// Do nothing if the cluster of this profile serves clients, so that the member joins it instead of forming a second one
-    #[arg(long, value_name = "PROFILE", env = "KEYSTEAD_SKIP_IF_SERVING")]
-    skip_if_serving: Option<PathBuf>,
+    /// Wait until all initial members report that they have no cluster, and do nothing if one has a leader. Needs the start mode auto and the peer settings, in --config-file or ETCD_* environment variables
+    #[arg(long, env = "KEYSTEAD_SKIP_IF_CLUSTER_EXISTS")]
+    skip_if_cluster_exists: bool,
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
@@ -280,7 +281,7 @@ impl Restore {
             );
         }
         let file = snapshot_file(file)?;
-        let Some(config) = self.member.config(program).await? else {
+        let Some((config, _guard)) = self.member.config(program).await? else {
             return Ok(());
         };
         with_input(file, async |file| {
@@ -383,7 +384,7 @@ impl NewMember {
     }
 
     /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no restore.
-    pub async fn config(&self, program: &str) -> Result<Option<Config>> {
+    pub async fn config(&self, program: &str) -> Result<Option<(Config, Option<RestoreGuard>)>> {
         let failed = |message| CommandError::new(Exit::Error, message);
         let config = match &self.config_file {
             Some(file) => read_config_file(file).map_err(failed)?,
@@ -407,12 +408,12 @@ impl NewMember {
             && snapshot::was_used(&config.data_dir).map_err(|it| failed(it.to_string()))?
         {
             "the data directory has been used"
-        } else if let Some(profile) = &self.skip_if_serving
-            && is_serving(profile).await?
-        {
-            "the cluster is serving clients, and this member gets its data from there"
+        } else if !self.skip_if_cluster_exists {
+            return Ok(Some((config, None)));
+        } else if let Some(guard) = acquire_guard(&config).await? {
+            return Ok(Some((config, Some(guard))));
         } else {
-            return Ok(Some(config));
+            "the cluster exists, and this member gets its data from there"
         };
         anstream::eprintln!("Nothing was restored: {skipped}");
         Ok(None)
@@ -431,24 +432,39 @@ impl NewMember {
             |dir: &Option<OsString>| dir.clone().filter(|dir| !dir.is_empty()).map(PathBuf::from);
         let data_dir =
             non_empty(&self.data_dir).unwrap_or_else(|| format!("{}.{suffix}", self.name).into());
+        let base = match self.skip_if_cluster_exists {
+            true => read_environment().map_err(CommandError::arguments)?,
+            false => Config::default(),
+        };
         Ok(Config {
             name: self.name.clone(),
             data_dir,
             wal_dir: non_empty(&self.wal_dir),
-            initial_cluster: self.initial_cluster.clone(),
+            initial_cluster: self.initial_cluster.clone().or(base.initial_cluster),
             cluster_token: self.initial_cluster_token.clone(),
             advertise_peer_urls: urls.iter().map(ToString::to_string).collect(),
+            cluster_state: base.cluster_state,
+            join_peer_urls: base.join_peer_urls,
+            listen_peer: base.listen_peer,
+            peer_tls: base.peer_tls,
             ..Config::default()
         })
     }
 }
 
-/// Whether the cluster of a profile has a quorum. A refusal is an error, because it may come from such a cluster.
-async fn is_serving(profile: &Path) -> Result<bool> {
-    let client = Client::lazy(ConnectOptions::from_profile(profile)?)?;
-    match client.members().await {
-        Ok(_) => Ok(true),
-        Err(error) if matches!(error.kind, Kind::Unavailable | Kind::DeadlineExceeded) => Ok(false),
-        Err(error) => Err(error.into()),
+/// Waits for the other members, and prints each new reason for that. `None` if they have a cluster.
+async fn acquire_guard(config: &Config) -> Result<Option<RestoreGuard>> {
+    if config.cluster_state != ClusterState::Auto {
+        return Err(CommandError::arguments(
+            "--skip-if-cluster-exists needs the start mode auto, in --config-file or ETCD_INITIAL_CLUSTER_STATE",
+        ));
     }
+    let printed = RefCell::new(String::new());
+    let waiting = |reason: &str| {
+        if printed.replace(reason.to_owned()) != reason {
+            anstream::eprintln!("Waiting to restore: {reason}");
+        }
+    };
+    let guard = RestoreGuard::acquire(config, &waiting).await;
+    guard.map_err(|error| CommandError::new(Exit::Error, error.to_string()))
 }

@@ -118,7 +118,7 @@ backup:
   volumeMounts: []
   resources: {}
 
-# Fills empty volumes from one of two sources, unless the cluster is serving. Unset the source once the cluster is ready.
+# Fills the volumes from one of two sources, if all pods report that no cluster exists.
 restore:
   # Runs `keystead backup restore URL ARGS...`.
   url: ""

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use keystead_proto::etcdserverpb::Member;
 use keystead_raft::{
-    EmptyMember, Identity, NoRoster, PeerListener, PeerTls, Roster, Start, ask_for_members,
+    EmptyMember, Identity, NoRoster, PeerListener, PeerTls, RestorePermit, Roster, Start,
+    ask_for_members,
 };
 use tokio::runtime::Builder;
 use tokio::sync::watch;
@@ -63,6 +65,23 @@ pub fn identify(
     }
 }
 
+/// Waits until a restore cannot create a second cluster: see [`EmptyMember::permit_restore`].
+///
+/// # Errors
+/// The initial cluster is invalid, or the peer ports cannot be served.
+pub async fn permit_restore(
+    config: &Config,
+    ports: PeerPorts<'_>,
+    waiting: &dyn Fn(&str),
+) -> Result<Option<RestorePermit>, BootstrapError> {
+    let named = listed_with_own_urls(config)?;
+    let (cluster_id, initial_members) = derive_ids(config, &named);
+    empty_member(config, cluster_id, &initial_members, ports)
+        .permit_restore(waiting)
+        .await
+        .map_err(|error| BootstrapError::PeerPort(error.to_string()))
+}
+
 /// Checks the plan against the other initial members that are running.
 fn as_initial_member(
     bootstrap: Bootstrap,
@@ -105,17 +124,7 @@ fn automatically(
 ) -> Result<Bootstrap, BootstrapError> {
     let named = listed_with_own_urls(config)?;
     let (cluster_id, initial_members) = derive_ids(config, &named);
-    let empty_member = EmptyMember {
-        cluster_id,
-        initial_members: &initial_members,
-        peer_urls: named
-            .get(&config.name)
-            .unwrap_or(&config.advertise_peer_urls),
-        join_peer_urls: &config.join_peer_urls,
-        was_removed: config.was_removed,
-        listeners: ports.listeners,
-        tls: ports.tls,
-    };
+    let empty_member = empty_member(config, cluster_id, &initial_members, ports);
     let (identity, initial_members) =
         match block_on(empty_member.find_cluster(waiting), interrupted)? {
             Start::Bootstrap(identity) => (identity, initial_members),
@@ -125,6 +134,24 @@ fn automatically(
         identity,
         initial_members,
     })
+}
+
+fn empty_member<'a>(
+    config: &'a Config,
+    cluster_id: u64,
+    initial_members: &'a [Member],
+    ports: PeerPorts<'a>,
+) -> EmptyMember<'a> {
+    let listed = initial_members.iter().find(|it| it.name == config.name);
+    EmptyMember {
+        cluster_id,
+        initial_members,
+        peer_urls: listed.map_or(&config.advertise_peer_urls, |it| &it.peer_urls),
+        join_peer_urls: &config.join_peer_urls,
+        was_removed: config.was_removed,
+        listeners: ports.listeners,
+        tls: ports.tls,
+    }
 }
 
 fn block_on<T>(

@@ -16,7 +16,7 @@ pub use config::{
     ClusterState, Config, DEFAULT_PEER_URL, Discovery, Registry, RegistryEndpoint, SrvRecords,
 };
 pub use discovery::{DiscoveryError, RegistryError};
-pub use identify::{PeerPorts, identify};
+pub use identify::{PeerPorts, identify, permit_restore};
 pub use ids::added_member_id;
 pub use plan::{
     Bootstrap, BootstrapError, check_restored, other_listed_members, permanent_peer_urls, plan,

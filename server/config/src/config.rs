@@ -4,6 +4,7 @@
 use keystead_server::Config;
 use keystead_server::tls::redact;
 
+use crate::args::{ParseError, read};
 use crate::file;
 use crate::flag_set::{ConfigError, FlagSet};
 use crate::flags::{self, TABLE};
@@ -45,6 +46,21 @@ pub fn read_config_file(path: &str) -> Result<Config, String> {
         ));
     }
     let config = file::read(path).and_then(|flags| build(&flags, "keystead"));
+    config.map_err(|(ConfigError::Usage(message) | ConfigError::Invalid(message))| redact(&message))
+}
+
+/// Returns the configuration of a member that is started without flags in the environment of this process.
+///
+/// # Errors
+/// The message with which that member would refuse to start.
+pub fn read_environment() -> Result<Config, String> {
+    let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
+    let environment = std::env::vars_os().map(|(name, value)| (text(name), text(value)));
+    let config = match read("keystead", std::iter::empty(), environment) {
+        Ok(flags) => build(&flags, "keystead"),
+        Err(ParseError::Invalid(error)) => Err(error),
+        Err(ParseError::Help(_)) => unreachable!("only an argument asks for help"),
+    };
     config.map_err(|(ConfigError::Usage(message) | ConfigError::Invalid(message))| redact(&message))
 }
 

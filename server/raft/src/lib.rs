@@ -68,7 +68,7 @@ pub use membership::MemberChange;
 pub use peers::{NoRoster, Roster, ask_for_members};
 pub use proposing::priority::Priority;
 pub use serving::PeerListener;
-pub use starting::auto::{EmptyMember, Start};
+pub use starting::auto::{EmptyMember, RestorePermit, Start};
 pub use starting::open::StartError;
 pub use starting::recovery::{PeerState, Recovery, RecoveryError};
 pub use starting::restored::first_applied_state;

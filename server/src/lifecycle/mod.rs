@@ -6,4 +6,5 @@ mod memory;
 mod open_files;
 mod peer_port;
 pub(crate) mod peer_tls;
+pub(crate) mod restore_guard;
 pub(crate) mod running_member;

@@ -381,7 +381,11 @@ async fn prepare_cluster(member: &LocalMember) -> Result<(), StartError> {
     secured.map_err(StartError::RequiredAuth)
 }
 
-fn listen(config: &Config, addresses: &[Listen], flag: &'static str) -> Result<Bound, StartError> {
+pub(super) fn listen(
+    config: &Config,
+    addresses: &[Listen],
+    flag: &'static str,
+) -> Result<Bound, StartError> {
     bind(addresses, config.share_ports).map_err(|(address, error)| StartError::Listen {
         address,
         flag,

@@ -1,14 +1,19 @@
 //! `--initial-cluster-state=auto` in real processes, and the probes of a member that waits. The simulation searches the
 //! mode's decisions under faults.
 
+use std::fs::{self, File};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use http::Request;
 use keystead_proto::etcdserverpb::{MemberListRequest, MemberRemoveRequest};
-use keystead_tests::{Cluster, Kind, Unary, eventually, free_address, http, skip_unless_long};
+use keystead_tests::{
+    Cluster, Kind, Server, Unary, eventually, free_address, http, keystead, skip_unless_long,
+};
 use tokio::net::TcpStream;
+use tokio::process::{Child, Command};
 
-use super::histories::{read, recover, run};
+use super::histories::{read, recover, run, save};
 use super::volumes::stops;
 use super::{TIMING, get, put_eventually};
 
@@ -180,5 +185,137 @@ async fn a_member_that_lists_only_itself_joins_the_cluster_at_its_join_urls() {
         member.set_flag("--initial-cluster-state", "auto");
         member.launch();
         voters(&cluster, index + 1).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unlisted_member_joins_only_if_the_join_urls_include_it() {
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 1, 1, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let listed = cluster.member(0).flag("--initial-cluster").to_owned();
+    let urls = [0, 1].map(|it| {
+        cluster
+            .member(it)
+            .flag("--initial-advertise-peer-urls")
+            .to_owned()
+    });
+    let metrics = free_address();
+    cluster
+        .member(1)
+        .set_flag("--listen-metrics-urls", &format!("http://{metrics}"));
+    for index in 0..2 {
+        let member = cluster.member(index);
+        member.set_flag("--initial-cluster", &listed);
+        member.set_flag("--initial-cluster-state", "auto");
+        member.set_flag("--join-peer-urls", &urls[0]);
+        member.launch();
+    }
+    voters(&cluster, 1).await;
+    probe(metrics, "/readyz", "503", "so it does not join").await;
+
+    let second = cluster.member(1);
+    second.kill();
+    second.set_flag("--join-peer-urls", &urls.join(","));
+    second.launch();
+    voters(&cluster, 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_before_each_start_never_creates_a_second_cluster() {
+    let source = Cluster::start_direct(Kind::Keystead, 1, &[]).await;
+    let mut source = source.expect("only etcd may be missing");
+    put_eventually(&source, 0, "k", "saved").await;
+    let file = save(&mut source, "saved.db");
+    source.member(0).kill();
+    let flags = [&TIMING[..], &["--initial-cluster-state", "auto"]].concat();
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 3, 0, &flags).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+
+    let mut pending =
+        Vec::from_iter((0..3).map(|it| (it, InitContainer::start(cluster.member(it), &file))));
+    eventually("the restores", async || {
+        pending.retain_mut(|(member, init)| {
+            let has_succeeded = init.has_succeeded();
+            if has_succeeded {
+                cluster.member(*member).launch();
+            }
+            !has_succeeded
+        });
+        pending.is_empty().then_some(())
+    })
+    .await;
+    voters(&cluster, 3).await;
+    assert_eq!(read(&cluster, 0).await.as_deref(), Some("saved"));
+    put_eventually(&cluster, 0, "k", "newer").await;
+    // A clean stop keeps everything that the survivor has applied.
+    cluster.member(0).terminate();
+
+    for member in [1, 2] {
+        cluster.member(member).kill();
+        cluster.member(member).wipe();
+    }
+    let inits = [1, 2].map(|it| InitContainer::start(cluster.member(it), &file));
+    let survivor = cluster.member(0);
+    let url = survivor.flag("--initial-advertise-peer-urls");
+    for init in &inits {
+        init.prints(&format!("{url} may have a cluster")).await;
+    }
+    survivor.launch();
+    for init in &inits {
+        init.prints("has a cluster without a leader").await;
+    }
+
+    survivor.kill();
+    eventually("the recovery", async || {
+        recover(survivor, &["--yes"]).0.then_some(())
+    })
+    .await;
+    survivor.launch();
+    for mut init in inits {
+        init.prints("Nothing was restored: the cluster exists")
+            .await;
+        eventually("its exit", async || init.has_succeeded().then_some(())).await;
+    }
+    cluster.member(1).launch();
+    assert_eq!(read(&cluster, 1).await.as_deref(), Some("newer"));
+}
+
+/// A restore as the Helm chart runs it.
+struct InitContainer {
+    process: Child,
+    log_path: PathBuf,
+}
+
+impl InitContainer {
+    fn start(member: &Server, file: &str) -> Self {
+        let log_path = member.directory().join("restore.log");
+        let mut command = Command::new(keystead());
+        command.args(["snapshot", "restore", file, "--skip-if-exists"]);
+        for flag in ["--name", "--data-dir", "--initial-advertise-peer-urls"] {
+            command.args([flag, member.flag(flag)]);
+        }
+        command.env_clear().envs([
+            ("KEYSTEAD_SKIP_IF_CLUSTER_EXISTS", "true"),
+            ("ETCD_INITIAL_CLUSTER_STATE", "auto"),
+            ("ETCD_INITIAL_CLUSTER", member.flag("--initial-cluster")),
+            ("ETCD_LISTEN_PEER_URLS", member.flag("--listen-peer-urls")),
+        ]);
+        command.stderr(File::create(&log_path).expect("a file"));
+        let process = command.kill_on_drop(true).spawn().expect("it starts");
+        Self { process, log_path }
+    }
+
+    fn has_succeeded(&mut self) -> bool {
+        let status = self.process.try_wait().expect("it is a child");
+        assert!(status.is_none_or(|it| it.success()), "{}", self.log());
+        status.is_some()
+    }
+
+    async fn prints(&self, text: &str) {
+        eventually(text, async || self.log().contains(text).then_some(())).await;
+    }
+
+    fn log(&self) -> String {
+        fs::read_to_string(&self.log_path).expect("the file exists")
     }
 }

@@ -23,7 +23,7 @@ pub(super) fn recover(server: &Server, flags: &[&str]) -> (bool, String) {
 }
 
 /// Saves a snapshot of the first member, and returns the file.
-fn save(cluster: &mut Cluster, name: &str) -> String {
+pub(super) fn save(cluster: &mut Cluster, name: &str) -> String {
     let server = cluster.member(0);
     let file = server.directory().join(name).display().to_string();
     let (saved, said) = run(&[

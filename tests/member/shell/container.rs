@@ -145,33 +145,6 @@ async fn a_snapshot_leaves_through_stdout_and_returns_through_stdin() {
     assert_eq!(run(&server, "get k").await.1, "k\nsaved\n");
 }
 
-#[tokio::test]
-async fn an_init_container_restores_nothing_while_its_cluster_is_serving() {
-    let mut serving = Server::keystead().await;
-    let profile = tempfile::tempdir().expect("a directory");
-    let endpoint = format!("http://{}", serving.address());
-    fs::write(profile.path().join("endpoints"), endpoint).expect("written");
-    let file = serving.directory().join("saved.db").display().to_string();
-    assert_eq!(
-        finish(&mut command(&serving, ["snapshot", "save", &file]))
-            .await
-            .0,
-        0
-    );
-
-    let empty = Server::prepare(Kind::Keystead, &[], &[]).expect("only etcd may be missing");
-    let mut init = restore(&empty, &file);
-    init.arg("--skip-if-serving").arg(profile.path());
-    for expected in [
-        "Nothing was restored: the cluster is serving",
-        "Restored 0 keys",
-    ] {
-        let (code, _, errors) = finish(&mut init).await;
-        assert!(code == 0 && errors.contains(expected), "{errors}");
-        serving.kill();
-    }
-}
-
 /// The command that restores the data directory of a stopped server.
 fn restore(server: &Server, file: &str) -> Command {
     let mut restore = command(server, ["snapshot", "restore", file]);

@@ -79,18 +79,22 @@ app.kubernetes.io/component: {{ last . }}
 {{ include "keystead.name" . }}-members.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
 {{- end -}}
 
-{{/* Only the first three pods are permanent members, so scaling between 3 and 5 restarts no pod. */}}
+{{/* Takes (list ROOT COUNT). Lists the first pods. */}}
 {{- define "keystead.initialCluster" -}}
-{{- range $index := until (min .Values.replicas 3 | int) -}}
-{{- $pod := printf "%s-%d" (include "keystead.name" $) $index -}}
-{{ if $index }},{{ end }}{{ $pod }}=https://{{ $pod }}.{{ include "keystead.domain" $ }}:2380
+{{- $root := first . -}}
+{{- range $index := until (last .) -}}
+{{- $pod := printf "%s-%d" (include "keystead.name" $root) $index -}}
+{{ if $index }},{{ end }}{{ $pod }}=https://{{ $pod }}.{{ include "keystead.domain" $root }}:2380
 {{- end -}}
 {{- end -}}
 
-{{/* The other pods. They may have the cluster whatever `replicas` is, as after `kubectl scale` or a recovery. */}}
+{{/*
+The pods that may join. The initial members bootstrap a cluster when all of them are empty, so the others must be too few
+for a quorum.
+*/}}
 {{- define "keystead.joinPeerUrls" -}}
-{{- range $position, $index := untilStep (min .Values.replicas 3 | int) 5 1 -}}
-{{ if $position }},{{ end }}https://{{ include "keystead.name" $ }}-{{ $index }}.{{ include "keystead.domain" $ }}:2380
+{{- range $index := until (eq (int .Values.replicas) 1 | ternary 1 5) -}}
+{{ if $index }},{{ end }}https://{{ include "keystead.name" $ }}-{{ $index }}.{{ include "keystead.domain" $ }}:2380
 {{- end -}}
 {{- end -}}
 
@@ -104,7 +108,19 @@ https://{{ include "keystead.name" . }}.{{ .Release.Namespace }}.svc.{{ .Values.
 - --name=$(POD_NAME)
 - --data-dir=/var/lib/keystead/data
 - --initial-advertise-peer-urls=https://$(POD_NAME).{{ include "keystead.domain" . }}:2380
-- --initial-cluster={{ include "keystead.initialCluster" . }}
+{{- if eq (int .Values.replicas) 1 }}
+- --initial-cluster=$(INITIAL_CLUSTER)
+{{- else }}
+{{- /* Only the first three pods are permanent members, so scaling between 3 and 5 restarts no pod. */}}
+- --initial-cluster={{ include "keystead.initialCluster" (list . 3) }}
+{{- end }}
+{{- end -}}
+
+{{/* The sources of INITIAL_CLUSTER: see initial-cluster.yaml. The last one that has it applies. */}}
+{{- define "keystead.initialClusterSources" -}}
+envFrom:
+  - configMapRef: { name: {{ include "keystead.name" . }}-single }
+  - configMapRef: { name: {{ include "keystead.name" . }}-replicated, optional: true }
 {{- end -}}
 
 {{/* The certificates by the suffix of their Secret. Both Helm and cert-manager issue them from this list. */}}

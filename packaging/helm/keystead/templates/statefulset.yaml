@@ -52,17 +52,29 @@ spec:
             {{- range .Values.restore.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
+          {{- if eq $replicas 1 }}
+          {{- include "keystead.initialClusterSources" . | nindent 10 }}
+          {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             # An earlier image would refuse the flag.
-            - { name: KEYSTEAD_SKIP_IF_SERVING, value: /etc/keystead/admin }
+            - { name: KEYSTEAD_SKIP_IF_CLUSTER_EXISTS, value: "true" }
+            # The restore asks the other pods, and responds to them, as the member below does.
+            - { name: ETCD_INITIAL_CLUSTER_STATE, value: auto }
+            - { name: ETCD_JOIN_PEER_URLS, value: {{ include "keystead.joinPeerUrls" . | quote }} }
+            - { name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380" }
+            - { name: ETCD_PEER_CERT_FILE, value: /etc/keystead/peer/tls.crt }
+            - { name: ETCD_PEER_KEY_FILE, value: /etc/keystead/peer/tls.key }
+            - { name: ETCD_PEER_TRUSTED_CA_FILE, value: /etc/keystead/peer/ca.crt }
+            - { name: ETCD_PEER_CLIENT_CERT_AUTH, value: "true" }
+            - { name: ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true" }
             {{- range .Values.restore.env | default list }}
             - {{ include "keystead.envVar" . }}
             {{- end }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
-            - { name: admin, mountPath: /etc/keystead/admin }
+            - { name: peer, mountPath: /etc/keystead/peer }
             - { name: tmp, mountPath: /tmp }
             {{- range .Values.restore.volumeMounts | default list }}
             - {{ toJson . }}
@@ -97,6 +109,9 @@ spec:
             {{- range .Values.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
+          {{- if eq $replicas 1 }}
+          {{- include "keystead.initialClusterSources" . | nindent 10 }}
+          {{- end }}
           env:
             - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             {{- if not (contains "-auto-disarm-nospace" (join " " .Values.args)) }}
@@ -124,14 +139,15 @@ spec:
             timeoutSeconds: 3
           lifecycle:
             preStop:
-              {{- if .Values.preStopHook }}
+              {{- /* `--reuse-values` may leave it unset. The image of the chart's own version has the command. */}}
+              {{- if kindIs "invalid" .Values.preStopHook | ternary (not .Values.image.tag) .Values.preStopHook }}
               exec:
                 command:
                   - keystead
                   - container-pre-stop
                   - --profile=/etc/keystead/admin
                   - --endpoint=https://localhost:2379
-                  {{- range until (min $replicas 3 | int) }}
+                  {{- range until 3 }}
                   - --permanent={{ $name }}-{{ . }}
                   {{- end }}
               {{- else }}

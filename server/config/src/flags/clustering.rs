@@ -38,7 +38,7 @@ pub const FLAGS: &[Flag] = &[
         "join-peer-urls",
         Kind::Urls,
         "",
-        "With the state auto: peer URLs outside --initial-cluster at which to look for an existing cluster",
+        "With the state auto: the only peer URLs outside --initial-cluster that may join. They are asked for a cluster too",
     ),
     field(
         "initial-cluster-token",

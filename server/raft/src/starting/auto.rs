@@ -3,6 +3,8 @@
 //! In each round it asks all members that it knows of, and the leader among them admits it (`membership/automatic.rs`). It
 //! bootstraps only if every initial member responds, none has a cluster, and no cluster dials it. In all other cases it
 //! waits. It writes nothing until it has decided.
+//!
+//! A restore also creates a cluster, so one that runs before each start needs the same evidence as a bootstrap.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -10,8 +12,7 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_storage::data_dir::Identity;
-use tokio::net::lookup_host;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep};
 
 use crate::config::PeerTls;
 use crate::member_state::incarnation::random_id;
@@ -31,6 +32,9 @@ const SHORT_QUIET_PERIOD: Duration = Duration::from_millis(600);
 const UNLISTED_CLUSTER: &str = "this member has belonged to a cluster that no member in --initial-cluster has. To join it, \
     list one of its running members. To begin a new cluster, stop its members, empty this data directory and restart";
 
+const NOT_ALLOWED: &str = "this member is in neither --initial-cluster nor --join-peer-urls, so it does not join. With the \
+    Helm chart, undo `kubectl scale`, and set `replicas` to 3 or 5 with `helm upgrade`";
+
 /// A member without data.
 pub struct EmptyMember<'a> {
     /// The id of the cluster that the initial members would bootstrap.
@@ -39,7 +43,7 @@ pub struct EmptyMember<'a> {
     pub initial_members: &'a [Member],
     /// The member's sorted peer URLs. It need not be an initial member.
     pub peer_urls: &'a [String],
-    /// Where members may run that are not initial members. A sole initial member waits for those whose host resolves.
+    /// Unless empty, the only peer URLs with which members other than the initial ones join. They are asked too.
     pub join_peer_urls: &'a [String],
     /// Whether it keeps the data of a cluster from which it was removed.
     pub was_removed: bool,
@@ -58,6 +62,14 @@ pub enum Start {
     Join(Identity),
 }
 
+/// Allows a restore. Until it is dropped, the peer ports report that this member is being restored.
+pub struct RestorePermit {
+    _listener: BootstrapListener,
+}
+
+/// The response at each peer URL, or why there was none.
+type Responses = [(String, Result<Roster, String>)];
+
 impl EmptyMember<'_> {
     /// Returns once the member can start. `waiting` gets the reason for each further round.
     ///
@@ -74,32 +86,50 @@ impl EmptyMember<'_> {
                 peer_urls: self.peer_urls.to_vec(),
                 ..Member::default()
             };
-            let listed = self
-                .initial_members
-                .iter()
-                .flat_map(|it| it.peer_urls.clone())
-                .chain(self.join_peer_urls.iter().cloned());
-            let mut urls = Vec::from_iter(BTreeSet::from_iter(listed.chain(learned)));
-            urls.retain(|url| !self.peer_urls.contains(url));
-            let rosters = ask_each(&urls, self.tls, Some(&candidate), DIAL_TIMEOUT).await;
-            // The leader need not be an initial member.
-            let members = rosters.iter().flatten().flat_map(|it| &it.members);
-            learned = members.flat_map(|it| it.peer_urls.clone()).collect();
-            let responses = Vec::from_iter(urls.into_iter().zip(rosters));
-            let decision = match self.decide(&responses) {
-                Ok(Start::Bootstrap(identity)) => {
-                    self.check_silent_hosts(&responses).await.and_then(|()| {
-                        self.check_bootstrap(identity, bootstrap_listener.contacts(), opened)
-                            .map_err(str::to_owned)
-                    })
-                }
-                decision => decision,
+            let decision = if self.may_join() {
+                let responses = self.ask(&mut learned, Some(&candidate)).await;
+                self.decide(&responses).and_then(|start| match start {
+                    Start::Bootstrap(identity) => self
+                        .check_bootstrap(identity, bootstrap_listener.contacts(), opened)
+                        .map_err(str::to_owned),
+                    Start::Join(_) => Ok(start),
+                })
+            } else {
+                Err(NOT_ALLOWED.to_owned())
             };
             match decision {
                 Ok(start) => {
                     bootstrap_listener.close().await;
                     return Ok(start);
                 }
+                Err(reason) => waiting(&reason),
+            }
+            sleep(ROUND_PAUSE).await;
+        }
+    }
+
+    /// Returns once it is known that no cluster exists, or `None` if there is one that this member can join. `waiting` gets
+    /// the reason for each further round.
+    ///
+    /// # Errors
+    /// The peer ports cannot be served.
+    pub async fn permit_restore(
+        &self,
+        waiting: &dyn Fn(&str),
+    ) -> io::Result<Option<RestorePermit>> {
+        let listener =
+            BootstrapListener::open(self.listeners, self.tls, self.restoring_id()).await?;
+        let opened = Instant::now();
+        let mut learned = BTreeSet::new();
+        loop {
+            let mut responses = self.ask(&mut learned, None).await;
+            match self.needs_restore(&mut responses, listener.contacts(), opened) {
+                Ok(true) => {
+                    return Ok(Some(RestorePermit {
+                        _listener: listener,
+                    }));
+                }
+                Ok(false) => return Ok(None),
                 Err(reason) => waiting(&reason),
             }
             sleep(ROUND_PAUSE).await;
@@ -119,23 +149,66 @@ impl EmptyMember<'_> {
         Ok(former_id)
     }
 
-    /// The members at the join URLs may have a quorum without a sole initial member. The error is the reason to wait.
-    async fn check_silent_hosts(
+    fn as_initial_member(&self) -> Option<&Member> {
+        self.initial_members
+            .iter()
+            .find(|it| it.peer_urls == self.peer_urls)
+    }
+
+    fn may_join(&self) -> bool {
+        self.join_peer_urls.is_empty()
+            || self.as_initial_member().is_some()
+            || self
+                .peer_urls
+                .iter()
+                .any(|url| self.join_peer_urls.contains(url))
+    }
+
+    /// The cluster id that a member reports during its restore. No member bootstraps an empty cluster with such a peer.
+    fn restoring_id(&self) -> u64 {
+        !self.cluster_id
+    }
+
+    /// One round. `learned` holds the peer URLs in the previous responses, because the leader need not be configured here.
+    async fn ask(
         &self,
-        responses: &[(String, Result<Roster, String>)],
-    ) -> Result<(), String> {
-        if self.initial_members.len() > 1 {
-            return Ok(());
-        }
-        for (url, response) in responses {
-            if let Err(error) = response
-                && self.join_peer_urls.contains(url)
-                && resolves(url).await
-            {
-                return Err(unreachable_reason(url, error));
+        learned: &mut BTreeSet<String>,
+        candidate: Option<&Member>,
+    ) -> Box<Responses> {
+        let initial = self.initial_members.iter().flat_map(|it| &it.peer_urls);
+        learned.extend(initial.chain(self.join_peer_urls).cloned());
+        learned.retain(|url| !self.peer_urls.contains(url));
+        let urls = Vec::from_iter(learned.iter().cloned());
+        let rosters = ask_each(&urls, self.tls, candidate, DIAL_TIMEOUT).await;
+        let members = rosters.iter().flatten().flat_map(|it| &it.members);
+        *learned = members.flat_map(|it| it.peer_urls.clone()).collect();
+        urls.into_iter().zip(rosters).collect()
+    }
+
+    /// Decides as for a start, except that members which are being restored count as empty. The error is the reason to wait.
+    fn needs_restore(
+        &self,
+        responses: &mut Responses,
+        contacts: Contacts,
+        opened: Instant,
+    ) -> Result<bool, String> {
+        let mut had_leader = false;
+        for roster in responses.iter_mut().flat_map(|(_, it)| it) {
+            if roster.has_leader {
+                return Ok(false);
+            }
+            // A restored log ends in term 0.
+            had_leader |= roster.last.0 > 0;
+            if roster.cluster_id == self.restoring_id() {
+                roster.cluster_id = self.cluster_id;
             }
         }
-        Ok(())
+        Ok(match self.decide(responses)? {
+            Start::Join(_) => !had_leader,
+            start @ Start::Bootstrap(identity) => {
+                self.check_bootstrap(identity, contacts, opened)? == start
+            }
+        })
     }
 
     /// Checks for a cluster that no initial member has, with the `contacts` since the ports were `opened`. The error is the
@@ -166,7 +239,7 @@ impl EmptyMember<'_> {
     }
 
     /// Decides from the response at each peer URL. The error is the reason to wait.
-    fn decide(&self, responses: &[(String, Result<Roster, String>)]) -> Result<Start, String> {
+    fn decide(&self, responses: &Responses) -> Result<Start, String> {
         let rosters = Vec::from_iter(
             responses
                 .iter()
@@ -186,10 +259,7 @@ impl EmptyMember<'_> {
                 "the member at {url} has a cluster, whose leader has not responded yet"
             ));
         }
-        let me = self
-            .initial_members
-            .iter()
-            .find(|it| it.peer_urls == self.peer_urls);
+        let me = self.as_initial_member();
         let expects_me = |roster: &Roster| {
             let is_me =
                 |it: &Member| Some(it.id) == me.map(|me| me.id) && it.client_urls.is_empty();
@@ -212,10 +282,13 @@ impl EmptyMember<'_> {
                 .iter()
                 .any(|it| it.peer_urls.contains(url))
         };
-        if let Some((url, _)) = rosters
+        if let Some((url, roster)) = rosters
             .iter()
             .find(|(url, it)| is_initial(url) && it.cluster_id != self.cluster_id)
         {
+            if roster.cluster_id == self.restoring_id() {
+                return Err(format!("the member at {url} is being restored"));
+            }
             return Err(format!(
                 "the member at {url} has another --initial-cluster or --initial-cluster-token"
             ));
@@ -228,7 +301,9 @@ impl EmptyMember<'_> {
                 && let Some((url, Err(error))) = own.next()
                 && !failpoint!(BootstrapWithoutPeers)
             {
-                return Err(unreachable_reason(url, error));
+                return Err(format!(
+                    "the member at {url} may have a cluster, and cannot be reached: {error}"
+                ));
             }
         }
         let (cluster_id, member_id) = (self.cluster_id, me.id);
@@ -243,17 +318,6 @@ impl EmptyMember<'_> {
             }),
         })
     }
-}
-
-fn unreachable_reason(url: &str, error: &str) -> String {
-    format!("the member at {url} may have a cluster, and cannot be reached: {error}")
-}
-
-/// Whether the host of a peer URL has an address. The name of a pod has none unless the pod exists.
-async fn resolves(url: &str) -> bool {
-    let (_, authority) = url.split_once("://").unwrap_or_default();
-    let lookup = timeout(DIAL_TIMEOUT, lookup_host(authority.to_owned()));
-    matches!(lookup.await, Ok(Ok(_)))
 }
 
 #[cfg(test)]
@@ -284,8 +348,26 @@ mod tests {
         }
     }
 
-    /// The decision of member `me`, after members 2 and 3 have responded.
+    fn restoring() -> Roster {
+        Roster {
+            cluster_id: !CLUSTER,
+            ..empty()
+        }
+    }
+
     fn decide(me: u64, second: Option<Roster>, third: Option<Roster>) -> Result<Start, String> {
+        after_round(me, second, third, |member, responses| {
+            member.decide(responses)
+        })
+    }
+
+    /// The decision of member `me`, after members 2 and 3 have responded.
+    fn after_round<T>(
+        me: u64,
+        second: Option<Roster>,
+        third: Option<Roster>,
+        rule: impl Fn(&EmptyMember<'_>, &mut Responses) -> T,
+    ) -> T {
         let empty_member = EmptyMember {
             cluster_id: CLUSTER,
             initial_members: &members(&[]),
@@ -296,7 +378,10 @@ mod tests {
             tls: None,
         };
         let response = |id, roster: Option<Roster>| (url(id), roster.ok_or("refused".to_owned()));
-        empty_member.decide(&[response(2, second), response(3, third)])
+        rule(
+            &empty_member,
+            &mut [response(2, second), response(3, third)],
+        )
     }
 
     fn id(member_id: u64) -> Identity {
@@ -336,6 +421,7 @@ mod tests {
                 }),
                 "another --initial-cluster",
             ),
+            (1, Some(restoring()), "is being restored"),
             (4, Some(empty()), "no cluster exists yet"),
         ] {
             let waits = decide(me, Some(empty()), third).unwrap_err();
@@ -343,28 +429,41 @@ mod tests {
         }
     }
 
-    #[tokio::test]
-    async fn a_sole_initial_member_waits_for_a_silent_join_url_that_resolves() {
-        let members = members(&[]);
-        for (listed, join_url, response, waits) in [
-            (1, "http://127.0.0.1:1", None, true),
-            (1, "http://127.0.0.1:1", Some(empty()), false),
-            (3, "http://127.0.0.1:1", None, false),
-            // Without a port, the lookup fails before it asks a name server.
-            (1, "http://absent", None, false),
+    #[test]
+    fn a_member_is_restored_only_if_no_initial_member_can_have_a_cluster() {
+        let with_data = |started: &[u64], term, has_leader| {
+            Some(Roster {
+                members: members(started),
+                last: (term, 1),
+                has_leader,
+                ..empty()
+            })
+        };
+        for (third, listed_as, expected) in [
+            (Some(restoring()), None, Ok(true)),
+            (Some(empty()), None, Ok(true)),
+            (with_data(&[], 0, false), Some(1), Ok(true)),
+            (with_data(&[2, 3], 2, false), Some(1), Ok(false)),
+            (with_data(&[1, 2, 3], 2, true), Some(1), Ok(false)),
+            (
+                with_data(&[1, 2, 3], 2, false),
+                None,
+                Err("`keystead recover`"),
+            ),
+            (None, None, Err("cannot be reached")),
+            (Some(restoring()), Some(1), Err(UNLISTED_CLUSTER)),
         ] {
-            let empty_member = EmptyMember {
-                cluster_id: CLUSTER,
-                initial_members: &members[..listed],
-                peer_urls: &[url(1)],
-                join_peer_urls: &[join_url.to_owned()],
-                was_removed: false,
-                listeners: &[],
-                tls: None,
+            let contacts = Contacts {
+                listed_as,
+                ..Contacts::default()
             };
-            let responses = [(join_url.to_owned(), response.ok_or("refused".to_owned()))];
-            let checked = empty_member.check_silent_hosts(&responses).await;
-            assert_eq!(checked.is_err(), waits, "{listed} {responses:?}");
+            let decision = after_round(1, Some(restoring()), third.clone(), |member, responses| {
+                member.needs_restore(responses, contacts, Instant::now() - QUIET_PERIOD)
+            });
+            match expected {
+                Ok(is_needed) => assert_eq!(decision, Ok(is_needed), "{third:?}"),
+                Err(reason) => assert!(decision.unwrap_err().contains(reason), "{third:?}"),
+            }
         }
     }
 
