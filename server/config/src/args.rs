@@ -14,6 +14,19 @@ use crate::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
 use crate::security_settings::concerns_security;
 use crate::value::{self, Kind};
 
+/// The environment variables with which a package changes the default of a flag. The flag's `ETCD_*` variable cannot
+/// do that, because it stops the start if the operator sets the flag too.
+const DEFAULTS: [(&str, &str); 2] = [
+    (
+        "KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION",
+        "auto-compaction-retention",
+    ),
+    (
+        "KEYSTEAD_DEFAULT_AUTO_DISARM_NOSPACE",
+        "auto-disarm-nospace",
+    ),
+];
+
 /// The reason why the arguments do not start a member.
 #[derive(Debug)]
 pub enum ParseError {
@@ -91,13 +104,13 @@ pub fn read(
     let matches = command(program)
         .try_get_matches_from(&args)
         .map_err(|error| parse_error(error, &args))?;
-    let mut variables: BTreeMap<String, String> = environment
-        .filter(|(name, value)| name.starts_with("ETCD_") && !value.is_empty())
-        .collect();
+    let (mut variables, others): (BTreeMap<String, String>, _) = environment
+        .filter(|(_, value)| !value.is_empty())
+        .partition(|(name, _)| name.starts_with("ETCD_"));
     // Kubernetes and container images often set this variable. It must not turn the start into
     // `--version`.
     variables.remove(&variable(VERSION));
-    let mut flags = read_all(&matches, variables).map_err(ParseError::Invalid)?;
+    let mut flags = read_all(&matches, variables, &others).map_err(ParseError::Invalid)?;
     flags.read_password_files().map_err(ParseError::Invalid)?;
     Ok(flags)
 }
@@ -105,6 +118,7 @@ pub fn read(
 fn read_all(
     matches: &ArgMatches,
     mut variables: BTreeMap<String, String>,
+    other_variables: &BTreeMap<String, String>,
 ) -> Result<FlagSet, ConfigError> {
     let mut arguments = Vec::new();
     for (name, flag) in TABLE.names() {
@@ -137,6 +151,7 @@ fn read_all(
         flags.take(name, text, Origin::Flag)?;
     }
     read_variables(&mut flags, matches, variables)?;
+    read_defaults(&mut flags, other_variables)?;
     Ok(flags)
 }
 
@@ -222,6 +237,20 @@ fn read_variables(
     flags
         .warnings
         .extend(unknown.map(|name| format!("unrecognized environment variable {name}")));
+    Ok(())
+}
+
+/// Applies the [`DEFAULTS`] to the flags that have no value yet.
+fn read_defaults(
+    flags: &mut FlagSet,
+    variables: &BTreeMap<String, String>,
+) -> Result<(), ConfigError> {
+    for (variable, name) in DEFAULTS {
+        if let (Some(text), None) = (variables.get(variable), flags.get(name)) {
+            let taken = flags.take(name, text, Origin::Variable);
+            taken.map_err(|_| format!("invalid value {text:?} for {variable}"))?;
+        }
+    }
     Ok(())
 }
 
@@ -311,6 +340,29 @@ mod tests {
         ] {
             let read = flags(&[&with_file, flag], &[variable]);
             assert_eq!(read.is_err(), is_refused, "{flag} {variable:?}");
+        }
+    }
+
+    #[test]
+    fn the_operator_overrides_the_defaults_of_the_debian_package_and_of_compose() {
+        let debian = include_str!("../../../packaging/debian/default-compaction");
+        let compose = include_str!("../../../examples/polyglot/compose.yaml").replace('"', "");
+        for (file, separator) in [(debian, "="), (&compose, ": ")] {
+            let lines = file.lines().filter(|line| line.contains("_AUTO_"));
+            let packaged = Vec::from_iter(lines.filter_map(|it| it.trim().split_once(separator)));
+            for (name, default, own) in [
+                ("auto-compaction-retention", "1h", "0"),
+                ("auto-disarm-nospace", "true", "false"),
+            ] {
+                let check = |args: &[&str], variables: &[(&str, &str)], expected| {
+                    // systemd lets an environment file override the variables of a drop-in.
+                    let read = flags(args, &[variables, &packaged].concat());
+                    assert_eq!(read.expect("valid").get(name), Some(expected));
+                };
+                check(&[], &[], default);
+                check(&[&format!("--{name}={own}")], &[], own);
+                check(&[], &[(&variable(name), own)], own);
+            }
         }
     }
 
