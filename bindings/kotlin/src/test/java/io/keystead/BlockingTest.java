@@ -126,6 +126,18 @@ class BlockingTest {
     }
 
     @Test
+    void an_interrupted_read_was_not_applied(Client client) throws Exception {
+        try (var guard = client.lock("x").lock()) {
+            var waiting = new FutureTask<>(() -> assertThrows(KeysteadException.class, guard::lost));
+            var thread = new Thread(waiting);
+            thread.start();
+            while (thread.getState() != Thread.State.WAITING) Thread.sleep(10);
+            thread.interrupt();
+            assertEquals(Outcome.NOT_APPLIED, waiting.get().getOutcome());
+        }
+    }
+
+    @Test
     void a_block_cannot_wait_for_its_own_lock(Client client) {
         var lock = client.lock("n/x");
         var failure = assertThrows(KeysteadException.class, () -> lock.withLock(guard -> client.namespace("n/").lock("x").lock()));

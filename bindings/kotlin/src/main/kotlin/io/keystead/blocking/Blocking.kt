@@ -13,10 +13,13 @@ import java.util.concurrent.LinkedBlockingQueue
 import kotlin.coroutines.CoroutineContext
 
 /** Runs [call]. An interrupt cancels it, and the thread stays interrupted. */
-internal fun <T> blocking(call: suspend () -> T): T {
+internal fun <T> blocking(ifCancelled: Outcome = Outcome.UNKNOWN, call: suspend () -> T): T {
     if (Thread.currentThread().isInterrupted) throw interrupted(Outcome.NOT_APPLIED)
-    return ThisThread().run(call, interruptible = true)
+    return ThisThread().run(call, interruptible = true, ifCancelled)
 }
+
+/** Like [blocking], for a call that changes nothing in the store. */
+internal fun <T> reading(call: suspend () -> T): T = blocking(Outcome.NOT_APPLIED, call)
 
 /** Runs a call that releases something, also on an interrupted thread. The client's deadline limits it. */
 internal fun releasing(call: suspend () -> Unit) = ThisThread().run(call, interruptible = false)
@@ -35,14 +38,14 @@ private class ThisThread : CoroutineDispatcher() {
         steps.add(block)
     }
 
-    fun <T> run(call: suspend () -> T, interruptible: Boolean): T {
+    fun <T> run(call: suspend () -> T, interruptible: Boolean, ifCancelled: Outcome = Outcome.UNKNOWN): T {
         var result: Result<T>? = null
         var wasInterrupted = false
         val job = CoroutineScope(this).launch(start = CoroutineStart.UNDISPATCHED) { result = runCatching { call() } }
         while (true) {
             result?.let { ended ->
                 if (wasInterrupted) Thread.currentThread().interrupt()
-                return ended.getOrElse { throw if (wasInterrupted && it is CancellationException) interrupted(Outcome.UNKNOWN) else it }
+                return ended.getOrElse { throw if (wasInterrupted && it is CancellationException) interrupted(ifCancelled) else it }
             }
             try {
                 steps.take().run()

@@ -58,7 +58,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     public fun suspending(): io.keystead.Client = client
 
     /** Reads a key. Null if it does not exist. */
-    public fun get(key: Bytes): KeyValue? = blocking { client.get(key) }
+    public fun get(key: Bytes): KeyValue? = reading { client.get(key) }
 
     /** Reads a key. Null if it does not exist. */
     public fun get(key: String): KeyValue? = get(Bytes(key))
@@ -66,12 +66,12 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Reads a range of keys, all at one revision. */
     @JvmOverloads
     public fun range(keys: Keys, options: Consumer<RangeOptions> = Consumer {}): RangeResult =
-        blocking { client.range(keys, options::accept) }
+        reading { client.range(keys, options::accept) }
 
     /** Reads a range of any size in pages, all at one revision, and passes each key to [each]. */
     @JvmOverloads
     public fun scan(keys: Keys, options: Consumer<ScanOptions> = Consumer {}, each: Consumer<KeyValue>): Unit =
-        blocking { ScanOptions().also(options::accept).scan(client, keys).collect { each.accept(it) } }
+        reading { ScanOptions().also(options::accept).scan(client, keys).collect { each.accept(it) } }
 
     /** Writes a key. */
     public fun put(key: String, value: String): PutResult = put(Put(key, value))
@@ -125,7 +125,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Lists the held locks whose names begin with [prefix], with the clients that hold them and wait for them. */
     @JvmOverloads
-    public fun locks(prefix: String = ""): List<LockQueue> = blocking { client.locks(prefix) }
+    public fun locks(prefix: String = ""): List<LockQueue> = reading { client.locks(prefix) }
 
     /**
      * A job by name, which runs once for each scheduled time of [cron]. Sends no request.
@@ -147,7 +147,7 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Lists the jobs whose names begin with [prefix], with their last runs. */
     @JvmOverloads
-    public fun jobs(prefix: String = ""): List<JobStatus> = blocking { client.jobs(prefix).map(::JobStatus) }
+    public fun jobs(prefix: String = ""): List<JobStatus> = reading { client.jobs(prefix).map(::JobStatus) }
 
     /** A reader-writer lock by name. Sends no request. */
     @JvmOverloads
@@ -182,11 +182,11 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
 
     /** Follows the healthy endpoints of a service, with options such as `options -> options.setExact(true)`. */
     public fun resolve(service: String, options: Consumer<ResolveOptions>): Resolver =
-        blocking { Resolver(client.resolve(service, options::accept)) }
+        reading { Resolver(client.resolve(service, options::accept)) }
 
     /** Lists the services whose names begin with [prefix], with their healthy and their failing endpoints. */
     @JvmOverloads
-    public fun services(prefix: String = ""): List<ServiceStatus> = blocking { client.services(prefix) }
+    public fun services(prefix: String = ""): List<ServiceStatus> = reading { client.services(prefix) }
 
     /** The same client, limited to the keys that start with [prefix]. Closing either closes both. */
     public fun namespace(prefix: String): Client = Client(client.namespace(prefix))

@@ -27,7 +27,7 @@ public class Election internal constructor(private val election: io.keystead.Ele
     public fun keepLeading(value: String, task: LeaderTask<Leadership>): Candidacy = Candidacy(election, value, task)
 
     /** The current leader's key, with the value that it proclaimed last. Null if there is no leader. */
-    public fun leader(): KeyValue? = blocking { election.leader() }
+    public fun leader(): KeyValue? = reading { election.leader() }
 }
 
 /** A held leadership. Closing it resigns. */

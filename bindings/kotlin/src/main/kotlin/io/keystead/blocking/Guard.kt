@@ -29,7 +29,7 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     public fun check(): Unit = guard.check()
 
     /** Waits until the lock is lost or released, and returns why. */
-    public fun lost(): Loss = blocking { guard.lost() }
+    public fun lost(): Loss = reading { guard.lost() }
 
     /** Writes a key if the lock is still held, atomically. Otherwise throws [io.keystead.LockLostException]. */
     public fun put(key: String, value: String): PutResult = put(Put(key, value))

@@ -65,7 +65,7 @@ public class JobRun internal constructor(private val run: io.keystead.JobRun) : 
     public val held: Boolean get() = run.held
 
     /** Waits until the run is lost or has ended, and returns why. After a loss another process may start the job, so stop its work. */
-    public fun lost(): Loss = blocking { run.lost() }
+    public fun lost(): Loss = reading { run.lost() }
 
     /** Records that the run has ended, with its [output] and an exit code, 0 for success. It does so on an interrupted thread, too. */
     @JvmOverloads
