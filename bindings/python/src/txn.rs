@@ -19,6 +19,7 @@ pub(crate) struct Compare(pub(crate) facade::Compare);
 impl Compare {
     /// `field` and `relation` are names. `operand` is a number, or bytes for the field `value`.
     #[new]
+    #[pyo3(signature = (key, end, prefix, field, relation, operand, from_key=None))]
     fn new(
         key: Option<Data>,
         end: Option<Data>,
@@ -26,6 +27,7 @@ impl Compare {
         field: &str,
         relation: &str,
         operand: &Bound<'_, PyAny>,
+        from_key: Option<Data>,
     ) -> PyResult<Compare> {
         let number = || operand.extract::<Natural>().map(|number| number.0);
         let operand = match field {
@@ -38,7 +40,7 @@ impl Compare {
         };
         let relation = variant(relation)?;
         Ok(Compare(facade::Compare {
-            keys: keys(key, end, prefix, None)?,
+            keys: keys(key, end, prefix, from_key)?,
             relation,
             operand,
         }))
@@ -76,6 +78,11 @@ impl Op {
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
     )]
+    #[pyo3(signature = (
+        key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only,
+        revision = Natural(0), min_mod_revision = Natural(0), max_mod_revision = Natural(0),
+        min_create_revision = Natural(0), max_create_revision = Natural(0), serializable = false,
+    ))]
     fn get(
         key: Option<Data>,
         end: Option<Data>,
@@ -91,6 +98,7 @@ impl Op {
         max_mod_revision: Natural,
         min_create_revision: Natural,
         max_create_revision: Natural,
+        serializable: bool,
     ) -> PyResult<Op> {
         let keys = keys(key, end, prefix, from_key)?;
         let range = Range {
@@ -99,6 +107,7 @@ impl Op {
             max_mod_revision: max_mod_revision.0,
             min_create_revision: min_create_revision.0,
             max_create_revision: max_create_revision.0,
+            serializable,
             ..read(keys, limit, sort_by, descending, keys_only, count_only)?
         };
         Ok(Op(facade::TxnOp::Range(range)))

@@ -5,6 +5,7 @@ import datetime
 import pickle
 
 import pytest
+from testbed import free_port
 
 import keystead
 from keystead import Delete, Get, Key, Outcome, Put, Txn
@@ -364,3 +365,17 @@ def test_a_read_in_a_transaction_takes_revisions(other):
         ({"max_create_revision": first}, [b"a"]),
     ]:
         assert [kv.key for kv in other.txn(then=[Get(prefix="", **option)]).results[0]] == keys, option
+
+
+def test_a_compare_covers_all_keys_from_a_key(other):
+    for key, value in ("a", "0"), ("b", "1"), ("c", "2"):
+        other.put(key, value)
+    assert other.txn(when=[Key(from_key="b").value > "0"]).succeeded
+    assert not other.txn(when=[Key(from_key="b").value == "1"]).succeeded
+
+
+def test_a_transaction_of_serializable_reads_needs_no_quorum(own_member):
+    with keystead.Client(own_member.endpoint, requires_leader=False) as client:
+        client.put("k", "v")
+        client.cluster.add_member([f"http://127.0.0.1:{free_port()}"])
+        assert client.txn(then=[Get("k", serializable=True)]).results[0].count == 1

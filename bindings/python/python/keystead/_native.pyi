@@ -291,7 +291,9 @@ class Compare:
     truth value in Python.
     """
 
-    def __new__(cls, key: Any, end: Any, prefix: Any, field: str, relation: str, operand: Any) -> Compare: ...
+    def __new__(
+        cls, key: Any, end: Any, prefix: Any, field: str, relation: str, operand: Any, from_key: Any = None
+    ) -> Compare: ...
 
 @final
 class Op:
@@ -310,11 +312,12 @@ class Op:
         descending: bool,
         keys_only: bool,
         count_only: bool,
-        revision: int,
-        min_mod_revision: int,
-        max_mod_revision: int,
-        min_create_revision: int,
-        max_create_revision: int,
+        revision: int = ...,
+        min_mod_revision: int = ...,
+        max_mod_revision: int = ...,
+        min_create_revision: int = ...,
+        max_create_revision: int = ...,
+        serializable: bool = False,
     ) -> Op: ...
     @staticmethod
     def delete(key: Any, end: Any, prefix: Any, from_key: Any, prev_kv: bool) -> Op: ...

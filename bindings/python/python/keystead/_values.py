@@ -59,18 +59,25 @@ class HasLease(Protocol):
 
 
 class Key:
-    """A key, or all keys with a prefix, to compare in a transaction.
+    """A key, or a range of keys as in `Client.range`, to compare in a transaction.
 
     >>> Key("config").mod_revision == 7
     >>> Key("owner").missing()
 
-    A compare of a prefix holds if it holds for every existing key with that prefix.
+    A compare of a range holds if it holds for every existing key in it.
     """
 
-    __slots__ = ("_end", "_key", "_prefix")
+    __slots__ = ("_end", "_from_key", "_key", "_prefix")
 
-    def __init__(self, key: Data | None = None, *, end: Data | None = None, prefix: Data | None = None) -> None:
-        self._key, self._end, self._prefix = key, end, prefix
+    def __init__(
+        self,
+        key: Data | None = None,
+        *,
+        end: Data | None = None,
+        prefix: Data | None = None,
+        from_key: Data | None = None,
+    ) -> None:
+        self._key, self._end, self._prefix, self._from_key = key, end, prefix, from_key
 
     @property
     def value(self) -> Operand:
@@ -117,7 +124,7 @@ class Operand:
 
     def _compare(self, relation: str, operand: object) -> Compare:
         key = self._key
-        return Compare(key._key, key._end, key._prefix, self._field, relation, operand)
+        return Compare(key._key, key._end, key._prefix, self._field, relation, operand, key._from_key)
 
     def __eq__(self, other: object) -> Compare:  # type: ignore[override]
         return self._compare("==", other)
@@ -161,10 +168,13 @@ def Get(
     max_mod_revision: int = 0,
     min_create_revision: int = 0,
     max_create_revision: int = 0,
+    serializable: bool = False,
 ) -> Op:
-    """A read in a transaction. See `Client.range`."""
+    """A read in a transaction. See `Client.range`. `serializable` applies only if every operation is such a read."""
     revisions = revision, min_mod_revision, max_mod_revision, min_create_revision, max_create_revision
-    return Op.get(key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only, *revisions)
+    return Op.get(
+        key, end, prefix, from_key, limit, sort_by, descending, keys_only, count_only, *revisions, serializable
+    )
 
 
 def Delete(
