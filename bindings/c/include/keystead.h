@@ -3583,6 +3583,14 @@ KS_MUST_USE
 ks_call *ks_watch_next(ks_watcher *watcher,
                               size_t max);
 
+/**
+ * Requests a `KS_NOTICE_KIND_PROGRESS`, without waiting for it. Result: an `int64_t` with the store's current revision.
+ *
+ * The notice follows all changes up to that revision. Another thread may be reading the watch.
+ */
+KS_MUST_USE
+ks_call *ks_watch_request_progress(ks_watcher *watcher);
+
 #ifdef __cplusplus
 }  // extern "C"
 #endif  // __cplusplus

@@ -362,3 +362,11 @@ use keystead_facade::arguments::batch_size;
 pub extern "C" fn ks_watch_next(watcher: *mut ks_watcher, max: usize) -> *mut ks_call {
     prepare_read(|| Ok(handles::get(watcher)?.next_batch(batch_size(max)?, None)))
 }
+
+/// Requests a `KS_NOTICE_KIND_PROGRESS`, without waiting for it. Result: an `int64_t` with the store's current revision.
+///
+/// The notice follows all changes up to that revision. Another thread may be reading the watch.
+#[unsafe(no_mangle)]
+pub extern "C" fn ks_watch_request_progress(watcher: *mut ks_watcher) -> *mut ks_call {
+    prepare_read(|| Ok(handles::get(watcher)?.request_progress()))
+}

@@ -59,6 +59,18 @@ impl Watcher {
         prefetch.try_take()
     }
 
+    /// Requests a progress notice and returns the store's revision. Another call may be reading the watch.
+    ///
+    /// # Errors
+    /// See [`client::Watcher::request_progress`].
+    pub fn request_progress(&self) -> Call<i64> {
+        let this = self.clone();
+        Call::new(async move {
+            let (watcher, _) = this.0.get().ok_or_else(Error::forked)?;
+            Ok(watcher.request_progress().await?)
+        })
+    }
+
     /// Cancels the watch and drops the notices that were not read.
     pub fn cancel(&self) {
         if let Some((watcher, prefetch)) = self.0.get() {

@@ -2,7 +2,7 @@
 
 use keystead_facade::{
     Alarm, Cache, Client, Compact, Guard, JobRun, Permission, Registration, Resolver, Result,
-    Session, Stm, StmRun, Update,
+    Session, Stm, StmRun, Update, Watcher,
 };
 
 use crate::arguments::Arguments;
@@ -22,6 +22,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "StmRun.get" => args.object::<StmRun>()?.get(args.one_key()?).into(),
         "StmRun.range" => args.object::<StmRun>()?.range(args.keys()?).into(),
         "StmRun.commit" => args.object::<StmRun>()?.commit().into(),
+        "Watcher.requestProgress" => args.object::<Watcher>()?.request_progress().into(),
         "Cache.sync" => args.object::<Cache>()?.sync().into(),
         "Cache.reach" => args.object::<Cache>()?.reach(args.natural()?).into(),
         "Client.grant" => args.object::<Client>()?.grant(args.ttl()?).into(),

@@ -279,6 +279,10 @@ impl Watcher {
     fn next_batch(&self, max: &Bound<'_, PyAny>, timeout: Option<DurationArg>) -> PyResult<Call> {
         Ok(self.0.next_batch(most(max)?, length(timeout)).into())
     }
+
+    fn request_progress(&self) -> Call {
+        self.0.request_progress().into()
+    }
 }
 
 #[pymethods]

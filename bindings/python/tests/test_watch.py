@@ -1,5 +1,7 @@
 """Watches: no change is lost or repeated, and every gap is reported."""
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 from servers import until
 
@@ -70,6 +72,24 @@ def test_progress_is_told_to_those_who_ask(face, client):
             seen += face.do(watch.next_batch(1000, timeout=60))
         assert all(isinstance(notice, Events | Progress) for notice in seen)
         assert seen[-1].revision >= revision
+
+
+def test_requested_progress_follows_the_earlier_changes(face, client):
+    with face.entered(client.watch("k")) as watch:
+        face.do(client.put("k", "1"))
+        written = face.do(client.put("other", "1")).revision
+        revision = face.do(watch.request_progress())
+        events, progress = (face.do(watch.next(timeout=60)) for _ in range(2))
+        assert isinstance(events, Events) and isinstance(progress, Progress)
+        assert progress.revision >= revision >= written
+
+
+def test_requested_progress_wakes_a_reader_on_another_thread(other):
+    with ThreadPoolExecutor() as pool, other.watch("k") as watch:
+        reading = pool.submit(watch.next, timeout=60)
+        until(reading.running, "the reader has started")
+        watch.request_progress()
+        assert isinstance(reading.result(), Progress)
 
 
 def test_a_restart_below_an_idle_watch_loses_nothing(face, own_member):

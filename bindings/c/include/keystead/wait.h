@@ -559,6 +559,11 @@ static inline ks_notices *ks_wait_watch_next(ks_watcher *watcher, size_t max, in
   return KS_CAST(ks_notices, ks_wait(ks_watch_next(watcher, max), wait_ms, error));
 }
 
+KS_MUST_USE
+static inline int64_t *ks_wait_watch_request_progress(ks_watcher *watcher, int64_t wait_ms, ks_error **error) {
+  return KS_CAST(int64_t, ks_wait(ks_watch_request_progress(watcher), wait_ms, error));
+}
+
 #undef KS_CAST
 #undef KS_NULL
 

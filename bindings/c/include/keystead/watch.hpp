@@ -175,6 +175,12 @@ public:
         return Face::run(ks_watch_next(handle_, MAX_CHANGES), detail::notices);
     }
 
+    /// Requests a `NoticeKind::Progress`, without waiting for it, and returns the store's current revision. The notice
+    /// follows all changes up to that revision; `Watch::events` skips it. Another thread may be reading.
+    Returns<Face, std::int64_t> request_progress() const {
+        return Face::run(ks_watch_request_progress(handle_), detail::number<std::int64_t>);
+    }
+
     /// How far the watch is behind the server. Sends no request.
     Lag lag() const { return detail::record<detail::lag>(detail::checked(ks_watch_lag, handle_)); }
 

@@ -22,6 +22,7 @@
     /* watch.c */                                                                                                                           \
     DO(a_watch_tells_every_change_in_order)                                                                                                 \
     DO(progress_is_told_to_those_who_ask)                                                                                                   \
+    DO(requested_progress_follows_the_earlier_changes)                                                                                      \
     DO(history_that_is_gone_is_told_as_the_state)                                                                                           \
     DO(a_restart_below_an_idle_watch_loses_nothing)                                                                                         \
     DO(what_differs_is_told_to_those_who_ask)                                                                                               \

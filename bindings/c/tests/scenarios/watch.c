@@ -70,6 +70,17 @@ void progress_is_told_to_those_who_ask(void) {
     check(last->revision >= written->header.revision);
 }
 
+void requested_progress_follows_the_earlier_changes(void) {
+    struct notices told = watch(client, ks_key(t("k")), NULL);
+    ok(ks_put(client, t("k"), t("1"), NULL));
+    ks_put_result *written = ok(ks_put(client, t("other"), t("1"), NULL));
+    int64_t revision = number(ok(ks_watch_request_progress(told.watcher)));
+    check(revision >= written->header.revision);
+    changes(&told, 1);
+    const ks_notice *progress = next(&told);
+    check(progress->kind == KS_NOTICE_KIND_PROGRESS && progress->revision >= revision);
+}
+
 void history_that_is_gone_is_told_as_the_state(void) {
     ks_put_result *first = ok(ks_put(client, t("k"), t("1"), NULL));
     ks_put_result *last = ok(ks_put(client, t("k"), t("2"), NULL));

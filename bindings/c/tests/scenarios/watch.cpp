@@ -83,6 +83,18 @@ SCENARIO(progress_is_told_to_those_who_ask) {
     expect(notices.back().revision >= revision);
 }
 
+SCENARIO(requested_progress_follows_the_earlier_changes) {
+    Watch watch = client.watch("k");
+    client.put("k", "1");
+    const std::int64_t written = client.put("other", "1").header.revision;
+    expect(watch.request_progress() >= written);
+    expect(watch.next()->kind == NoticeKind::Events);
+    expect(watch.next()->revision >= written);
+    auto reading = watch.async().next_batch().future();
+    watch.request_progress();
+    expect(reading.get()->front().kind == NoticeKind::Progress);
+}
+
 SCENARIO(history_that_is_gone_is_told_as_the_state) {
     WatchOptions options;
     options.start_revision = client.put("k", "1").header.revision;

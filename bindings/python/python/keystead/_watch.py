@@ -11,7 +11,7 @@ from typing import Any, Self
 
 from . import _background, _log, _native, _signal_safe
 from ._errors import Closed, Compacted, Forked, KeysteadError
-from ._modes import Blocking, OnLoop, awaited
+from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import Event, KeyValue, Reset
 from ._values import Duration, Lag, Notice
 
@@ -35,6 +35,12 @@ class WatchMethods:
         self._cancelled = True
         self._native.cancel()
         self._unread.clear()
+
+    def request_progress(self) -> Returns[int]:
+        """Requests a `Progress` notice, without waiting for it, and returns the store's current revision. The notice
+        follows all changes up to that revision; `events` and `on_event` skip it. Another thread or task may be reading.
+        """
+        return self._run(self._native.request_progress())
 
     def lag(self) -> Lag:
         """How far the watch is behind the server: a `Lag`."""

@@ -4,6 +4,7 @@ import io.keystead.internal.Abandonable
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
+import io.keystead.internal.await
 import io.keystead.internal.now
 import kotlinx.coroutines.CompletableDeferred
 import kotlinx.coroutines.currentCoroutineContext
@@ -200,6 +201,12 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
             }
         }
     }
+
+    /**
+     * Requests a [WatchEvent.Progress], without waiting for it, and returns the store's current revision. The event follows all changes up
+     * to that revision. Another coroutine may be reading.
+     */
+    public suspend fun requestProgress(): Revision = Request("Watcher.requestProgress").long(handle.get()).await { revision() }
 
     /** How far the watch is behind the server. */
     public fun lag(): Lag = Request("Watch.lag").long(handle.get()).now { optional { Lag.read(this) } }!!

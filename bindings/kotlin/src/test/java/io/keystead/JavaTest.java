@@ -175,6 +175,9 @@ class JavaTest {
             var changes = assertInstanceOf(WatchEvent.Changes.class, await(watch.nextBatch()).get(0));
             assertEquals("v", changes.getChanges().get(0).getValue().toString());
             assertTrue(watch.lag().getRevision() >= revision && !watch.lag().getStaleness().isNegative());
+            var reading = watch.nextBatch();
+            assertTrue(await(watch.requestProgress()) >= revision);
+            assertInstanceOf(WatchEvent.Progress.class, await(reading).get(0));
             await(cache.reach(revision));
             assertEquals("v", text(cache.get("k")));
             var events = new ArrayBlockingQueue<WatchEvent>(10);

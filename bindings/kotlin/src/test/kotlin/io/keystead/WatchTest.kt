@@ -88,6 +88,18 @@ class WatchTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun requested_progress_follows_the_earlier_changes() = scenario {
+        val watch = client.openWatch(Keys.one("k")).closing()
+        val reading = async { watch.events().take(2).toList() }
+        client.put("k", "1")
+        val written = client.put("other", "1").revision
+        val revision = watch.requestProgress()
+        val (changes, progress) = reading.await()
+        assertTrue(changes is WatchEvent.Changes)
+        assertTrue(revision in written..(progress as WatchEvent.Progress).revision)
+    }
+
+    @Test
     fun a_restart_below_an_idle_watch_loses_nothing() = scenario {
         val server = kind.start().closing()
         val own = server.client { deadline = 60.seconds }.closing()

@@ -42,6 +42,12 @@ public class Watch internal constructor(private val watch: io.keystead.Watch) : 
     /** Passes the next events to [listener], one after the other, until the watch is closed. */
     public fun events(listener: Consumer<WatchEvent>): CompletableFuture<Void?> = watch.events().each(listener)
 
+    /**
+     * Requests a [WatchEvent.Progress], without waiting for it, and returns the store's current revision. The event follows all changes up
+     * to that revision. Another thread may be reading.
+     */
+    public fun requestProgress(): CompletableFuture<Long> = future { watch.requestProgress().number }
+
     /** How far the watch is behind the server. */
     public fun lag(): Lag = Lag.of(watch.lag())
 
