@@ -55,7 +55,7 @@ class SemaphoreMethods(GuardedBlockMethods, PickledAsCall):
     As a context manager or a decorator it holds one permit, as a `Lock` holds its lock. Threads and tasks may share it.
     """
 
-    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Duration | None) -> None:
+    def __init__(self, native: Any, key_space: Any, permits: int, timeout: Duration | None = None) -> None:
         self._native = native
         self._demand = Demand("semaphore", key_space, native.name, capacity=operator.index(permits))
         self._timeout = timeout
