@@ -350,6 +350,7 @@ async fn a_watch_that_missed_compacted_history_reports_the_current_state() {
     expect_notices(&watcher, ["disconnected"]).await;
     let (mut stream, request) = opened(&mut server).await;
     stream.compacted(request.watch_id, 50);
+    assert_eq!(stream.cancellation().await, request.watch_id);
     let reset = "Compacted { revision: 50 } 60 page 0: b c";
     expect_notices(&watcher, ["resumed 11", reset]).await;
     let request = stream.create_one().await;
@@ -442,6 +443,7 @@ async fn a_watch_with_on_gap_diff_reports_only_the_differences() {
         store.kvs = vec![kv("a", 2), kv("b", 50), kv("d", 11)];
     });
     stream.compacted(request.watch_id, 50);
+    assert_eq!(stream.cancellation().await, request.watch_id);
     expect_notices(&watcher, ["Compacted { revision: 50 } 60 diff: +b@50 -c"]).await;
     // One key above the limit, so the watch reports the whole state.
     let request = stream.create_one().await;

@@ -510,6 +510,8 @@ impl WatchStream {
         let slot = self.slots.get_mut(&number)?;
         slot.active = None;
         if response.compact_revision > 0 {
+            // etcd keeps a compacted watch, and ignores the stream's progress requests until it is cancelled.
+            stream.cancel(id);
             slot.feed.gap(ResetCause::Compacted {
                 revision: response.compact_revision,
             });
