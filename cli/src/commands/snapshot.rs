@@ -23,7 +23,7 @@ use crate::global_options::GlobalOptions;
 use crate::output::Printer;
 use crate::output::response::Response;
 use crate::progress_bar::{bytes_bar, with_bar};
-use crate::scratch::with_scratch;
+use crate::scratch::{interruptible, with_scratch};
 
 /// The default time limit for the next part of the snapshot. The server may need a while to prepare
 /// the first one.
@@ -269,6 +269,14 @@ fn snapshot_file(name: &str) -> Result<PathBuf> {
 impl Restore {
     /// `program` is the name by which this program was called.
     pub async fn run(self, program: &str) -> Result<()> {
+        if self.member.skip_if_cluster_exists {
+            // It may wait indefinitely, and the first process of a container ignores signals that it does not handle.
+            return interruptible(self.restore(program)).await;
+        }
+        self.restore(program).await
+    }
+
+    async fn restore(self, program: &str) -> Result<()> {
         let [file] = &self.args[..] else {
             return Err(CommandError::arguments(
                 "snapshot restore requires exactly one argument",
