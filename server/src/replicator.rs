@@ -47,7 +47,7 @@ pub struct Report {
 /// Another primary with the same history.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OtherPrimary {
-    /// This cluster has taken over from it.
+    /// This cluster has taken over from it, or was never promoted and cannot tell which is newer.
     Older,
     /// An operator has promoted or resumed it since this cluster took over.
     Newer,

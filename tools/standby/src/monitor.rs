@@ -44,7 +44,9 @@ fn note(member: &Member, problem: Option<&Problem>) {
         _ => None,
     };
     progress.other_primary = match problem {
-        Some(Problem::TwoPrimaries | Problem::Sibling(_)) => Some(OtherPrimary::Older),
+        Some(Problem::TwoPrimaries | Problem::Sibling(_) | Problem::Forked) => {
+            Some(OtherPrimary::Older)
+        }
         Some(Problem::Overruled) => Some(OtherPrimary::Newer),
         _ => None,
     };
@@ -99,6 +101,7 @@ async fn poll_old_source(member: &Member) -> Option<Problem> {
     let found = match status {
         // A primary may list its own standby, in order to follow it after a promotion.
         Ok(status) if matches!(status.role, Role::Standby | Role::Loading) => None,
+        Ok(status) if !is_promoted && is_fork(member, &status) => Some(Problem::Forked),
         Ok(_) if !is_promoted => Some(Problem::OwnData),
         Ok(status) if member.check_cluster(status.cluster_id).is_err() => {
             Some(Problem::Replaced(status.cluster_id))
@@ -113,6 +116,15 @@ async fn poll_old_source(member: &Member) -> Option<Problem> {
     let silent = member.progress.lock().silent.clone();
     found.or(silent
         .map(|(endpoint, error)| Problem::Unobserved(format!("{endpoint}: {}", error.message))))
+}
+
+/// Whether the source accepts writes on another timeline of this cluster's history.
+fn is_fork(member: &Member, status: &Status) -> bool {
+    // The lineage has the history of a restored cluster even before its timeline gets an id.
+    let lineage = member.standby.lineage();
+    let timelines = lineage.timeline.as_ref().zip(status.timeline.as_ref());
+    status.role == Role::Primary
+        && timelines.is_some_and(|(own, other)| own.history == other.history && own.id != other.id)
 }
 
 async fn compare_with_old_source(member: &Member, status: Status) -> Option<Problem> {

@@ -83,6 +83,11 @@ pub(crate) enum Problem {
     )]
     Overruled,
     #[error(
+        "split brain: a cluster in --standby-of has the same history, and accepts writes too; choose the one to give up, \
+         and stop it or use `keystead standby demote` there"
+    )]
+    Forked,
+    #[error(
         "the cluster at {0} has taken over from the old source too, which means split brain if it still runs; stop one \
          of them, and the old source"
     )]
