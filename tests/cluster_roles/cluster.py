@@ -7,7 +7,7 @@ import time
 
 from gateway import Json, prefixed, state_of, transaction
 from ledger import PREFIX, PROGRESS, BrokenRule, State, Write
-from programs import ORACLE, TIMEOUT_SECS, Machine, http, keystead, run
+from programs import ORACLE, TIMEOUT_SECS, Machine, http, keystead, metric, run
 
 # No lease expires during a run.
 LEASE_TTL_SECS = 36_000
@@ -90,6 +90,9 @@ class Cluster:
         """`healthy`, or the reason of the failed health check."""
         code, body = http(self.port, "/health")
         return "healthy" if code == 200 else str(json.loads(body)["reason"]) if code == 503 else "silent"
+
+    def reports_split_brain(self) -> bool:
+        return bool(metric(self.port, "keystead_standby_two_primaries"))
 
     def header(self) -> Json:
         header: Json = (self.call("maintenance/status") or {}).get("header", {})

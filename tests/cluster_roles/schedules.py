@@ -39,6 +39,15 @@ FIXED = {
         bootstrap a etcd, follow b a, follow c a, until b current, until c current,
         promote b, point c b, until c current, promote c, until c healthy
     """,
+    "undo at etcd while a repeated promotion waits": """
+        bootstrap a etcd, follow b a, until b current,
+        promote b after commit, restart b, promote b, undo a, heal b, pause 2
+    """,
+    "restore beside a running primary": """
+        bootstrap a, follow b a, until b current, promote b, until b healthy, cut b,
+        backup start, until agent current, backup kill, restore a backup bump, point a b, until a alert,
+        follow c a, until c current, check, until b healthy
+    """,
     "whole state": """
         bootstrap a etcd, follow b a, until b current, strand b, until b ROLE LOADING, force b, kill b,
         bootstrap a, follow c a, until c current, bootstrap a, check, cut c, restart c, check, force c

@@ -101,6 +101,8 @@ class Steps:
             self.world.counts["interrupted promotions"] += 1
             if not cluster.status()["promotion"] and cluster.health() in FOLLOWING:
                 raise BrokenRule(ONE_PRIMARY, f"the status of {cluster} does not show its promotion")
+        elif command.poll() is None:
+            self._known[cluster].has_waiting_request = True
         set_trap(cluster.link)
         command.kill()
         output, errors = command.communicate()
@@ -127,7 +129,7 @@ class Steps:
         elif not may_be_undo:
             raise BrokenRule(ONE_PRIMARY, f"{cluster} was forced without a warning")
         elif before["role"] == "demoted" and before["successor"]:
-            self._end_promotions(lambda promotion: promotion == before["successor"]["id"])
+            self._end_promotions(lambda _, promotion: promotion == before["successor"]["id"])
 
     def undo(self, cluster: Cluster) -> None:
         """Lets a stopped source write again, as the manual says."""
@@ -140,13 +142,14 @@ class Steps:
         promotions = [one.status()["promotion"] for one in is_stuck]
         if any(promotion and promotion["id"][8:] in claims for promotion in promotions):
             self.world.record(run(cluster.command("alarm", "disarm")))
-            self._end_promotions(lambda promotion: promotion[8:] in claims)
+            # Nor does etcd remember the undo. A repeated request that still waits stops it again, and loses no write.
+            self._end_promotions(lambda one, it: it[8:] in claims and not self._known[one].has_waiting_request)
         return None
 
     def abort(self, cluster: Cluster) -> None:
         aborted = run(cluster.command(f"--command-timeout={self._limit_secs(cluster)}s", "standby", "abort"))
         if self.world.record(aborted) or "can no longer finish" in aborted.stderr:
-            self._known[cluster].may_take_over = False
+            self._known[cluster].may_take_over = self._known[cluster].has_waiting_request = False
             self.world.counts["aborts"] += 1
 
     def begin_abort(self, cluster: Cluster) -> None:
@@ -174,12 +177,13 @@ class Steps:
 
     def kill(self, cluster: Cluster) -> None:
         cluster.kill()
+        self._known[cluster].has_waiting_request = False
 
     def start(self, cluster: Cluster) -> None:
         cluster.start()
 
     def restart(self, cluster: Cluster) -> None:
-        cluster.kill()
+        self.kill(cluster)
         cluster.start()
 
     def cut(self, cluster: Cluster) -> None:
@@ -243,7 +247,7 @@ class Steps:
         self.world.check_monitoring()
 
     def until(self, subject: Cluster | str, *words: str) -> None:
-        """Waits for a cluster's health, for a cluster or the `agent` to be `current`, or for the `bug` to be `hit`."""
+        """Waits for a cluster's health or `alert`, for it or the `agent` to be `current`, or for the `bug` to be `hit`."""
         now = time.monotonic()
 
         def is_reached() -> bool:
@@ -252,6 +256,8 @@ class Steps:
             if not isinstance(subject, Cluster):
                 return self.world.agent.lag_secs() < time.monotonic() - now - backup_agent.SLACK_SECS
             known = self._known[subject]
+            if words == ("alert",):
+                return subject.reports_split_brain()
             if words == ("current",):
                 return bool(known.head and known.head.committed > now) and not subject.status()["problem"]
             return known.health.startswith(" ".join(words))
@@ -271,9 +277,9 @@ class Steps:
         statuses = [one.status() for one in self.world.running() if one.source is source]
         return follows and not any(status["promotion"] or status["problem"] for status in statuses)
 
-    def _end_promotions(self, is_ended: Callable[[str], bool]) -> None:
+    def _end_promotions(self, is_ended: Callable[[Cluster, str], bool]) -> None:
         for cluster in self.world.running():
             promotion = cluster.status().get("promotion")
-            if promotion and is_ended(promotion["id"]):
+            if promotion and is_ended(cluster, promotion["id"]):
                 self._known[cluster].may_take_over = False
                 self.world.counts["undone promotions"] += 1

@@ -26,6 +26,10 @@ class Known:
     has_followed: bool = False
     # An operator has asked for a promotion, and has not ended it since.
     may_take_over: bool = False
+    # A request for a promotion has outlived its command, and may not have reached the source yet.
+    has_waiting_request: bool = False
+    # It has been a standby or demoted, so it is a primary only after a promotion.
+    had_other_role: bool = False
     # An operator has accepted that it drops writes.
     may_drop: bool = False
     is_held: bool = False
@@ -52,6 +56,7 @@ class World(Observer):
                 self.note(f"    {cluster} is {health}" + (f" with {known.head}" if known.head else ""))
                 known.health = health
             known.has_followed |= health in FOLLOWING
+            known.had_other_role |= health.startswith("ROLE")
             if head:
                 self._write(cluster, head)
 
@@ -118,20 +123,24 @@ class World(Observer):
         if known.has_followed and not (known.may_take_over or known.may_fork):
             raise BrokenRule(ONE_PRIMARY, f"{cluster} has become a primary by itself, and accepted {write}")
         self.ledger.commit(write, time.monotonic(), known.may_fork)
-        known.may_fork = known.has_followed = known.may_take_over = False
+        known.may_fork = known.has_followed = known.may_take_over = known.has_waiting_request = False
         self.counts["writes"] += 1
 
     def _hidden_rival(self, cluster: Cluster) -> str | None:
-        """A promoted cluster that reaches its old source must raise an alert, and only one of them may look healthy."""
+        """A primary whose source is one too must raise an alert. After a promotion, only one may look healthy."""
         source, status = self.reachable_source(cluster), cluster.status()
         if not source or status["role"] != "primary" or (status["timeline"] or {}).get("branch_revision") is None:
             return None
         healths = {cluster.health(), source.health()}
         if not healths <= {"healthy", "SUPERSEDED"}:
             return None
-        if not any(metric(one.port, "keystead_standby_two_primaries") for one in (cluster, source)):
+        is_promoted = self.known[cluster].had_other_role
+        if not is_promoted and status["timeline"]["history"] != (source.status().get("timeline") or {}).get("history"):
+            is_reported = metric(cluster.port, "keystead_standby_source_unconfirmed")
+            return None if is_reported else f"{cluster} does not report that its source {source} is another primary"
+        if not (cluster.reports_split_brain() or source.reports_split_brain()):
             return f"{cluster} and its source {source} are primaries, and there is no alert"
-        if healths == {"healthy"} and not source.is_etcd:
+        if is_promoted and healths == {"healthy"} and not source.is_etcd:
             return f"{cluster} and its source {source} both pass the health check"
         self.counts["alerts of two primaries"] += 1
         return None
