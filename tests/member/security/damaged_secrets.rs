@@ -18,7 +18,7 @@ const PASSWORD: &str = "q7Zk2VxR9mTb4LwYc8NdH3sJ";
 
 type Damage = fn(&str) -> String;
 
-const DAMAGES: [Damage; 15] = [
+const DAMAGES: [Damage; 16] = [
     |text| text.trim_end().replace('\n', " "),
     |text| text.trim_end().replace('\n', "\\n"),
     |text| text.replace('\n', ""),
@@ -30,6 +30,7 @@ const DAMAGES: [Damage; 15] = [
     |text| text.replace(": ", ":"),
     |text| text.replacen("-----\n", "\n", 1),
     |text| format!("\u{feff}{}", text.replace('\n', "\r\n")),
+    |text| format!("“{}”", text.trim_end()),
     |text| json!(text).to_string(),
     |text| BASE64_STANDARD.encode(text),
     |text| text.chars().take(text.len() * 9 / 10).collect(),

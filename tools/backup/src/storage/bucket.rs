@@ -21,6 +21,8 @@ pub(super) const SCHEMES: [&str; 3] = ["s3", "az", "gs"];
 
 /// Parts of the names of the variables whose values are JSON or PEM.
 const MULTILINE: [&str; 2] = ["SERVICE_ACCOUNT_KEY", "PROXY_CA_CERTIFICATE"];
+/// Endings of the names of the variables whose values are sent in a header.
+const IN_HEADER: [&str; 4] = ["TOKEN", "KEY_ID", "REGION", "ACCOUNT_NAME"];
 
 /// How often a failed request is repeated, before the caller sees the error.
 const RETRIES: usize = 3;
@@ -168,6 +170,22 @@ pub(super) fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> 
     })
 }
 
+/// Checks the value that `variable` provides for the setting `name`. The client panics if it cannot put it into a header.
+fn check_characters(variable: &str, name: &str, value: &str) -> Result<(), Error> {
+    let found = if value.contains(char::is_control) && !MULTILINE.iter().any(|it| name.contains(it))
+    {
+        "a line break or another control character"
+    } else if !value.is_ascii() && IN_HEADER.iter().any(|it| name.ends_with(it)) {
+        "a character that is not ASCII, such as a byte order mark or a typographic quote"
+    } else {
+        return Ok(());
+    };
+    Err(Error::Setting {
+        variable: variable.to_owned(),
+        reason: format!("its value contains {found}"),
+    })
+}
+
 /// The variables that a client knows. `NAME_FILE` specifies a file with the value of `NAME`, and takes precedence.
 struct Settings<Key>(Vec<Setting<Key>>);
 
@@ -183,16 +201,20 @@ impl<Key: FromStr + PartialEq> Settings<Key> {
         let (mut settings, mut from_files) = (Vec::new(), Vec::new());
         for (variable, value) in variables(prefix) {
             if let Some(key) = key_of(&variable) {
+                check_characters(&variable, &variable, &value)?;
                 settings.push(Setting {
                     variable,
                     key,
                     value,
                 });
-            } else if let Some(key) = variable.strip_suffix("_FILE").and_then(key_of) {
+            } else if let Some(name) = variable.strip_suffix("_FILE")
+                && let Some(key) = key_of(name)
+            {
                 let value = read_secret(Path::new(&value)).map_err(|error| Error::Setting {
                     variable: variable.clone(),
                     reason: format!("its file cannot be read: {error}"),
                 })?;
+                check_characters(&variable, name, &value)?;
                 from_files.push(Setting {
                     variable,
                     key,
@@ -201,18 +223,7 @@ impl<Key: FromStr + PartialEq> Settings<Key> {
             }
         }
         settings.extend(from_files);
-        // The client panics if it cannot put a value into a header.
-        let is_invalid = |it: &&Setting<Key>| {
-            it.value.contains(char::is_control)
-                && !MULTILINE.iter().any(|name| it.variable.contains(name))
-        };
-        match settings.iter().find(is_invalid) {
-            Some(invalid) => Err(Error::Setting {
-                variable: invalid.variable.clone(),
-                reason: "its value contains a line break or another control character".to_owned(),
-            }),
-            None => Ok(Settings(settings)),
-        }
+        Ok(Settings(settings))
     }
 
     fn get(&self, key: &Key) -> Option<&Setting<Key>> {
