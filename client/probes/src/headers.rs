@@ -18,7 +18,7 @@ impl Headers {
         HeaderName::try_from(name).map_err(|_| InvalidProbe::HeaderName)?;
         let is_valid = match name.eq_ignore_ascii_case(HOST) {
             true => value.parse::<http::uri::Authority>().is_ok() && self.get(HOST).is_none(),
-            false => HeaderValue::try_from(value).is_ok(),
+            false => HeaderValue::from_bytes(value.as_bytes()).is_ok(),
         };
         if !is_valid {
             return Err(InvalidProbe::HeaderValue(name.to_owned()));
@@ -50,7 +50,7 @@ impl Headers {
         };
         let headers = self.iter().filter(|(name, _)| !is_of_http1(name));
         headers.fold(request, |request, (name, value)| {
-            request.header(name, value)
+            request.header(name, value.as_bytes())
         })
     }
 
@@ -61,5 +61,20 @@ impl Headers {
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.0.iter().map(|(name, value)| (&name[..], &value[..]))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_value_need_not_be_ascii() {
+        let mut headers = Headers::default();
+        headers.add(HOST, "a").expect("a valid host");
+        headers.add("X-Zone", "Zürich").expect("a valid value");
+        let request = headers.http2_request("http", "/").body(());
+        let request = request.expect("a valid request");
+        assert_eq!(request.headers()["X-Zone"].as_bytes(), "Zürich".as_bytes());
     }
 }

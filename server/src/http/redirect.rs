@@ -13,7 +13,7 @@ pub(super) fn to_clean_path(head: &Parts) -> Option<HttpResponse> {
     if let Some(query) = head.uri.query() {
         clean = format!("{clean}?{query}");
     }
-    let location = HeaderValue::from_str(&clean).ok()?;
+    let location = HeaderValue::from_bytes(clean.as_bytes()).ok()?;
     let is_get = head.method == Method::GET;
     let body = if is_get {
         // No other character of a path needs an escape in HTML.
