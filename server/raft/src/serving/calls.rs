@@ -237,15 +237,19 @@ impl PeerServer {
     }
 
     /// Leadership is checked before and after: the response may take long, and a leader that was paused may not know yet that
-    /// another one was elected. The result of a membership change holds regardless, and the change itself may have cost this
-    /// member its leadership or its quorum.
+    /// another one was elected. A membership change needs no recent contact with a quorum, because it goes through the log.
+    /// Its result holds even if the change has cost this member its leadership.
     async fn request(&self, request: Bytes) -> Result<answer::What, (Reason, String)> {
         let not_led = || (Reason::NotLeader, String::new());
-        if !leads(&self.context.raft, &self.shared) {
-            return Err(not_led());
-        }
         let what = LeaderRequest::decode(request.clone()).map(|it| it.what);
         let is_change = matches!(what, Ok(Some(leader_request::What::Change(_))));
+        let may_serve = match is_change {
+            true => self.context.raft.is_leader(),
+            false => leads(&self.context.raft, &self.shared),
+        };
+        if !may_serve {
+            return Err(not_led());
+        }
         let response = self.shared.observer.respond_to_request(request).await;
         match response {
             Some(response) if is_change || leads(&self.context.raft, &self.shared) => {
