@@ -93,7 +93,7 @@ async fn an_endpoint_in_maintenance_has_no_record_and_is_a_target_while_it_runs(
         .await
         .expect("a write");
     let labels = eventually("the maintenance", async || {
-        let labels = nameserver.json("/targets").await[0]["labels"].take();
+        let labels = nameserver.json("/targets").await[0]["labels"].clone();
         (labels["__meta_keystead_maintenance"] == "true").then_some(labels)
     })
     .await;
