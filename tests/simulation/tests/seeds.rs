@@ -36,7 +36,7 @@ fn a_few_seeds_keep_the_rules() {
 
 #[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
-    let seeds = if is_long() { 200 } else { 2 };
+    let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 2, 200);
     for seed in 1..=seeds {
         assert!(simulate(&["--auto-start", "--seed", &seed.to_string()]).success());
     }
