@@ -14,7 +14,7 @@ fn main() {
 fn checked_out_commit() -> Option<String> {
     for name in ["HEAD", "refs/heads", "reftable"] {
         let path = rev_parse(&["--git-path", name])?;
-        // Cargo takes a missing path for a changed one.
+        // Watching a missing path would make Cargo run this script at every build.
         if Path::new(&path).exists() {
             println!("cargo::rerun-if-changed={path}");
         }

@@ -12,7 +12,7 @@ import testbed
 
 # A family's name, its type and its samples.
 FAMILY = re.compile(r"^# TYPE (\w+) (\w+)\n((?:\w.*\n)*)", re.MULTILINE)
-# A healthy cluster exports these only by chance.
+# Metrics that appear only after a fault between peers. Scrapes ignore them, so that a recording is repeatable.
 AFTER_FAULTS = re.compile(r"etcd_network_(.*failures|disconnected|snapshot)")
 DECLARATIONS = ["server/src/exporter/*.rs", "server/src/metrics/*.rs", "tools/nameserver/src/metrics.rs"]
 

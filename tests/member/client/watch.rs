@@ -77,7 +77,7 @@ async fn requested_progress_arrives_although_another_watch_starts_in_the_future(
         assert_eq!(asking.request_progress().await, Ok(revision));
         assert!(matches!(next(&asking).await, Notice::Events { .. }));
         assert_eq!(next(&asking).await, Notice::Progress { revision });
-        // The server would never respond for this watch, which is up to date already.
+        // A server ignores progress requests for a watch that starts in the future, so the client makes the notice.
         let later = watch_from(revision + 9).await;
         assert_eq!(later.request_progress().await, Ok(revision));
         assert_eq!(next(&later).await, Notice::Progress { revision });

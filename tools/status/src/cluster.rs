@@ -150,7 +150,7 @@ impl Member {
         })
     }
 
-    /// The commit from which it was built, if it reports one.
+    /// The commit from which the member was built, if its metrics have one.
     pub fn commit(&self) -> Option<&str> {
         let info = self
             .metrics
