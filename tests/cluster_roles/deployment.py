@@ -115,6 +115,10 @@ class Host:
     def peer_url(self) -> str:
         return f"https://{self.ip}:{self.ports[1]}"
 
+    def initial_members(self) -> list[str]:
+        """The names in `initial-cluster`."""
+        return re.findall(r"(\w+)=https://", self.config.read_text())
+
     def install(self, origin: Path) -> None:
         """Replaces the whole volume with a copy of a directory."""
         self.kill()

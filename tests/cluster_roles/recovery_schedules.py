@@ -56,6 +56,14 @@ if os.environ.get("KEYSTEAD_TEST_LONG"):
             init, replace a, until a serves, save b, kill a b c, start c, reinstall a, restore a, start a, pause 3,
             reinstall b c, restore b c, start a b c, until a b c serves
         """,
+        "all members are lost before the last one is replaced": """
+            init, save a, kill a b c, recover a, start a, until a serves, replace b, until b serves,
+            reinstall a b c
+        """,
+        "all members are lost after old volumes have brought replaced members back": """
+            init, save a, copy a b c, replace b, until b serves, replace c, until c serves, revert a b c,
+            restore a b c, start a b c, until a b c serves, replace a, until a serves, reinstall a b c
+        """,
         "all volumes move to new addresses": "init, keep, move a b c",
         "copies of a stopped cluster start together": """
             init, stop a b c, copy a b c, start a b c, until a serves, revert a b c, start a b c, until a b c serves

@@ -80,7 +80,12 @@ class RecoverySteps:
         file, head = self.snapshots[int(snapshot)]
         host.wipe()
         target = ["--data-dir", host.data] if how == "alone" else ["--config-file", host.config]
-        self._must(run(keystead("snapshot", "restore", file, *target, *BUMP)))
+        command = run(keystead("snapshot", "restore", file, *target, *BUMP))
+        if "couldn't find local name" in command.stderr and host.member not in host.initial_members():
+            self.world.record(command)
+            self.wipe(host)
+            return
+        self._must(command)
         self._volumes[host] = replace(self.world.new_volume(head), is_restored_alone=how == "alone")
         self._backup.may_be_unrelated |= not self.world.protected
         self.world.counts["restores"] += 1
@@ -294,8 +299,13 @@ class RecoverySteps:
             self._restore_all()
 
     def _restore_all(self) -> None:
-        for step in ("reinstall a b c", "restore a b c", "start a b c", "until a b c serves"):
+        """The directory may have members that the cluster has dropped, and lack some that old volumes brought back."""
+        for step in ("reinstall a b c", "restore a b c", "start a b c"):
             self.take(step)
+        restored = [host for host in self.world.hosts if host.member in host.initial_members()]
+        for host in restored:
+            if 2 * len(restored) > len(host.initial_members()):
+                self.take(f"until {host} serves")
 
     def _replace_one(self, lost: list[Host], survivor: Host) -> None:
         members: list[Json] = (survivor.call("cluster/member/list") or {}).get("members", [])
