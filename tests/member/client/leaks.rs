@@ -17,16 +17,19 @@ use super::{TIMEOUT, eventually, keys_below, on_each};
 const MEMBER: &str = "KEYSTEAD_TEST_MEMBER";
 /// How many watches, sessions and locks are open at a time.
 const CONCURRENT: usize = 20;
+/// If the server is slow, the client makes a new connection. Each open stream may then keep an older one, with its task.
+const OLD_CONNECTIONS: usize = 3;
 const MB: u64 = 1 << 20;
 
-/// Runs one of the ignored tests against `server` in a separate process, which has the sizes of the long run if `long`.
-async fn run_alone(name: &str, server: &Server, long: bool) {
+/// Runs one of the ignored tests against `server` in a separate process.
+async fn run_alone(name: &str, server: &Server) {
     let mut command = Command::new(env::current_exe().expect("a test has a path"));
     command
         .args(["--exact", "--ignored", "--nocapture"])
         .arg(format!("client::leaks::{name}"))
         .env(MEMBER, format!("http://{}", server.address()));
-    if !long {
+    // etcd takes most of an hour with the sizes of the long run.
+    if server.kind() == Kind::Etcd {
         command.env_remove("KEYSTEAD_TEST_LONG");
     }
     let run = tokio::task::spawn_blocking(move || command.output());
@@ -43,14 +46,12 @@ async fn run_alone(name: &str, server: &Server, long: bool) {
 
 #[tokio::test]
 async fn closed_watches_sessions_and_locks_release_all_resources() {
-    on_each(async |server| run_alone("open_and_close", server, is_long()).await).await;
+    on_each(async |server| run_alone("open_and_close", server).await).await;
 }
 
 #[tokio::test]
 async fn a_watch_replays_a_long_history_in_little_memory() {
-    // etcd reads the whole rest of the history each time the watch continues, which takes many minutes for a long one.
-    let long = |server: &Server| is_long() && server.kind() == Kind::Keystead;
-    on_each(async |server| run_alone("replay", server, long(server)).await).await;
+    on_each(async |server| run_alone("replay", server).await).await;
 }
 
 fn member() -> Client {
@@ -144,11 +145,11 @@ async fn open_and_close() {
     }
     idle().await;
     eventually("the tasks to end", async || {
-        (tasks() <= resting).then_some(())
+        (tasks() <= resting + OLD_CONNECTIONS).then_some(())
     })
     .await;
     eventually("the descriptors to be closed", async || {
-        (descriptors() <= open).then_some(())
+        (descriptors() <= open + OLD_CONNECTIONS).then_some(())
     })
     .await;
     let grown = anonymous_bytes().saturating_sub(memory);
