@@ -87,6 +87,16 @@ impl Session {
         self.transcript.push(line.into());
     }
 
+    /// The number of lines in the transcript.
+    pub fn transcript_len(&self) -> usize {
+        self.transcript.len()
+    }
+
+    /// Keeps only the first `len` lines of the transcript, so that a step can be repeated.
+    pub fn truncate_transcript(&mut self, len: usize) {
+        self.transcript.truncate(len);
+    }
+
     /// Removes the transcript and returns it.
     pub fn take_transcript(&mut self) -> Vec<String> {
         std::mem::take(&mut self.transcript)

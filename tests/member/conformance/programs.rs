@@ -8,7 +8,7 @@ use keystead_proto::etcdserverpb::{
     LeaseRevokeRequest, LeaseTimeToLiveRequest, PutRequest, RangeRequest, RequestOp, TxnRequest,
     WatchCreateRequest,
 };
-use keystead_tests::{Random, Session, on_both, seed, times};
+use keystead_tests::{Kind, Random, Session, on_both, seed, times};
 
 use super::requests::{compare, everything, op, txn, watch};
 
@@ -82,6 +82,16 @@ impl Program {
         s.call(HashKvRequest { revision: 0 }).await.ok();
         s.note("events as they happened");
         live.events_until(s, revision).await;
+        let before = s.transcript_len();
+        // etcd starts a watcher before it stores the option `prev_kv`, so on a busy machine the first events can miss it.
+        if !self.replay(s, revision).await && s.server().kind() == Kind::Etcd {
+            s.truncate_transcript(before);
+            self.replay(s, revision).await;
+        }
+    }
+
+    /// Watches the history up to `revision`. Returns whether each event that should have a previous value has one.
+    async fn replay(&self, s: &mut Session, revision: i64) -> bool {
         let mut history = s.watch();
         let start = self.compacted.max(1);
         history.create(
@@ -92,7 +102,11 @@ impl Program {
             },
         );
         history.next(s).await;
-        history.events_until(s, revision).await;
+        let events = history.events_until(s, revision).await;
+        let without_previous = events.iter().filter(|event| event.prev_kv.is_none());
+        without_previous
+            .flat_map(|event| &event.kv)
+            .all(|kv| kv.version == 1 || kv.mod_revision == start)
     }
 
     /// Makes one random call.
