@@ -4,7 +4,7 @@
 //! was purged, a segment recycled, and the store flushed, compacted, defragmented and checkpointed; it fails if one of
 //! these never happens. These tests prove recovery, not fsync, because the page cache survives a kill.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
@@ -86,7 +86,7 @@ type Writes = Vec<(String, i64)>;
 /// All acknowledged writes so far.
 #[derive(Default)]
 struct Ledger {
-    acknowledged: HashMap<String, i64>,
+    acknowledged: BTreeMap<String, i64>,
     /// The write that has each revision, identified by its first key.
     owners: HashMap<i64, String>,
     newest: i64,
@@ -116,8 +116,8 @@ impl Ledger {
         );
         for (key, revision) in self
             .acknowledged
-            .iter()
-            .filter(|(key, _)| key.starts_with(prefix))
+            .range(prefix.to_owned()..)
+            .take_while(|(key, _)| key.starts_with(prefix))
         {
             assert_eq!(
                 stored.get(key),
