@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tonic::Code;
 
@@ -36,7 +36,9 @@ pub(super) struct Cluster {
     /// The last revision or lease id.
     counter: Cell<i64>,
     /// Signals a write or the end of a session.
-    changes: watch::Sender<()>,
+    changes: Cell<u64>,
+    /// Tokio's `watch` would wake the hosts in a random order, so a seed would not repeat its run.
+    changed: Notify,
     /// When an outage begins or ends, or a lease expires.
     events: RefCell<BTreeSet<Instant>>,
 }
@@ -51,7 +53,8 @@ impl Cluster {
             records: RefCell::default(),
             leases: RefCell::default(),
             counter: Cell::new(0),
-            changes: watch::Sender::new(()),
+            changes: Cell::new(0),
+            changed: Notify::new(),
         }
     }
 
@@ -60,13 +63,18 @@ impl Cluster {
         Host {
             cluster: self,
             ahead,
-            seen: RefCell::new((Instant::now(), self.changes.subscribe())),
+            seen: Cell::new((Instant::now(), self.changes.get())),
             has_claimed: Cell::new(false),
         }
     }
 
     pub(super) fn record(&self, key: &Bytes) -> Option<Record> {
         Some(self.records.borrow().get(key)?.1.clone())
+    }
+
+    fn record_change(&self) {
+        self.changes.update(|count| count + 1);
+        self.changed.notify_waiters();
     }
 
     /// The outages that end after `time`.
@@ -106,8 +114,8 @@ impl Cluster {
 pub(super) struct Host<'a> {
     cluster: &'a Cluster,
     ahead: Duration,
-    /// When it last began to read, and the changes since then.
-    seen: RefCell<(Instant, watch::Receiver<()>)>,
+    /// When it last began to read, and the number of changes until then.
+    seen: Cell<(Instant, u64)>,
     /// Whether the cluster has applied a claim of this process.
     pub has_claimed: Cell<bool>,
 }
@@ -124,7 +132,7 @@ impl Drop for Session<'_> {
         let outage = self.cluster.current_outage();
         let from = outage.map_or(Instant::now(), |outage| outage.end);
         self.cluster.expire(self.lease, from + JobRun::TTL);
-        self.cluster.changes.send_replace(());
+        self.cluster.record_change();
     }
 }
 
@@ -146,8 +154,7 @@ impl<'a> Store for Host<'a> {
     }
 
     async fn read(&self, key: &Bytes) -> Result<(i64, Option<Record>)> {
-        self.seen
-            .replace((Instant::now(), self.cluster.changes.subscribe()));
+        self.seen.set((Instant::now(), self.cluster.changes.get()));
         self.send().await?;
         let stored = self.cluster.records.borrow().get(key).cloned();
         Ok(stored.map_or((0, None), |(revision, record)| (revision, Some(record))))
@@ -166,7 +173,7 @@ impl<'a> Store for Host<'a> {
                 .records
                 .borrow_mut()
                 .insert(key.clone(), stored);
-            self.cluster.changes.send_replace(());
+            self.cluster.record_change();
         }
         self.transmit(Outcome::Unknown).await?;
         Ok(succeeds)
@@ -219,10 +226,12 @@ impl<'a> Store for Host<'a> {
 
     /// Leaves out the polls that would see what the last one saw.
     async fn pause(&self, polls: u32, limit: Instant) {
-        let (since, mut changes) = self.seen.borrow().clone();
+        let (since, changes) = self.seen.get();
         let event = self.cluster.events.borrow().range(since..).next().copied();
         let until = event.map_or(limit, |event| event.min(limit));
-        let is_idle = timeout_at(until, changes.changed()).await.is_err();
+        let changed = self.cluster.changed.notified();
+        let is_idle =
+            changes == self.cluster.changes.get() && timeout_at(until, changed).await.is_err();
         let polls = if is_idle || since.elapsed().as_secs() > 2 {
             u32::MAX
         } else {

@@ -42,17 +42,26 @@ fn a_year_of_schedules_keeps_the_invariants() {
         Err(_) if env::var_os("KEYSTEAD_TEST_LONG").is_some() => (0..100).collect(),
         Err(_) => vec![0, 1],
     };
+    let mut totals = [(0, 0); 2];
     for seed in seeds {
         println!("seed {seed}");
         fastrand::seed(seed);
-        in_virtual_time(year());
+        for (job, (runs, skips)) in in_virtual_time(year()).iter().zip(&mut totals) {
+            println!("{} runs, {} skips", job.runs.len(), job.skipped.len());
+            *runs += job.runs.len();
+            *skips += job.skipped.len();
+        }
+    }
+    // In a single year, a long outage can cost a mostly monthly job more ticks than it runs.
+    for (runs, skips) in totals {
+        assert!(runs > skips, "the faults leave too few runs");
     }
 }
 
-fn in_virtual_time(test: impl Future<Output = ()>) {
+fn in_virtual_time<T>(test: impl Future<Output = T>) -> T {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
-    runtime.expect("a runtime").block_on(test);
+    runtime.expect("a runtime").block_on(test)
 }
 
 fn secs(count: i64) -> Duration {
@@ -127,7 +136,7 @@ fn outages(times: BTreeSet<i64>) -> Vec<Range<Instant>> {
     outages
 }
 
-async fn year() {
+async fn year() -> [Checker; 2] {
     let jobs = [
         deployments("report/a", false, NIGHTLY),
         deployments("report/b", true, HOURLY),
@@ -154,6 +163,7 @@ async fn year() {
     for (deployments, checker) in jobs.iter().zip(&checkers) {
         checker.borrow().check_year(deployments);
     }
+    checkers.map(RefCell::into_inner)
 }
 
 /// A scheduler starts the job on one host.
@@ -336,10 +346,6 @@ impl Checker {
                 );
             }
         }
-        assert!(
-            self.runs.len() > self.skipped.len(),
-            "the faults leave too few runs"
-        );
     }
 }
 
