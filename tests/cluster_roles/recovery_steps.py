@@ -299,7 +299,7 @@ class RecoverySteps:
             self._restore_all()
 
     def _restore_all(self) -> None:
-        """The directory may have members that the cluster has dropped, and lack some that old volumes brought back."""
+        """The operator's directory may still have dropped members, and lack those that old volumes brought back."""
         for step in ("reinstall a b c", "restore a b c", "start a b c"):
             self.take(step)
         restored = [host for host in self.world.hosts if host.member in host.initial_members()]
