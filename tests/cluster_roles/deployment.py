@@ -116,7 +116,7 @@ class Host:
         return f"https://{self.ip}:{self.ports[1]}"
 
     def initial_members(self) -> list[str]:
-        """The names in `initial-cluster`."""
+        """The member names in `initial-cluster` of this host's configuration file."""
         return re.findall(r"(\w+)=https://", self.config.read_text())
 
     def install(self, origin: Path) -> None:

@@ -114,7 +114,7 @@ impl Cluster {
 pub(super) struct Host<'a> {
     cluster: &'a Cluster,
     ahead: Duration,
-    /// When it last began to read, and the number of changes until then.
+    /// When the host last began to read, and the cluster's number of changes at that time.
     seen: Cell<(Instant, u64)>,
     /// Whether the cluster has applied a claim of this process.
     pub has_claimed: Cell<bool>,
