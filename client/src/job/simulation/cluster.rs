@@ -35,7 +35,7 @@ pub(super) struct Cluster {
     leases: RefCell<BTreeMap<i64, Instant>>,
     /// The last revision or lease id.
     counter: Cell<i64>,
-    /// Signals a write or the end of a session.
+    /// The number of writes and ended sessions so far.
     changes: Cell<u64>,
     /// Tokio's `watch` would wake the hosts in a random order, so a seed would not repeat its run.
     changed: Notify,
