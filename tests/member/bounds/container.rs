@@ -2,8 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use futures::StreamExt as _;
 use futures::future::join_all;
+use h2::client::SendRequest;
 use keystead_proto::etcdserverpb::range_request::{SortOrder, SortTarget};
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
@@ -152,13 +154,22 @@ async fn stall_lists(server: &Server, size: &Size) -> impl Sized + use<> {
     unread
 }
 
+/// All puts share one buffer. With tonic, encoding them would block this process for seconds, and delay the renewals.
 async fn write(server: &Server, size: &Size) {
-    let channels: Vec<_> = (0..20).map(|_| server.channel()).collect();
-    let request = put("written", &"v".repeat(MB as usize));
-    let channels = channels.into_iter().cycle().take(size.puts);
-    for written in join_all(channels.map(|channel| request.clone().send(channel))).await {
-        written.expect("the put waits for its turn");
-    }
+    let request = framed(&put("written", &"v".repeat(MB as usize)));
+    let connections = join_all((0..20).map(|_| connect(server))).await;
+    let connections = connections.into_iter().cycle().take(size.puts);
+    join_all(connections.map(|requests| send_put(requests, request.clone()))).await;
+}
+
+async fn send_put(mut requests: SendRequest<Bytes>, request: Bytes) {
+    let (response, mut stream) = open(&mut requests, "/etcdserverpb.KV/Put").await;
+    stream.send_data(request, true).expect("sent");
+    let (head, mut body) = response.await.expect("a response").into_parts();
+    while body.data().await.transpose().expect("no reset").is_some() {}
+    let trailers = body.trailers().await.expect("no reset");
+    let status = trailers.unwrap_or(head.headers);
+    assert_eq!(status["grpc-status"], "0", "{status:?}");
 }
 
 /// A watcher that reads gets the deletion that the stalled ones do not take.
