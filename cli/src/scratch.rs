@@ -24,5 +24,5 @@ pub async fn interruptible(work: impl Future<Output = Result<()>>) -> Result<()>
         () = signals.next() => {}
     }
     // The runtime would wait for the threads of the work.
-    std::process::exit(Exit::Interrupted.code().into())
+    keystead_platform::exit_immediately(Exit::Interrupted.code())
 }

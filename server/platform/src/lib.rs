@@ -27,8 +27,8 @@ pub use files::{
 pub use locked_pages::LockedPages;
 pub use memory::{limit_heaps, memory_bytes, reuse_freed_memory, trim_heap_of_thread, trim_heaps};
 pub use process::{
-    lower_priority, major_faults, open_file_limit, process_usage, raise_open_file_limit,
-    stop_with_this_thread,
+    exit_immediately, lower_priority, major_faults, open_file_limit, process_usage,
+    raise_open_file_limit, stop_with_this_thread,
 };
 pub use sockets::{is_option_of_reset_socket, unix_socket_address};
 pub use usage::ProcessUsage;

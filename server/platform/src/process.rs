@@ -1,4 +1,4 @@
-//! This process, its threads and its child processes: limits, priority and usage.
+//! This process, its threads and its child processes: limits, priority, usage and exit.
 
 use std::io;
 use std::mem::MaybeUninit;
@@ -63,6 +63,13 @@ pub fn process_usage() -> io::Result<ProcessUsage> {
 /// which has no such feature.
 pub fn stop_with_this_thread(command: &mut Command) {
     os::stop_with_this_thread(command);
+}
+
+/// Exits without running exit handlers or destructors, which is required while other threads may use TLS. Once the
+/// destructor of AWS-LC has run, a thread that needs its first random number aborts the process.
+pub fn exit_immediately(code: u8) -> ! {
+    // SAFETY: `_exit` has no preconditions.
+    unsafe { libc::_exit(code.into()) }
 }
 
 #[cfg(test)]

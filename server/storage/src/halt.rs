@@ -13,7 +13,7 @@ pub fn halt(reason: &str) -> ! {
     if crate::blocking::simulated() {
         in_simulation::halt(reason)
     }
-    std::process::exit(1)
+    keystead_platform::exit_immediately(1)
 }
 
 /// Makes any panic in the process abort it after the panic is logged, because a member must not continue without one of its

@@ -50,6 +50,24 @@ fn a_panic_on_any_thread_aborts_the_process_with_a_log_line() {
     assert!(log.contains("of this test"), "{log}");
 }
 
+/// The `exit` of glibc and macOS destroys the calling thread's variables, and then runs the destructors of C libraries.
+#[test]
+fn a_halt_runs_no_destructors() {
+    struct Aborts;
+    impl Drop for Aborts {
+        fn drop(&mut self) {
+            std::process::abort();
+        }
+    }
+    thread_local!(static AT_EXIT: Aborts = const { Aborts });
+
+    if is_child() {
+        AT_EXIT.with(|_| keystead_storage::halt::halt("of this test"));
+    }
+    let ended = child("a_halt_runs_no_destructors", "halt");
+    assert_eq!(ended.status.code(), Some(1), "{ended:?}");
+}
+
 #[test]
 fn an_entry_that_stops_the_core_exits_the_process_with_a_log_line() {
     if is_child() {
