@@ -2,6 +2,7 @@
 
 mod cluster;
 mod fatal_errors;
+mod leader_requests;
 mod log_storage;
 mod machine;
 mod member;
@@ -48,6 +49,7 @@ pub(super) fn config(dir: &Path) -> Config {
     }
 }
 
+/// Ignores all notifications, and gives each request an empty response.
 pub(super) struct NoObserver;
 
 impl Observer for NoObserver {
@@ -56,7 +58,7 @@ impl Observer for NoObserver {
     fn removed(&self) {}
 
     fn respond_to_request(&self, _: Bytes) -> ResponseFuture {
-        Box::pin(std::future::ready(None))
+        Box::pin(std::future::ready(Some(Bytes::new())))
     }
 
     fn applied(&self, _: keystead_storage::wal::EntryId, _: &Applied) {}
