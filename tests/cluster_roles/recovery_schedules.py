@@ -56,6 +56,10 @@ if os.environ.get("KEYSTEAD_TEST_LONG"):
             init, replace a, until a serves, save b, kill a b c, start c, reinstall a, restore a, start a, pause 3,
             reinstall b c, restore b c, start a b c, until a b c serves
         """,
+        "a member that was restored alone is forced": """
+            init auto, save a, copy a, replace a, until a serves, kill a b c, revert a, restore a c 0 alone,
+            force a, start a, until a serves, wipe b, start b, until b serves
+        """,
         "all members are lost before the last one is replaced": """
             init, save a, kill a b c, recover a, start a, until a serves, replace b, until b serves,
             reinstall a b c

@@ -308,7 +308,13 @@ class RecoverySteps:
                 self.take(f"until {host} serves")
 
     def _replace_one(self, lost: list[Host], survivor: Host) -> None:
-        members: list[Json] = (survivor.call("cluster/member/list") or {}).get("members", [])
+        response = survivor.call("cluster/member/list") or {}
+        members: list[Json] = response.get("members", [])
+        for member in members:
+            if member["ID"] == response["header"]["member_id"] and survivor.peer_url not in member["peerURLs"]:
+                update = ["member", "update", member["name"], "--peer-urls", survivor.peer_url]
+                self._operate(self._deployment.as_admin(*update))
+                return
         listed = {host: member for host in lost for member in members if host.peer_url in member["peerURLs"]}
         # The cluster accepts no second learner.
         host = min(lost, key=lambda it: (not listed.get(it, {}).get("isLearner"), it not in listed))
