@@ -1,6 +1,8 @@
 //! Chooses and times the faults of a run: crashes, network faults (`network.rs`), slow, stalled, full and failing disks. Also requests leadership
 //! transfers and membership changes in between.
 
+use std::collections::BTreeSet;
+
 use keystead_raft::MemberChange;
 use turmoil::Sim;
 
@@ -30,6 +32,8 @@ pub struct Faults {
     /// Requests for the leader. They wait while there is none.
     wants_other_leader: bool,
     wants_other_members: bool,
+    /// The members whose removal was requested. It may take effect after later changes were chosen.
+    leaving: BTreeSet<u64>,
 }
 
 impl Faults {
@@ -47,6 +51,7 @@ impl Faults {
             crash_after_vote: None,
             wants_other_leader: false,
             wants_other_members: false,
+            leaving: BTreeSet::new(),
         }
     }
 
@@ -333,6 +338,16 @@ impl Faults {
             }
             _ => return,
         };
+        if let MemberChange::Remove(id) = change
+            && voters.contains(&id)
+        {
+            // The scenarios after the faults need a quorum that survives the loss of a voter.
+            let stays = |voter: &&u64| **voter != id && !self.leaving.contains(voter);
+            if voters.iter().filter(stays).count() < 3 {
+                return;
+            }
+            self.leaving.insert(id);
+        }
         self.world
             .lock()
             .send(leader, Command::ChangeMembers(change));
