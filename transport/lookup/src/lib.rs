@@ -4,6 +4,8 @@
 //! Lookups return boxed futures, so that the resolver is compiled here and not again in every crate
 //! that awaits them.
 
+mod last_good;
+
 use std::net::{IpAddr, SocketAddr};
 use std::time::Instant;
 
@@ -17,6 +19,8 @@ use hickory_resolver::net::{DnsError, NetError};
 use hickory_resolver::proto::op::ResponseCode;
 use hickory_resolver::proto::rr::{Name, RData, RecordType};
 use hickory_resolver::system_conf::read_system_conf;
+
+pub use last_good::LastGood;
 
 /// Where the machine lists its name servers, for error texts.
 const SYSTEM_CONFIGURATION: &str = if cfg!(target_os = "linux") {

@@ -36,6 +36,7 @@ pub struct Acceptor {
     roots: Option<Reload<Roots>>,
     revoked: Option<Reload<Revoked>>,
     revocations: Option<Revocations>,
+    address_check: peer_address::AddressCheck,
 }
 
 /// The identity of a client.
@@ -74,6 +75,7 @@ impl Acceptor {
                 .transpose()?,
             revoked: list.map(crl::follow).transpose()?,
             revocations: None,
+            address_check: peer_address::AddressCheck::default(),
             identity: files::key_pair(settings.identity.clone())?,
             settings,
         };
@@ -126,7 +128,9 @@ impl Acceptor {
         if let Some(certificate) = certificates.and_then(<[_]>::first) {
             let certificate = Certificate::parse(certificate).map_err(unusable)?;
             if let Some(address) = address.filter(|_| self.settings.checks_address) {
-                peer_address::check(&certificate, address.to_canonical()).await?;
+                self.address_check
+                    .check(&certificate, address.to_canonical())
+                    .await?;
             }
             client.holder = Holder::of(&certificate).map(Arc::new);
             client.common_name = Some(certificate.subject.common_name.into());

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::config::PeerTls;
 use crate::peers::DIAL_TIMEOUT;
-use crate::peers::dial::connect;
+use crate::peers::dial::Dialler;
 use crate::peers::frame::{self, FrameReader};
 use crate::peers::handshake::{HandshakeError, handshake, hello, send};
 use crate::peers::socket::Socket;
@@ -66,7 +66,7 @@ pub struct MemberHash {
 }
 
 /// Asks all `members` except `me` at once for their hash at `revision`, and sorts the responses by member id. A member that
-/// takes longer than `max_wait` counts as unanswered.
+/// takes longer than `max_wait` for the hash counts as unanswered.
 pub(crate) async fn ask_for_hashes(
     me: Identity,
     tls: Option<PeerTls>,
@@ -75,13 +75,11 @@ pub(crate) async fn ask_for_hashes(
     max_wait: Duration,
 ) -> Vec<MemberHash> {
     let others = members.into_iter().filter(|it| it.id != me.member_id);
-    let tls = tls.as_ref();
+    let dialler = &Dialler::new(tls.as_ref(), DIAL_TIMEOUT);
     let asked = others.map(|member| async move {
-        let response = timeout(max_wait, ask_one(me, tls, &member, revision)).await;
         MemberHash {
             member_id: member.id,
-            response: response
-                .unwrap_or_else(|_| Err(io::Error::from(io::ErrorKind::TimedOut).into())),
+            response: ask_one(me, dialler, &member, revision, max_wait).await,
         }
     });
     let mut responses = join_all(asked).await;
@@ -92,17 +90,19 @@ pub(crate) async fn ask_for_hashes(
 /// Asks at the first peer URL at which the member responds.
 async fn ask_one(
     me: Identity,
-    tls: Option<&PeerTls>,
+    dialler: &Dialler,
     member: &Member,
     revision: i64,
+    max_wait: Duration,
 ) -> Result<PeerHash, HashError> {
     let mut failed = HashError::Unanswered("the member's peer URLs are not known".to_owned());
     for url in &member.peer_urls {
-        // A member that is still starting accepts connections but does not respond.
-        match timeout(DIAL_TIMEOUT, dial(me, tls, member.id, url)).await {
-            Ok(Ok((frames, writer))) => return request_hash(frames, writer, revision).await,
-            Ok(Err(error)) => failed = error.into(),
-            Err(_) => failed = io::Error::from(io::ErrorKind::TimedOut).into(),
+        match dial(me, dialler, member.id, url).await {
+            Ok((frames, writer)) => {
+                let hash = timeout(max_wait, request_hash(frames, writer, revision));
+                return hash.await.map_err(io::Error::from)?;
+            }
+            Err(error) => failed = error.into(),
         }
     }
     Err(failed)
@@ -113,13 +113,17 @@ type Writer = WriteHalf<Box<dyn Socket>>;
 
 async fn dial(
     me: Identity,
-    tls: Option<&PeerTls>,
+    dialler: &Dialler,
     to: u64,
     url: &str,
 ) -> Result<(Reader, Writer), HandshakeError> {
-    let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
+    let (reader, mut writer) = tokio::io::split(dialler.connect(url).await?);
     let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
-    handshake(&hello(me, to, Line::Hash), &mut frames, &mut writer).await?;
+    let hello = hello(me, to, Line::Hash);
+    // A member that is still starting accepts connections but does not respond.
+    dialler
+        .step(handshake(&hello, &mut frames, &mut writer))
+        .await?;
     Ok((frames, writer))
 }
 

@@ -8,7 +8,6 @@ use keystead_state::Format;
 use tokio::time::{sleep, timeout};
 
 use super::Shared;
-use super::dial;
 use super::handshake::{HandshakeError, OTHER_CLUSTER, accepted, exchange, hello};
 use super::histories::Conflict;
 use super::socket::OpenConnection;
@@ -47,20 +46,12 @@ pub(crate) async fn directly(
     let mut failed = io::Error::other("the member's peer URLs are not known").into();
     for url in shared.member_state.addresses.of(target) {
         let dialling = async {
-            let fallback = shared.last_addresses.open(target, &url);
-            let (socket, address) = dial::connect_or(&url, fallback, shared.tls.as_ref()).await?;
-            let connection = greet(shared, target, line, OpenConnection::over(socket)).await?;
-            if let Some(address) = address.filter(|_| line == Line::Calls) {
-                shared
-                    .last_addresses
-                    .connected(target, url.clone(), address);
-            }
-            Ok(connection)
+            let socket = shared.dialler.connect(&url).await?;
+            greet(shared, target, line, OpenConnection::over(socket)).await
         };
-        match timeout(shared.timing.dial, dialling).await {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(error)) => failed = error,
-            Err(_) => failed = io::Error::from(io::ErrorKind::TimedOut).into(),
+        match dialling.await {
+            Ok(connection) => return Ok(connection),
+            Err(error) => failed = error,
         }
     }
     Err(failed)
@@ -80,8 +71,7 @@ async fn redial(shared: &Shared, target: u64, line: Line) -> OpenConnection {
 pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
     let urls = shared.member_state.addresses.of(target);
     for url in &urls {
-        let fallback = shared.last_addresses.last(target, url);
-        let dialled = dial::connect_or(url, fallback, shared.tls.as_ref()).await;
+        let dialled = shared.dialler.connect(url).await;
         if !dialled.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused) {
             return false;
         }
@@ -100,18 +90,21 @@ async fn until_dialled_back(shared: &Shared, target: u64, line: Line) -> OpenCon
 }
 
 async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenConnection> {
+    // A new member learns the peer URLs from its log, and cannot dial before that.
+    let has_dialled = !shared.member_state.addresses.of(target).is_empty();
     let connection = tokio::select! {
         biased;
         // The member may have died, and requests for it must not wait until its successor has long been elected.
         () = shared.inbound.all_closed(target) => None,
-        connection = shared.dial_backs.ask(target, shared.timing.dial) => connection,
+        connection = shared.dial_backs.ask(target, shared.dialler.limit) => connection,
     }?;
-    let greeting = greet(shared, target, line, connection);
-    let connection = timeout(shared.timing.dial, greeting).await.ok()?.ok()?;
-    tracing::warn!(
-        peer = format!("{target:016x}"),
-        "could not dial a peer, so it dialled back; check its peer URLs and the network"
-    );
+    let connection = greet(shared, target, line, connection).await.ok()?;
+    if has_dialled {
+        tracing::warn!(
+            peer = format!("{target:016x}"),
+            "could not dial a peer, so it dialled back; check its peer URLs and the network"
+        );
+    }
     Some(connection)
 }
 
@@ -127,7 +120,10 @@ async fn greet(
         claim: Some(shared.histories.claim(target)),
         ..hello(shared.me, target, line)
     };
-    let welcome = exchange(&hello, frames, writer).await?;
+    let welcome = shared
+        .dialler
+        .step(exchange(&hello, frames, writer))
+        .await?;
     compare_histories(shared, target, &welcome).await?;
     let welcome = accepted(welcome)?;
     shared.older_copy_check.check(target, welcome.seen);

@@ -275,9 +275,6 @@ impl ConnectionTask {
                     *self.opened.lock() = Some(Instant::now());
                     let error = self.exchange(connection, command).await;
                     *self.opened.lock() = None;
-                    if self.purpose == Purpose::Calls {
-                        self.shared.last_addresses.disconnected(self.target);
-                    }
                     drop(connected);
                     metrics.disconnections.add(1);
                     self.warn_once(&error);

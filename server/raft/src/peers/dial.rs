@@ -1,59 +1,132 @@
-//! Opens sockets to peer URLs. Host names are resolved for every connection.
+//! Opens sockets to peer URLs.
+//!
+//! Each step of a dial has its own time limit, so the limit applies to one round trip and not to their sum. Name
+//! resolution has only the resolver's limits: it may need seconds to get past a silent name server.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
-use tokio::net::{TcpSocket, TcpStream, UnixStream, lookup_host};
+use keystead_lookup::LastGood;
+use tokio::net::{TcpSocket, UnixStream, lookup_host};
 use tokio::time::timeout;
 
 use super::encryption;
 use super::socket::Socket;
 use crate::config::PeerTls;
 #[cfg(feature = "simulation")]
-use keystead_storage::blocking::simulated;
+use {super::faulty_connection, keystead_storage::blocking::simulated};
 
-/// How long a dial that has a fallback address waits for DNS. An election may be waiting for the dial.
-const LOOKUP_LIMIT: Duration = Duration::from_millis(50);
-
-/// Connects to a peer URL. `tls` is needed for `https` and `unixs`.
-pub(crate) async fn connect(url: &str, tls: Option<&PeerTls>) -> io::Result<Box<dyn Socket>> {
-    Ok(connect_or(url, None, tls).await?.0)
+/// Dials peer URLs, and keeps the last good addresses of their hosts.
+pub(crate) struct Dialler {
+    /// Needed for `https` and `unixs`.
+    tls: Option<PeerTls>,
+    /// How long a peer may take for one step.
+    pub(crate) limit: Duration,
+    addresses: LastGood<Vec<SocketAddr>>,
 }
 
-/// Like [`connect`], but dials `fallback` if the lookup of the host fails or is slow. Also returns the TCP address.
-pub(super) async fn connect_or(
-    url: &str,
-    fallback: Option<SocketAddr>,
-    tls: Option<&PeerTls>,
-) -> io::Result<(Box<dyn Socket>, Option<SocketAddr>)> {
-    let local_ip = tls.and_then(|tls| tls.local_ip);
-    match url.split_once("://") {
-        #[cfg(feature = "simulation")]
-        Some(("http", authority)) if simulated() => {
-            let stream = turmoil::net::TcpStream::connect(authority).await?;
-            let socket = super::faulty_connection::FaultyConnection::dialled(stream)?;
-            Ok((Box::new(socket), None))
+impl Dialler {
+    pub(crate) fn new(tls: Option<&PeerTls>, limit: Duration) -> Self {
+        Self {
+            tls: tls.cloned(),
+            limit,
+            addresses: LastGood::default(),
         }
-        Some((scheme @ ("http" | "https"), authority)) => {
-            let socket = connect_tcp(&resolve(authority, fallback).await?, local_ip).await?;
-            let address = socket.peer_addr().ok();
-            let mut socket: Box<dyn Socket> = Box::new(socket);
-            if scheme == "https" {
-                socket = encryption::connect(tls, host(authority), socket).await?;
-            }
-            Ok((socket, address))
-        }
-        Some(("unix", path)) => Ok((Box::new(UnixStream::connect(path).await?), None)),
-        Some(("unixs", path)) => {
-            let socket = Box::new(UnixStream::connect(path).await?);
-            Ok((encryption::connect(tls, host(path), socket).await?, None))
-        }
-        _ => Err(io::Error::new(
-            io::ErrorKind::Unsupported,
-            format!("{url}: not a peer URL"),
-        )),
     }
+
+    /// Connects to a peer URL.
+    pub(crate) async fn connect(&self, url: &str) -> io::Result<Box<dyn Socket>> {
+        let (scheme, authority) = url.split_once("://").unwrap_or_default();
+        let socket: Box<dyn Socket> = match scheme {
+            "http" | "https" => self.connect_first(&self.resolve(authority).await?).await?,
+            "unix" | "unixs" => Box::new(self.step(UnixStream::connect(authority)).await?),
+            _ => {
+                let text = format!("{url}: not a peer URL");
+                return Err(io::Error::new(io::ErrorKind::Unsupported, text));
+            }
+        };
+        if matches!(scheme, "http" | "unix") {
+            return Ok(socket);
+        }
+        let encrypting = encryption::connect(self.tls.as_ref(), host(authority), socket);
+        self.step(encrypting).await
+    }
+
+    /// Limits the time of a step, such as the handshake that follows [`connect`](Self::connect).
+    pub(crate) async fn step<T, E: From<io::Error>>(
+        &self,
+        step: impl Future<Output = Result<T, E>>,
+    ) -> Result<T, E> {
+        timeout(self.limit, step).await.map_err(io::Error::from)?
+    }
+
+    async fn resolve(&self, authority: &str) -> io::Result<Vec<SocketAddr>> {
+        match authority.parse() {
+            Ok(address) => Ok(vec![address]),
+            Err(_) => {
+                self.addresses
+                    .get(authority, look_up(authority.to_owned()))
+                    .await
+            }
+        }
+    }
+
+    /// Connects to the first address that accepts.
+    async fn connect_first(&self, addresses: &[SocketAddr]) -> io::Result<Box<dyn Socket>> {
+        let local_ip = self.tls.as_ref().and_then(|tls| tls.local_ip);
+        let mut failure = io::ErrorKind::AddrNotAvailable.into();
+        let mut addresses = addresses.to_vec();
+        if let Some(local_ip) = local_ip {
+            addresses.retain(|address| address.is_ipv4() == local_ip.is_ipv4());
+            let why = "the member has no address of that family";
+            failure = unusable(
+                local_ip,
+                &io::Error::new(io::ErrorKind::AddrNotAvailable, why),
+            );
+        }
+        for address in addresses {
+            match self.step(connect_tcp(address, local_ip)).await {
+                Ok(socket) => return Ok(socket),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+}
+
+async fn look_up(authority: String) -> io::Result<Vec<SocketAddr>> {
+    #[cfg(feature = "simulation")]
+    if simulated() {
+        return faulty_connection::look_up(&authority).await;
+    }
+    Ok(lookup_host(authority).await?.collect())
+}
+
+async fn connect_tcp(address: SocketAddr, local_ip: Option<IpAddr>) -> io::Result<Box<dyn Socket>> {
+    #[cfg(feature = "simulation")]
+    if simulated() {
+        let stream = turmoil::net::TcpStream::connect(address).await?;
+        return Ok(Box::new(faulty_connection::FaultyConnection::dialled(
+            stream,
+        )?));
+    }
+    let socket = match address {
+        SocketAddr::V4(_) => TcpSocket::new_v4()?,
+        SocketAddr::V6(_) => TcpSocket::new_v6()?,
+    };
+    if let Some(local_ip) = local_ip {
+        let bound = socket.bind(SocketAddr::new(local_ip, 0));
+        bound.map_err(|error| unusable(local_ip, &error))?;
+    }
+    let stream = socket.connect(address).await?;
+    stream.set_nodelay(true)?;
+    Ok(Box::new(stream))
+}
+
+fn unusable(local_ip: IpAddr, error: &io::Error) -> io::Error {
+    let text = format!("cannot connect from {local_ip} (SetMemberLocalAddr): {error}");
+    io::Error::new(error.kind(), text)
 }
 
 /// The error that shows that nothing accepts connections at a peer URL within `limit`. `None` if something does, and after
@@ -63,19 +136,15 @@ pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Er
         AddrNotAvailable, ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound,
         TimedOut,
     };
-    let dialled = match url.split_once("://")? {
-        ("unix" | "unixs", path) => timeout(limit, UnixStream::connect(path))
-            .await
-            .map(|it| it.map(drop)),
-        (_, authority) => match timeout(limit, resolve(authority, None)).await.ok()? {
-            Ok(addresses) => timeout(limit, connect_tcp(&addresses, None))
-                .await
-                .map(|it| it.map(drop)),
+    let dialler = Dialler::new(None, limit);
+    let error = match url.split_once("://")? {
+        ("unix" | "unixs", path) => dialler.step(UnixStream::connect(path)).await.err(),
+        (_, authority) => match dialler.resolve(authority).await {
+            Ok(addresses) => dialler.connect_first(&addresses).await.err(),
             // The name of a lost container or pod no longer exists.
             Err(error) => return is_unknown_name(authority).then_some(error),
         },
     };
-    let error = dialled.unwrap_or_else(|_| Err(TimedOut.into())).err();
     error.filter(|it| {
         matches!(
             it.kind(),
@@ -96,72 +165,11 @@ fn is_unknown_name(authority: &str) -> bool {
     dns_lookup::getaddrinfo(host, None, None).is_err_and(|it| matches!(it.kind(), NoData | NoName))
 }
 
-async fn resolve(authority: &str, fallback: Option<SocketAddr>) -> io::Result<Vec<SocketAddr>> {
-    let lookup = lookup_host(authority);
-    let Some(fallback) = fallback else {
-        return Ok(lookup.await?.collect());
-    };
-    Ok(match timeout(LOOKUP_LIMIT, lookup).await {
-        Ok(Ok(addresses)) => addresses.collect(),
-        Ok(Err(_)) | Err(_) => vec![fallback],
-    })
-}
-
-async fn connect_tcp(addresses: &[SocketAddr], local_ip: Option<IpAddr>) -> io::Result<TcpStream> {
-    let socket = match local_ip {
-        Some(local_ip) => connect_from(local_ip, addresses).await?,
-        None => TcpStream::connect(addresses).await?,
-    };
-    socket.set_nodelay(true)?;
-    Ok(socket)
-}
-
-/// Connects from `local_ip` to the first address of the same family that accepts.
-async fn connect_from(local_ip: IpAddr, addresses: &[SocketAddr]) -> io::Result<TcpStream> {
-    let unusable = |kind, why: &str| {
-        let text = format!("cannot connect from {local_ip} (SetMemberLocalAddr): {why}");
-        io::Error::new(kind, text)
-    };
-    let mut failure = unusable(
-        io::ErrorKind::AddrNotAvailable,
-        "the member has no address of that family",
-    );
-    let addresses = addresses.iter().copied();
-    for address in addresses.filter(|address| address.is_ipv4() == local_ip.is_ipv4()) {
-        let socket = match local_ip {
-            IpAddr::V4(_) => TcpSocket::new_v4()?,
-            IpAddr::V6(_) => TcpSocket::new_v6()?,
-        };
-        let bound = socket.bind(SocketAddr::new(local_ip, 0));
-        bound.map_err(|error| unusable(error.kind(), &error.to_string()))?;
-        match socket.connect(address).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => failure = error,
-        }
-    }
-    Err(failure)
-}
-
 /// The host name that the certificate must contain. For a Unix socket it is the file name if that looks like an address, as in
 /// `localhost:2380`, or else `localhost`.
 fn host(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, _)) if !host.contains('/') => host,
         _ => "localhost",
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn the_fallback_address_is_used_only_if_the_lookup_fails() {
-        let fallback = SocketAddr::from(([127, 0, 0, 1], 1));
-        let found = resolve("127.0.0.2:2", Some(fallback)).await.unwrap();
-        assert_eq!(found, [SocketAddr::from(([127, 0, 0, 2], 2))]);
-        // Without a port, the lookup fails before it asks a name server.
-        assert_eq!(resolve("member", Some(fallback)).await.unwrap(), [fallback]);
-        assert!(resolve("member", None).await.is_err());
     }
 }

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::io;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, ready};
@@ -53,6 +53,13 @@ pub fn inject_faults(faults: Rc<dyn NetworkFaults>) {
 fn with_faults<T>(sound: T, ask: impl FnOnce(&dyn NetworkFaults) -> T) -> T {
     let faults = FAULTS.with_borrow(Clone::clone);
     faults.map_or(sound, |faults| ask(&*faults))
+}
+
+/// Resolves `host:port` in the simulated network.
+pub(super) async fn look_up(authority: &str) -> io::Result<Vec<SocketAddr>> {
+    let (host, port) = authority.rsplit_once(':').unwrap_or_default();
+    let port = port.parse().map_err(io::Error::other)?;
+    Ok(vec![SocketAddr::new(turmoil::lookup(host), port)])
 }
 
 enum SendState {

@@ -5,7 +5,7 @@ use std::io;
 use std::pin::pin;
 use std::time::Duration;
 
-use futures::FutureExt as _;
+use futures::TryFutureExt as _;
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{Hello, Line};
@@ -17,7 +17,7 @@ use tokio::runtime::Builder;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::dial::connect;
+use super::dial::Dialler;
 use super::frame::{self, FrameReader};
 use super::handshake::{HandshakeError, handshake, hello};
 use crate::config::PeerTls;
@@ -69,9 +69,9 @@ impl Roster {
     }
 }
 
-/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits within `max_wait`, returns the
-/// first response that lists a member: a member that is behind may know fewer members than others. Blocks for at most
-/// `max_wait`.
+/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits, returns the first response that
+/// lists a member: a member that is behind may know fewer members than others. Blocks, and gives up on a peer that is
+/// silent for `max_wait`.
 ///
 /// # Errors
 /// There was no such response: see [`NoRoster`].
@@ -85,11 +85,11 @@ pub fn ask_for_members(
     let runtime = runtime.map_err(|error| NoRoster::Unanswered(vec![error.to_string()]))?;
     let urls = peer_urls.to_vec();
     let (mut found, mut etcd, mut failures) = (None, None, Vec::new());
-    let fitting = async {
+    runtime.block_on(async {
         let mut asked = JoinSet::new();
         for url in urls {
-            let tls = tls.cloned();
-            asked.spawn(boxed(async move { ask_or_probe(&url, tls.as_ref()).await }));
+            let dialler = Dialler::new(tls, max_wait);
+            asked.spawn(boxed(async move { ask_or_probe(&url, &dialler).await }));
         }
         while let Some(response) = asked.join_next().await {
             match response {
@@ -105,37 +105,40 @@ pub fn ask_for_members(
                 Ok(Ok(_)) | Err(_) => {}
             }
         }
-    };
-    // On a timeout, a response found so far is still returned.
-    runtime
-        .block_on(async { timeout(max_wait, fitting).await })
-        .ok();
+    });
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
     found.ok_or_else(|| etcd.map_or(NoRoster::Unanswered(failures), NoRoster::Etcd))
 }
 
-async fn ask_or_probe(url: &str, tls: Option<&PeerTls>) -> Result<Roster, NoRoster> {
+async fn ask_or_probe(url: &str, dialler: &Dialler) -> Result<Roster, NoRoster> {
     let etcd = || Err(NoRoster::Etcd(url.to_owned()));
-    let mut asking = pin!(ask(url, tls, None));
+    let mut asking = pin!(ask(url, dialler, None));
     let response = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
-        Ok(Err(_)) if matches!(is_etcd(url, tls).await, Ok(true)) => return etcd(),
+        Ok(Err(_)) if matches!(is_etcd(url, dialler).await, Ok(true)) => return etcd(),
         Ok(response) => response,
         Err(_) => tokio::select! {
             response = asking => response,
-            Ok(true) = is_etcd(url, tls) => return etcd(),
+            Ok(true) = is_etcd(url, dialler) => return etcd(),
         },
     };
-    response.map_err(|error| NoRoster::Unanswered(vec![format!("{url}: {error}")]))
+    response.map_err(|error| {
+        let failure = (!is_silence(&error)).then(|| format!("{url}: {error}"));
+        NoRoster::Unanswered(Vec::from_iter(failure))
+    })
 }
 
-async fn is_etcd(url: &str, tls: Option<&PeerTls>) -> io::Result<bool> {
-    let mut socket = connect(url, tls).await?;
+fn is_silence(error: &HandshakeError) -> bool {
+    matches!(error, HandshakeError::Io(error) if error.kind() == io::ErrorKind::TimedOut)
+}
+
+async fn is_etcd(url: &str, dialler: &Dialler) -> io::Result<bool> {
+    let mut socket = dialler.connect(url).await?;
     socket.write_all(ETCD_PROBE).await?;
     socket.flush().await?;
     // etcd does not always close the connection after its response.
     let (mut limited, mut response) = (socket.take(ETCD_RESPONSE_BYTES), Vec::new());
-    while limited.read_buf(&mut response).await? > 0 {
+    while dialler.step(limited.read_buf(&mut response)).await? > 0 {
         if is_from_etcd(&response) {
             return Ok(true);
         }
@@ -149,18 +152,19 @@ pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
     bytes.windows(ETCD_HEADER.len()).any(is_header)
 }
 
-/// Asks all `urls` at once, and returns their results in the same order within `limit`. `join` is sent as a request to join.
+/// Asks all `urls` at once, and returns their results in the same order. A peer may be silent for `limit`.
+/// `join` is sent as a request to join.
 pub(crate) async fn ask_each(
     urls: &[String],
     tls: Option<&PeerTls>,
     join: Option<&Member>,
     limit: Duration,
 ) -> Vec<Result<Roster, String>> {
+    let dialler = Dialler::new(tls, limit);
     let asking = urls.iter().map(|url| {
-        let asked = timeout(limit, ask(url, tls, join));
-        asked.map(|asked| match asked {
-            Ok(roster) => roster.map_err(|error| error.to_string()),
-            Err(_) => Err("no response".to_owned()),
+        ask(url, &dialler, join).map_err(|error| match is_silence(&error) {
+            true => "no response".to_owned(),
+            false => error.to_string(),
         })
     });
     join_all(Vec::from_iter(asking)).await
@@ -168,7 +172,7 @@ pub(crate) async fn ask_each(
 
 async fn ask(
     url: &str,
-    tls: Option<&PeerTls>,
+    dialler: &Dialler,
     join: Option<&Member>,
 ) -> Result<Roster, HandshakeError> {
     let nobody = Identity {
@@ -179,9 +183,11 @@ async fn ask(
         join: join.map(Member::encode_to_vec).unwrap_or_default().into(),
         ..hello(nobody, 0, Line::Inquiry)
     };
-    let (reader, mut writer) = tokio::io::split(connect(url, tls).await?);
+    let (reader, mut writer) = tokio::io::split(dialler.connect(url).await?);
     let mut frames = FrameReader::new(reader, frame::MAX_BYTES);
-    let welcome = handshake(&inquiry, &mut frames, &mut writer).await?;
+    let welcome = dialler
+        .step(handshake(&inquiry, &mut frames, &mut writer))
+        .await?;
     let roster = welcome.roster.unwrap_or_default();
     let members = roster.members.into_iter().map(Member::decode);
     Ok(Roster {

@@ -27,7 +27,6 @@ pub(crate) mod handshake;
 pub(crate) mod histories;
 mod history_rules;
 mod inbound;
-mod last_addresses;
 pub(crate) mod member_list;
 mod network;
 mod older_copy;
@@ -63,20 +62,19 @@ use crate::member_state::incarnation::random_id;
 use crate::task::boxed;
 use agreement::Agreement;
 use connection::PeerConnection;
+use dial::Dialler;
 use dial_back::DialBacks;
 use histories::Histories;
 use inbound::Inbound;
-use last_addresses::LastAddresses;
 use older_copy::OlderCopyCheck;
 
 /// How long a peer may take to respond on the log's connection: its disk may be slow.
 const LOG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a dial may take, including name resolution and handshake.
+/// How long a peer may take for one step of a dial, such as the TLS handshake.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Time limits that follow from the configuration.
 pub(crate) struct Timing {
-    dial: Duration,
     heartbeat: Duration,
     pub(crate) election: Duration,
 }
@@ -95,7 +93,7 @@ pub(crate) struct Shared {
     /// Distinguishes this process from one that runs on a clone of its data.
     pub(crate) process: u64,
     pub(crate) inbound: Inbound,
-    last_addresses: LastAddresses,
+    dialler: Dialler,
     /// What this member reports in its responses to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
 }
@@ -125,7 +123,6 @@ impl Shared {
             me: config.identity,
             tls: config.tls.clone(),
             timing: Timing {
-                dial: DIAL_TIMEOUT,
                 heartbeat: config.heartbeat,
                 election: config.election_timeout,
             },
@@ -134,7 +131,10 @@ impl Shared {
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
             inbound: Inbound::default(),
-            last_addresses: LastAddresses::default(),
+            dialler: Dialler::new(
+                config.tls.as_ref(),
+                DIAL_TIMEOUT.max(2 * config.election_timeout),
+            ),
             leader_loss: Mutex::default(),
         }
     }
