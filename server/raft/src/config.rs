@@ -147,12 +147,6 @@ impl Config {
         next_segment_bytes + flush_space(log_bytes)
     }
 
-    /// How long the leader waits for a member to confirm a read or report its disks. It must be less than openraft's
-    /// `election_timeout_min`, and several times the round trip between distant members.
-    pub(crate) fn response_limit(&self) -> Duration {
-        self.election_timeout * 2 / 5
-    }
-
     /// After this time a proposal is completed with a timeout, as in etcd.
     pub(crate) fn proposal_deadline(&self) -> Duration {
         Duration::from_secs(5) + 2 * self.election_timeout

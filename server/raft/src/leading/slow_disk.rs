@@ -29,6 +29,7 @@ pub(crate) struct DiskComparison {
     peers: Peers,
     disks: Arc<Disks>,
     transfer: LeadershipTransfer,
+    /// A successor must respond and sync within this time, or openraft abandons the transfer.
     response_limit: Duration,
 }
 
@@ -39,7 +40,7 @@ impl DiskComparison {
             raft,
             peers,
             disks,
-            response_limit: config.response_limit(),
+            response_limit: config.election_timeout * 2 / 5,
         }
     }
 
@@ -122,13 +123,12 @@ impl DiskComparison {
 /// Whether a member with the disks `theirs` would serve better than this one, whose `disk` has the speed `own`.
 fn is_faster(theirs: &peer::Disks, disk: Disk, own: Speed, response_limit: Duration) -> bool {
     let log = Duration::from_millis(theirs.log_ms);
-    // A vote is synced before it is given, and a candidate waits only so long for it.
-    let can_vote = log < response_limit;
+    let can_take_over = log < response_limit;
     theirs.synced
         && match disk {
-            Disk::Log => FASTER * log <= own.longest && (can_vote || own.is_stalled),
+            Disk::Log => FASTER * log <= own.longest && (can_take_over || own.is_stalled),
             Disk::Store => {
-                FASTER * Duration::from_millis(theirs.store_ms) <= own.longest && can_vote
+                FASTER * Duration::from_millis(theirs.store_ms) <= own.longest && can_take_over
             }
         }
 }
@@ -138,7 +138,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_faster_only_if_it_is_much_faster_and_could_win_an_election() {
+    fn a_member_is_faster_only_if_it_is_much_faster_and_could_take_over() {
         let cases = [
             // This member's disk and wait, the other's log and store, and whether it is faster.
             (Disk::Log, 1000, 0, 0, true),

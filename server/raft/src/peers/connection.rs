@@ -17,7 +17,7 @@ use keystead_storage::halt::halt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, OwnedMutexGuard, mpsc, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::connect::connect;
@@ -57,11 +57,15 @@ pub(crate) enum LogEvent {
     Ended(ConnectionError),
 }
 
+/// Where the response to a call goes.
+struct Caller {
+    response: oneshot::Sender<Result<answer::What, ConnectionError>>,
+    /// See [`PeerConnection::call_in_turn`].
+    _turn: Option<OwnedMutexGuard<()>>,
+}
+
 enum Command {
-    Call(
-        ask::What,
-        oneshot::Sender<Result<answer::What, ConnectionError>>,
-    ),
+    Call(ask::What, Caller),
     OpenLog(u64, mpsc::UnboundedSender<LogEvent>),
     Append(u64, AppendEntriesRequest<TypeConfig>),
 }
@@ -71,6 +75,7 @@ enum Command {
 pub(crate) struct PeerConnection {
     commands: mpsc::Sender<Command>,
     last_id: Arc<AtomicU64>,
+    turn: Arc<tokio::sync::Mutex<()>>,
     /// When the connection was opened; `None` while there is none.
     opened: Arc<Mutex<Option<Instant>>>,
     /// Closes the open connection. A command would wait behind the entries that the peer does not read.
@@ -106,6 +111,7 @@ impl PeerConnection {
         let connection = Self {
             commands,
             last_id,
+            turn: Arc::default(),
             opened,
             lags,
         };
@@ -120,8 +126,26 @@ impl PeerConnection {
 
     /// Sends a request and waits for its response, at most until the connection breaks.
     pub(crate) async fn call(&self, what: ask::What) -> Result<answer::What, ConnectionError> {
+        self.call_with(what, None).await
+    }
+
+    /// Like [`call`](Self::call), but first waits for the response to the previous call of this kind, even if its caller has
+    /// left. So a slow peer does not get such requests at the rate at which faster peers respond to theirs.
+    pub(crate) async fn call_in_turn(
+        &self,
+        what: ask::What,
+    ) -> Result<answer::What, ConnectionError> {
+        let turn = self.turn.clone().lock_owned().await;
+        self.call_with(what, Some(turn)).await
+    }
+
+    async fn call_with(
+        &self,
+        what: ask::What,
+        _turn: Option<OwnedMutexGuard<()>>,
+    ) -> Result<answer::What, ConnectionError> {
         let (response, responded) = oneshot::channel();
-        self.queue(Command::Call(what, response))?;
+        self.queue(Command::Call(what, Caller { response, _turn }))?;
         responded
             .await
             .unwrap_or_else(|_| Err(ConnectionError::Lost("the member is stopping".into())))
@@ -181,7 +205,7 @@ impl Command {
     fn refuse(self, error: &ConnectionError) {
         // The caller may have stopped waiting.
         match self {
-            Self::Call(_, response) => drop(response.send(Err(error.clone()))),
+            Self::Call(_, caller) => drop(caller.response.send(Err(error.clone()))),
             Self::OpenLog(_, events) => drop(events.send(LogEvent::Ended(error.clone()))),
             // The session was told when it ended.
             Self::Append(..) => {}
@@ -191,7 +215,7 @@ impl Command {
 
 /// What waits for the responses with one id.
 enum Waiter {
-    Call(oneshot::Sender<Result<answer::What, ConnectionError>>),
+    Call(Caller),
     Log(mpsc::UnboundedSender<LogEvent>),
     /// A check whether the peer is alive. Its response has no content.
     Ping,
@@ -200,7 +224,7 @@ enum Waiter {
 impl Waiter {
     fn end(self, error: &ConnectionError) {
         match self {
-            Self::Call(response) => drop(response.send(Err(error.clone()))),
+            Self::Call(caller) => drop(caller.response.send(Err(error.clone()))),
             Self::Log(events) => drop(events.send(LogEvent::Ended(error.clone()))),
             Self::Ping => {}
         }
@@ -406,9 +430,9 @@ impl Exchange {
             self.last_received = Instant::now();
         }
         match command {
-            Command::Call(what, response) => {
+            Command::Call(what, caller) => {
                 let id = next(&self.last_id);
-                self.waiters.insert(id, Waiter::Call(response));
+                self.waiters.insert(id, Waiter::Call(caller));
                 self.out.put(id, what);
             }
             Command::OpenLog(id, events) => {
@@ -442,9 +466,9 @@ impl Exchange {
             }
             (_, answer::What::DialBack(_)) => self.shared.dial_backs.request(self.target),
             (_, what) => {
-                if let Some(Waiter::Call(response)) = self.waiters.remove(&id) {
+                if let Some(Waiter::Call(caller)) = self.waiters.remove(&id) {
                     // The caller may have stopped waiting.
-                    response.send(Ok(what)).ok();
+                    caller.response.send(Ok(what)).ok();
                 }
             }
         }
@@ -454,7 +478,7 @@ impl Exchange {
     /// While a request is open, pings a silent peer, and fails once the peer has been silent for too long.
     fn check_liveness(&mut self) -> io::Result<()> {
         self.waiters.retain(|_, waiter| match waiter {
-            Waiter::Call(response) => !response.is_closed(),
+            Waiter::Call(caller) => !caller.response.is_closed(),
             Waiter::Log(events) => !events.is_closed(),
             Waiter::Ping => true,
         });

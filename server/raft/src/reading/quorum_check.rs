@@ -1,7 +1,7 @@
 //! Proves that this member is still the leader, by asking other members for their vote.
 //!
 //! A member that confirms the leader's vote has voted for no later leader. If a quorum confirms, no later leader was elected
-//! before they responded. openraft's own check sends heartbeats to all members, which costs several times as much.
+//! before they responded. openraft's own check must not be used: see `peers/heartbeats.rs`.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(crate) struct LeaderVote {
     /// The commit position. If the vote is confirmed, nothing beyond it was acknowledged before the check.
     pub(crate) position: Position,
     /// The sets of voters. A quorum needs a majority of each.
-    voters: Vec<BTreeSet<u64>>,
+    pub(super) voters: Vec<BTreeSet<u64>>,
 }
 
 impl LeaderVote {

@@ -1,26 +1,22 @@
 //! Linearizable reads in a cluster with more than one voter. Reads are served in rounds: one round serves all reads
 //! that arrived before it began, and later reads wait for the next round.
 //!
-//! In a round, the leader asks just enough members for a quorum whether their vote is still for it. If one does not
-//! respond in time, openraft sends heartbeats to all members instead. A follower asks the leader for the position that
-//! it must have applied, and this question also confirms the follower's vote. So with three members, no other member is
-//! asked. Without a leader, all reads wait.
+//! In a round, the leader asks all voters whether their vote is still for it, and waits for the fastest quorum. A
+//! follower asks the leader for the position that it must have applied, and this question also confirms the follower's
+//! vote. So with three members, no other member is asked. Without a leader, all reads wait.
+//!
+//! A round has no time limit. It fails when the leader changes, or with a follower's connection to the leader.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use keystead_proto::peer::{ReadIndex, answer, ask};
 use keystead_state::Refusal;
-use keystead_storage::{Position, position_after};
-use openraft::ReadPolicy;
-use openraft::async_runtime::WatchReceiver as _;
-use openraft::errors::RaftError;
-use openraft::raft::linearizable_read::LinearizerOption;
+use keystead_storage::Position;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -35,7 +31,7 @@ use crate::reading::quorum_check::LeaderVote;
 const WAITING_READS: usize = 16 << 10;
 /// A warning is logged if a read waits longer for its round, as in etcd.
 const SLOW_READ: Duration = Duration::from_millis(500);
-/// The pause after a failed round.
+/// The pause after a failed round, and before a voter is asked again.
 const RETRY: Duration = Duration::from_millis(20);
 
 /// A request for a round.
@@ -89,17 +85,10 @@ pub(crate) struct ReadContext {
     pub(crate) peers: Peers,
     pub(crate) leading: watch::Receiver<Leadership>,
     pub(crate) member_state: Arc<MemberState>,
-    /// This member's id.
-    pub(crate) me: u64,
-    /// Which of the other voters to ask first. It changes after a failed round, so that members that do not respond are
-    /// avoided.
-    pub(crate) first_asked: Arc<AtomicUsize>,
-    /// How long to wait for the voters' responses before openraft sends heartbeats.
-    pub(crate) response_limit: Duration,
     /// Reads that wait longer are refused.
     pub(crate) deadline: Duration,
-    /// How long the leader waits for a quorum in one round.
-    pub(crate) max_wait: Duration,
+    /// How often to look for such reads.
+    pub(crate) check_interval: Duration,
 }
 
 /// A running round. Its result is a position, or `None` if it failed.
@@ -117,7 +106,7 @@ impl ReadRounds {
         // Reads whose round succeeded, by the position that must be applied before they get a response.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
         let mut retry_at = None;
-        let mut overdue = tokio::time::interval(context.max_wait);
+        let mut overdue = tokio::time::interval(context.check_interval);
         loop {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
                 // Reads that are still in the channel would need a round of their own.
@@ -183,8 +172,7 @@ impl ReadRounds {
                             "waiting for ReadIndex response took too long, retrying"
                         );
                     }
-                    refuse_overdue(&mut next, now, context.deadline);
-                    for waiting in ready.values_mut() {
+                    for waiting in ready.values_mut().chain([&mut next, &mut asked]) {
                         refuse_overdue(waiting, now, context.deadline);
                     }
                 }
@@ -256,23 +244,9 @@ impl ReadContext {
     }
 
     fn round_with(&self, leader: Leader) -> Round {
-        let (raft, peers, max_wait) = (self.raft.clone(), self.peers.clone(), self.max_wait);
+        let peers = self.peers.clone();
         match leader {
-            Leader::Me { .. } => {
-                let (me, first) = (self.me, self.first_asked.clone());
-                let response_limit = self.response_limit;
-                Box::pin(async move {
-                    let confirmed = confirm_by_votes(&raft, &peers, me, &first);
-                    match tokio::time::timeout(response_limit, confirmed).await {
-                        Ok(Some(position)) => Some(position),
-                        _ => {
-                            // The next round asks another member first.
-                            first.fetch_add(1, Ordering::Relaxed);
-                            confirm_by_heartbeats(raft, max_wait).await
-                        }
-                    }
-                })
-            }
+            Leader::Me { .. } => Box::pin(confirm(self.raft.clone(), peers, self.leading.clone())),
             Leader::Other { id, .. } => {
                 // Reports the saved vote. No candidate can have a newer one, because a member saves its vote before it grants it.
                 let vote = self.log.saved_vote().as_ref().map(translate::vote);
@@ -281,8 +255,8 @@ impl ReadContext {
                     let call = connections
                         .calls
                         .call(ask::What::ReadIndex(ReadIndex { vote }));
-                    match tokio::time::timeout(2 * max_wait, call).await {
-                        Ok(Ok(answer::What::ReadIndex(position))) => Some(position),
+                    match call.await {
+                        Ok(answer::What::ReadIndex(position)) => Some(position),
                         _ => None,
                     }
                 })
@@ -292,54 +266,49 @@ impl ReadContext {
     }
 }
 
-/// Asks just enough voters for a quorum whether their vote is for this leader, starting at index `first`. Returns the commit
-/// position, or `None` if a voter does not confirm or this member does not lead.
-async fn confirm_by_votes(
-    raft: &Raft,
-    peers: &Peers,
-    me: u64,
-    first: &AtomicUsize,
+/// Waits until a quorum confirms this leader's vote, and returns the commit position. Returns `None` if this member does
+/// not lead, or the voters have changed.
+async fn confirm(
+    raft: Raft,
+    peers: Peers,
+    mut leading: watch::Receiver<Leadership>,
 ) -> Option<Position> {
-    let leader_vote = raft.with_raft_state(LeaderVote::of).await.ok()??;
-    let mut others = leader_vote.others(me);
-    if !others.is_empty() {
-        let first = first.load(Ordering::Relaxed) % others.len();
-        others.rotate_left(first);
-    }
-    // A new leader must not wait for the member that it has replaced.
-    others.sort_by_key(|voter| !has_responded(raft, *voter));
-    let mut needed = vec![me];
-    needed.extend(others);
-    let all = needed.len();
-    let enough = (1..=all).find(|&count| leader_vote.is_confirmed_by(&needed[..count]))?;
-    let mut asked: FuturesUnordered<_> = needed[1..enough]
-        .iter()
-        .map(|&voter| {
-            let connections = peers.connections(voter);
-            let vote = translate::vote(&leader_vote.vote);
-            async move { connections.calls.call(ask::What::Backing(vote)).await }
-        })
-        .collect();
-    while let Some(response) = asked.next().await {
-        if !matches!(response, Ok(answer::What::Backed(_))) {
-            return None;
+    let leader_vote = match raft.with_raft_state(LeaderVote::of).await.ok()? {
+        Some(leader_vote) => leader_vote,
+        None => {
+            leading.wait_for(|now| now.term().is_some()).await.ok()?;
+            raft.with_raft_state(LeaderVote::of).await.ok()??
         }
+    };
+    let me = peers.shared.me.member_id;
+    let asked = leader_vote.others(me).into_iter();
+    let mut asked: FuturesUnordered<_> = asked
+        .map(|voter| confirmation_of(voter, &leader_vote, &raft, &peers))
+        .collect();
+    let mut confirming = vec![me];
+    while !leader_vote.is_confirmed_by(&confirming) {
+        confirming.push(asked.next().await??);
     }
     Some(leader_vote.position)
 }
 
-/// Whether a member has responded to this leader in its term.
-fn has_responded(raft: &Raft, member: u64) -> bool {
-    let metrics = raft.metrics();
-    let metrics = metrics.borrow_watched();
-    let responses = metrics.heartbeat.as_ref();
-    matches!(responses.and_then(|all| all.get(&member)), Some(Some(_)))
-}
-
-async fn confirm_by_heartbeats(raft: Raft, max_wait: Duration) -> Option<Position> {
-    let option = LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(max_wait);
-    match raft.get_read_linearizer(option).await {
-        Ok(current) => Some(position_after(current.read_log_id().log_id().index)),
-        Err(RaftError::APIError(_) | RaftError::Fatal(_)) => None,
+/// Asks `voter` until it confirms the vote, and returns its id. It may have yet to save the vote, or to reconnect.
+async fn confirmation_of(
+    voter: u64,
+    leader_vote: &LeaderVote,
+    raft: &Raft,
+    peers: &Peers,
+) -> Option<u64> {
+    let connections = peers.connections(voter);
+    loop {
+        let question = ask::What::Backing(translate::vote(&leader_vote.vote));
+        if let Ok(answer::What::Backed(_)) = connections.calls.call_in_turn(question).await {
+            return Some(voter);
+        }
+        tokio::time::sleep(RETRY).await;
+        let current = raft.with_raft_state(LeaderVote::of).await.ok()??;
+        if current.voters != leader_vote.voters {
+            return None;
+        }
     }
 }

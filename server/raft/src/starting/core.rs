@@ -204,11 +204,8 @@ impl Core {
             peers: peers.clone(),
             leading: leading.clone(),
             member_state: self.member_state.clone(),
-            me: id,
-            first_asked: Arc::default(),
-            response_limit: self.config.response_limit(),
             deadline: self.config.proposal_deadline(),
-            max_wait: self.config.election_timeout,
+            check_interval: self.config.election_timeout,
         }));
         let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
