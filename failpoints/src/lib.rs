@@ -88,6 +88,8 @@ declare! {
     ConfirmAnyLeader,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
+    /// A connection between members is closed if one message takes long, although its bytes are arriving.
+    TimeWholeMessages,
     /// A leader whose disk hangs stays the leader.
     LeadWithStalledDisk,
     /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.

@@ -16,12 +16,14 @@ use keystead_storage::{Position, position_after};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 
+use crate::config::ENTRY_BYTES;
 use crate::member_state::MemberState;
 use crate::types::encoding;
 use crate::types::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
 
-/// Payload bytes in one message to a follower, or in one step of applying. Bounds the memory for them.
-const READ_BYTES: usize = 4 << 20;
+/// Payload bytes in one message to a follower, or in one step of applying. A follower acknowledges only whole messages, so on a
+/// slow link a larger one would delay the commit of its first entries.
+const READ_BYTES: usize = ENTRY_BYTES;
 
 /// The log for openraft's core, which is its only writer.
 pub(crate) struct LogStorage {

@@ -52,7 +52,7 @@ impl Renewals {
                 Renewal::NotLeading => self.renew_at_leader(id).await,
                 // This member may have been suspended and not know yet that another one leads and
                 // keeps the lease.
-                _ if !self.consensus.leads() => Err(Refusal::NoLeader),
+                _ if !self.consensus.confirm_leadership().await => Err(Refusal::NoLeader),
                 Renewal::Gone => self.renew_when_current(id).await,
                 alive => Ok(alive),
             };

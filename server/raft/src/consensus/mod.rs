@@ -247,12 +247,21 @@ impl Consensus {
         is_there.then_some(leader)
     }
 
-    /// Whether this member leads, and a quorum has acknowledged that within the last election timeout. Another member may have
+    /// Whether this member leads, and has heard from a quorum within the last election timeout. Another member may have
     /// been elected since; only a read barrier excludes that.
     pub fn leads(&self) -> bool {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
         self.0.member_state.leads(&metrics, self.0.election_timeout)
+    }
+
+    /// Whether this member may acknowledge a renewal that it has just made: any later leader's leases outlast it. Returns at
+    /// once, unless the round trip to a quorum takes about an election timeout.
+    pub async fn confirm_leadership(&self) -> bool {
+        let Inner {
+            reads, raft, peers, ..
+        } = &*self.0;
+        reads.confirm_leadership(raft, &peers.shared).await
     }
 
     /// Sends a request to the leader's observer ([`Observer::respond_to_request`]) and waits up to `max_wait` for the

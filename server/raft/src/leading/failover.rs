@@ -12,7 +12,7 @@
 //! Members of earlier releases report nothing, but they vote.
 //!
 //! The leader may still run, behind a firewall that rejects connections. That is as safe as a leadership transfer: writes and
-//! reads need a quorum, and leases outlast what the old leader may renew (`MemberState::leads`).
+//! reads need a quorum, and leases outlast what the old leader may renew (`MemberState::is_confirmed`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;

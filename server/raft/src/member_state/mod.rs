@@ -3,6 +3,7 @@
 //!
 //! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
 
+mod confirmations;
 pub(crate) mod incarnation;
 mod peer_urls;
 mod suspend;
@@ -21,6 +22,7 @@ use tokio::time::Instant;
 
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
+use confirmations::Confirmations;
 use incarnation::OwnIncarnation;
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
@@ -45,6 +47,7 @@ pub(crate) struct MemberState {
     learner: AtomicBool,
     unflushed_bytes: AtomicU64,
     pub(crate) incarnation: OwnIncarnation,
+    pub(crate) confirmations: Confirmations,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
@@ -79,6 +82,7 @@ impl MemberState {
             learner: AtomicBool::new(false),
             unflushed_bytes: AtomicU64::new(0),
             incarnation: OwnIncarnation::default(),
+            confirmations: Confirmations::default(),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
             tails: Tails::default(),
@@ -206,15 +210,31 @@ impl MemberState {
                 .is_some_and(|it| it.elapsed() < period)
     }
 
-    /// Whether this member leads, and a quorum acknowledged that less than an election `timeout` ago.
-    ///
-    /// A transfer or a failover may have elected another leader since. Renewals are safe all the same: that leader was elected
-    /// after the acknowledgement, and adds `timeout` to every lease.
+    /// Whether this member leads, and has heard from a quorum less than an election `timeout` ago.
     pub(crate) fn leads(&self, metrics: &RaftMetrics<TypeConfig>, timeout: Duration) -> bool {
         let acknowledged = metrics.last_quorum_acked.map(|at| at.elapsed());
         self.is_leader(metrics.state, metrics.current_term)
             && (self.is_lone_voter()
                 || acknowledged.is_some_and(|it| it < timeout && it < self.suspends.awake()))
+    }
+
+    /// Whether a quorum has confirmed this leader less than an election `timeout` ago.
+    ///
+    /// A transfer or a failover may have elected another leader since. Renewals are safe all the same: that leader was elected
+    /// after the confirmation, and adds `timeout` to every lease.
+    pub(crate) fn is_confirmed(
+        &self,
+        metrics: &RaftMetrics<TypeConfig>,
+        timeout: Duration,
+    ) -> bool {
+        let voters = metrics.membership_config.membership().get_joint_config();
+        self.is_lone_voter()
+            || self.confirmations.have_quorum(
+                voters,
+                self.member_id,
+                metrics.current_term,
+                timeout.min(self.suspends.awake()),
+            )
     }
 
     pub(crate) fn set_unflushed_bytes(&self, bytes: u64) {

@@ -7,6 +7,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -255,8 +256,8 @@ struct ConnectionTask {
     purpose: Purpose,
     metrics: Arc<PeerMetrics>,
     shared: Arc<Shared>,
-    /// Notified when the member's connection for calls is given up for its silence. The log's connection then ends too: its own
-    /// limit is long, because it allows for a slow disk.
+    /// Notified when the member's connection for calls is given up for its silence. The log's connection then does not wait for
+    /// its own, longer limit, unless it is still receiving.
     calls_stalled: Arc<Notify>,
     lags: Arc<Notify>,
     commands: mpsc::Receiver<Command>,
@@ -363,8 +364,7 @@ impl ConnectionTask {
         exchange.put(first);
         let ended = tokio::select! {
             biased;
-            ended = exchange.run(connection, &mut self.commands) => ended,
-            () = self.calls_stalled.notified() => Err(silent_peer()),
+            ended = exchange.run(connection, &mut self.commands, &self.calls_stalled) => ended,
             () = self.lags.notified() => Err(lagging_peer()),
         };
         let is_silent = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
@@ -398,6 +398,7 @@ impl Exchange {
         &mut self,
         connection: OpenConnection,
         commands: &mut mpsc::Receiver<Command>,
+        calls_stalled: &Notify,
     ) -> io::Result<()> {
         let OpenConnection {
             mut frames,
@@ -407,6 +408,7 @@ impl Exchange {
         let mut unflushed = false;
         let mut liveness_timer = interval(self.response_timeout / 4);
         liveness_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut stalled = pin!(calls_stalled.notified());
         loop {
             tokio::select! {
                 biased;
@@ -421,6 +423,10 @@ impl Exchange {
                 written = write(&mut writer, &mut self.out, &mut unflushed, &self.metrics),
                     if unflushed || self.out.has_remaining() => written?,
                 _ = liveness_timer.tick() => self.check_liveness()?,
+                () = &mut stalled => match self.last_received.elapsed() > self.shared.timing.election {
+                    true => return Err(silent_peer()),
+                    false => stalled.set(calls_stalled.notified()),
+                },
             }
         }
     }
@@ -430,6 +436,8 @@ impl Exchange {
             self.last_received = Instant::now();
         }
         match command {
+            // On a slow link, a request may have timed out in the queue.
+            Command::Call(_, caller) if caller.response.is_closed() => {}
             Command::Call(what, caller) => {
                 let id = next(&self.last_id);
                 self.waiters.insert(id, Waiter::Call(caller));

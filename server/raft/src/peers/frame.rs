@@ -17,6 +17,7 @@ use keystead_checksum::{crc32c, crc32c_append};
 use prost::Message;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
+use super::progress::ProgressReports;
 use crate::metrics::PeerMetrics;
 
 const HEAD_BYTES: usize = 8;
@@ -64,6 +65,7 @@ pub(crate) struct FrameReader<R> {
     max_bytes: usize,
     /// The metrics of the sending member, once it is known.
     metrics: Option<Arc<PeerMetrics>>,
+    progress: Option<ProgressReports>,
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
@@ -74,6 +76,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             buffer: BytesMut::new(),
             max_bytes,
             metrics: None,
+            progress: None,
         }
     }
 
@@ -87,6 +90,18 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         self.metrics = Some(metrics);
     }
 
+    /// From now on, reports progress whenever a part of a message arrives.
+    pub(crate) fn report_to(&mut self, progress: ProgressReports) {
+        self.progress = Some(progress);
+    }
+
+    /// Reports progress although nothing is read.
+    pub(crate) fn report_progress(&mut self) {
+        if let Some(progress) = &mut self.progress {
+            progress.report();
+        }
+    }
+
     /// The bytes that were received and are not part of a returned message.
     pub(crate) fn unread(&self) -> &[u8] {
         &self.buffer
@@ -98,6 +113,9 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         loop {
             if let Some(body) = self.cut()? {
                 return M::decode(body).map(Some).map_err(invalid);
+            }
+            if !self.buffer.is_empty() {
+                self.report_progress();
             }
             let missing = self.frame_bytes()?.saturating_sub(self.buffer.len());
             // More room may move what was read so far, so a frame that fits is completed where it is.

@@ -24,6 +24,7 @@ pub(crate) mod encryption;
 pub(crate) mod faulty_connection;
 pub(crate) mod frame;
 pub(crate) mod handshake;
+mod heartbeats;
 pub(crate) mod histories;
 mod history_rules;
 mod inbound;
@@ -32,6 +33,7 @@ mod network;
 mod older_copy;
 mod outbox;
 mod pings;
+pub(crate) mod progress;
 mod revocable;
 mod snapshot_send;
 pub(crate) mod socket;
@@ -68,7 +70,7 @@ use histories::Histories;
 use inbound::Inbound;
 use older_copy::OlderCopyCheck;
 
-/// How long a peer may take to respond on the log's connection: its disk may be slow.
+/// How long a peer may be silent on the log's connection, where a congested link causes retransmission timeouts.
 const LOG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a peer may take for one step of a dial, such as the TLS handshake.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);

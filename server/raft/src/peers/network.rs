@@ -2,8 +2,8 @@
 //! wait for the network.
 
 use std::future::Future;
+use std::io;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::Stream;
 use futures::StreamExt as _;
@@ -13,13 +13,13 @@ use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
 
 use super::connection::{ConnectionError, LogEvent, LogSession};
+use super::heartbeats::Heartbeats;
 use super::translate::{self, InvalidMessage};
 use super::window::Window;
 use super::{PeerConnections, Peers, snapshot_send};
@@ -29,11 +29,6 @@ use crate::types::member_info::MemberInfo;
 use crate::types::snapshot::{Snapshot, SnapshotData};
 use crate::types::type_config::{TypeConfig, Vote};
 
-/// The shortest time between two warnings about late heartbeats to one member. The metric counts all of them.
-const LATE_WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// How many heartbeats give one sample of the round-trip time: a second's worth with the default interval.
-const HEARTBEATS_PER_SAMPLE: u64 = 10;
-
 /// openraft's client for one member.
 pub(crate) struct Peer {
     peers: Peers,
@@ -41,12 +36,7 @@ pub(crate) struct Peer {
     connections: Arc<PeerConnections>,
     /// Whether appends are sent without waiting for earlier responses. Off for heartbeats, which must not wait behind entries.
     pipelined: bool,
-    /// When the last heartbeat got a response; `None` if it was not.
-    heartbeat_acknowledged: Option<Instant>,
-    last_late_warning: Option<Instant>,
-    acknowledged_heartbeats: u64,
-    /// The shortest round trip since the last sample.
-    shortest_round_trip: Duration,
+    heartbeats: Heartbeats,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Peers {
@@ -65,10 +55,7 @@ impl RaftNetworkFactory<TypeConfig> for Peers {
             peers: self.clone(),
             target,
             pipelined: false,
-            heartbeat_acknowledged: None,
-            last_late_warning: None,
-            acknowledged_heartbeats: 0,
-            shortest_round_trip: Duration::MAX,
+            heartbeats: Heartbeats::new(self.shared.clone(), target),
         }
     }
 }
@@ -92,10 +79,6 @@ fn rpc_error(error: &ConnectionError) -> RPCError<TypeConfig> {
     }
 }
 
-fn is_conflict(error: &AppendError<TypeConfig>) -> bool {
-    matches!(error, AppendError::Conflict { .. })
-}
-
 fn invalid_response(error: &InvalidMessage) -> RPCError<TypeConfig> {
     NetworkError::new(error).into()
 }
@@ -112,44 +95,6 @@ impl Peer {
         read(response)
             .unwrap_or(Err(InvalidMessage::Missing("answer")))
             .map_err(|error| invalid_response(&error))
-    }
-
-    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while it waits for a response, so
-    /// only the time since the response counts: a silent member or link says nothing about this leader.
-    fn check_heartbeat_delay(&mut self, now: Instant) {
-        let shared = &self.peers.shared;
-        let interval = shared.timing.heartbeat;
-        let since = self.heartbeat_acknowledged.take().map(|last| now - last);
-        let Some(exceeded) = since.and_then(|since| since.checked_sub(2 * interval)) else {
-            return;
-        };
-        shared.member_state.metrics.late_heartbeats.add(1);
-        let warned = self.last_late_warning;
-        if warned.is_none_or(|last| now - last >= LATE_WARNING_INTERVAL) {
-            self.last_late_warning = Some(now);
-            tracing::warn!(
-                to = format!("{:x}", self.target),
-                "heartbeat-interval" = ?interval,
-                "expected-duration" = ?(2 * interval),
-                "exceeded-duration" = ?exceeded,
-                "leader failed to send out heartbeat on time; took too long, leader is overloaded likely from slow disk"
-            );
-        }
-    }
-
-    /// Samples the shortest of several round trips. Under load most heartbeats wait for a core thread, and etcd's alert on
-    /// this metric is about the network.
-    fn note_round_trip(&mut self, took: Duration) {
-        self.shortest_round_trip = self.shortest_round_trip.min(took);
-        if self
-            .acknowledged_heartbeats
-            .is_multiple_of(HEARTBEATS_PER_SAMPLE)
-        {
-            let shortest = std::mem::replace(&mut self.shortest_round_trip, Duration::MAX);
-            let metrics = self.peers.shared.member_state.metrics.peer(self.target);
-            metrics.round_trips.observe_duration(shortest);
-        }
-        self.acknowledged_heartbeats += 1;
     }
 
     async fn request_vote(
@@ -175,25 +120,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         _option: RPCOption,
     ) -> RpcResult<AppendResult<TypeConfig>> {
         // openraft sends only heartbeats with this call; entries use `stream_append`.
-        let began = Instant::now();
-        self.check_heartbeat_delay(began);
-        let append = translate::append(&request);
-        let response = self.ask(ask::What::Append(append), |response| match response {
-            answer::What::Appended(appended) => Some(translate::parse_appended(&appended)),
-            _ => None,
-        });
-        // openraft would wait for ever. A member whose disk hangs needs the next heartbeats to learn that it lags behind.
-        let response = timeout(self.peers.shared.timing.election / 2, response).await;
-        let result = response.map_err(|elapsed| NetworkError::new(&elapsed))??;
-        if result.as_ref().is_err_and(is_conflict) {
-            tracing::warn!(
-                peer = format!("{:016x}", self.target),
-                "a member has lost log entries that it had acknowledged; if it runs on an older copy of its data, replace it"
-            );
-        }
-        self.heartbeat_acknowledged = Some(Instant::now());
-        self.note_round_trip(began.elapsed());
-        Ok(result)
+        let response = self
+            .heartbeats
+            .send(self.connections.clone(), &request)
+            .await;
+        response.ok_or_else(|| NetworkError::new(&io::Error::from(io::ErrorKind::TimedOut)).into())
     }
 
     fn stream_append<'s, S>(

@@ -15,10 +15,11 @@ use keystead_proto::peer::{
     SnapshotRows, SnapshotTableEntry, answer, ask,
 };
 use keystead_storage::blocking::{run_blocking, simulated};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncRead, AsyncWriteExt as _};
 use tokio::time::timeout;
 
 use super::connect::connect;
+use super::frame::FrameReader;
 use super::handshake::HandshakeError;
 use super::socket::OpenConnection;
 use super::{Purpose, Shared, frame, translate};
@@ -29,8 +30,8 @@ use crate::types::type_config::Vote;
 /// Payload bytes in one message. Simulations use small messages, so that a small store needs many.
 const STEP_BYTES: usize = 512 << 10;
 const SIMULATED_STEP_BYTES: usize = 1 << 10;
-/// How long the receiver may take for one step, or send nothing while it installs the store.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long the receiver may neither take nor send a byte.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Why a snapshot transfer failed.
 #[derive(Debug, thiserror::Error)]
@@ -79,10 +80,9 @@ pub(super) async fn send(
         cut: Some(cut(export.cut())),
     });
     send_message(&mut connection, &metrics, begin).await?;
-    let from = match receive(&mut connection).await? {
+    let from = match receive(&mut connection.frames).await? {
         answer::What::SnapshotFrom(from) => from,
         answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
-        answer::What::Refused(refused) => return Err(SendError::Refused(refused.text)),
         _ => return Err(SendError::InvalidResponse),
     };
     tracing::info!(
@@ -106,11 +106,7 @@ pub(super) async fn send(
         }
         let rows = rows.into_iter().map(row).collect();
         let rows = ask::What::SnapshotRows(SnapshotRows { rows });
-        timeout(
-            RESPONSE_TIMEOUT,
-            send_message(&mut connection, &metrics, rows),
-        )
-        .await??;
+        send_message(&mut connection, &metrics, rows).await?;
     }
     let tables = export.tables().iter().map(|entry| SnapshotTableEntry {
         table: entry.table.0.into(),
@@ -124,17 +120,12 @@ pub(super) async fn send(
     });
     // The export pins pages of the store, and a receiver whose disk hangs never finishes.
     drop(export);
-    timeout(
-        RESPONSE_TIMEOUT,
-        send_message(&mut connection, &metrics, end),
-    )
-    .await??;
+    send_message(&mut connection, &metrics, end).await?;
     loop {
-        match receive(&mut connection).await? {
+        match receive(&mut connection.frames).await? {
             // The receiver is still working.
             answer::What::Ping(_) => {}
             answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
-            answer::What::Refused(refused) => return Err(SendError::Refused(refused.text)),
             _ => return Err(SendError::InvalidResponse),
         }
     }
@@ -157,15 +148,33 @@ async fn send_message(
     let what = Some(what);
     frame::put(&mut out, &Ask { id: 1, what });
     metrics.sent_bytes.add(out.len() as u64);
-    connection.writer.write_all(&out).await?;
-    Ok(connection.writer.flush().await?)
+    let OpenConnection { frames, writer } = connection;
+    loop {
+        let writing = async {
+            match out.is_empty() {
+                true => writer.flush().await.map(|()| true),
+                false => writer.write_buf(&mut out).await.map(|_| false),
+            }
+        };
+        // A full socket accepts more only when much of it has drained, so the receiver's reports count too.
+        tokio::select! {
+            biased;
+            is_sent = writing => if is_sent? { return Ok(()) },
+            response = receive(frames) => if !matches!(response?, answer::What::Ping(_)) {
+                return Err(SendError::InvalidResponse);
+            },
+        }
+    }
 }
 
-async fn receive(connection: &mut OpenConnection) -> Result<answer::What, SendError> {
-    let response = timeout(RESPONSE_TIMEOUT, connection.frames.next::<Answer>()).await??;
-    response
-        .and_then(|response| response.what)
-        .ok_or(SendError::InvalidResponse)
+async fn receive(
+    frames: &mut FrameReader<impl AsyncRead + Unpin>,
+) -> Result<answer::What, SendError> {
+    let response = timeout(SILENCE_TIMEOUT, frames.next::<Answer>()).await??;
+    match response.and_then(|response| response.what) {
+        Some(answer::What::Refused(refused)) => Err(SendError::Refused(refused.text)),
+        what => what.ok_or(SendError::InvalidResponse),
+    }
 }
 
 fn receiver_vote(vote: keystead_proto::peer::Vote) -> Result<Vote, SendError> {

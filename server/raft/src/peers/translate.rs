@@ -3,7 +3,7 @@
 use keystead_proto::peer;
 use keystead_proto::peer::appended::How;
 use openraft::raft::{
-    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, ConflictHint, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 
@@ -89,16 +89,24 @@ pub(crate) fn appended(count: u64, result: &AppendResult) -> peer::Appended {
         Err(AppendError::Conflict { log_id: id, .. }) => Some(How::Conflict(log_id(id))),
         Err(AppendError::HigherVote(higher)) => Some(How::Higher(vote(higher))),
     };
-    peer::Appended { count, how }
+    let hint = match result {
+        Err(AppendError::Conflict {
+            hint: Some(hint), ..
+        }) => hint.log_ids.iter().map(log_id).collect(),
+        _ => Vec::new(),
+    };
+    peer::Appended { count, how, hint }
 }
 
 pub(crate) fn parse_appended(appended: &peer::Appended) -> Result<AppendResult, InvalidMessage> {
+    let hint = Vec::from_iter(appended.hint.iter().copied().map(parse_log_id));
     Ok(match appended.how {
         None => Ok(None),
         Some(How::Matched(id)) => Ok(Some(parse_log_id(id))),
         Some(How::Conflict(id)) => Err(AppendError::Conflict {
             log_id: parse_log_id(id),
-            hint: None,
+            // Earlier releases send none, and to openraft an empty hint means an empty log.
+            hint: (!hint.is_empty()).then(|| ConflictHint::new(hint)),
         }),
         Some(How::Higher(higher)) => Err(AppendError::HigherVote(parse_vote(Some(higher))?)),
     })

@@ -55,6 +55,9 @@ pub(crate) struct Proposer {
     proposed: VecDeque<Proposed>,
     /// Their payload bytes, which will soon wait for a flush.
     proposed_bytes: u64,
+    /// The last entry that timed out, until it is applied. The leader proposes nothing meanwhile: later requests expire in the
+    /// queue, where they cost nothing, instead of growing a backlog behind which every retry times out too.
+    overdue: Weak<Replies>,
     member_state: Arc<MemberState>,
     unflushed_limit_bytes: u64,
     returned: mpsc::UnboundedReceiver<Returned>,
@@ -114,6 +117,7 @@ impl Proposer {
             leading,
             proposed: VecDeque::new(),
             proposed_bytes: 0,
+            overdue: Weak::new(),
             member_state,
             unflushed_limit_bytes,
             returned,
@@ -162,6 +166,7 @@ impl Proposer {
             && now.leader != Leader::Unknown
         {
             self.elected = Some(Instant::now());
+            self.overdue = Weak::new();
         }
     }
 
@@ -172,6 +177,7 @@ impl Proposer {
         while self.paused_until.is_none() {
             let least = self.least_priority();
             match leader {
+                Leader::Me { .. } if self.overdue.strong_count() > 0 => break,
                 Leader::Me { term } => {
                     if let Some((draft, permit)) = self.queue.take(term, least) {
                         self.propose(term, draft, permit).await;
@@ -396,6 +402,7 @@ impl Proposer {
                 && let Some(replies) = replies.upgrade()
             {
                 replies.refuse(&refusal(*since));
+                self.overdue = Arc::downgrade(&replies);
             }
         }
     }

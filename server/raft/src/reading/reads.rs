@@ -17,13 +17,14 @@ use futures::stream::FuturesUnordered;
 use keystead_proto::peer::{ReadIndex, answer, ask};
 use keystead_state::Refusal;
 use keystead_storage::Position;
+use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use crate::leading::leadership::{Leader, Leadership};
 use crate::log_storage::LogReader;
 use crate::member_state::MemberState;
-use crate::peers::{Peers, translate};
+use crate::peers::{Peers, Shared, translate};
 use crate::raft_handle::Raft;
 use crate::reading::quorum_check::LeaderVote;
 
@@ -68,6 +69,21 @@ impl Reads {
         let (response, responded) = oneshot::channel();
         self.ask(Ask::Index(response))?;
         Ok(responded.await.unwrap_or(None))
+    }
+
+    /// Whether no other leader can have been elected more than an election timeout before the call. Heartbeats prove that
+    /// without a round, unless their round trip takes as long.
+    pub(crate) async fn confirm_leadership(&self, raft: &Raft, shared: &Shared) -> bool {
+        let (member_state, election) = (&shared.member_state, shared.timing.election);
+        let is_confirmed = {
+            let metrics = raft.metrics();
+            let metrics = metrics.borrow_watched();
+            if !member_state.leads(&metrics, election) {
+                return false;
+            }
+            member_state.is_confirmed(&metrics, election)
+        };
+        is_confirmed || matches!(self.index().await, Ok(Some(_)))
     }
 
     fn ask(&self, ask: Ask) -> Result<(), Refusal> {

@@ -21,6 +21,7 @@ use tokio::task::JoinSet;
 
 use super::{PeerServer, Reader, disconnected, invalid};
 use crate::applying::machine::last_flush;
+use crate::peers::progress::ProgressReports;
 use crate::peers::{Shared, translate};
 use crate::proposing::proposer::{ForwardResult, ForwardSink};
 use crate::proposing::queue::ForwardId;
@@ -37,6 +38,10 @@ pub(super) async fn respond_to_all(
     mut frames: Reader,
     responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
+    frames.report_to(ProgressReports::new(
+        &responses,
+        server.shared.timing.election,
+    ));
     let (from, format) = (hello.from, Format::numbered(hello.newest_format));
     let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
@@ -251,10 +256,12 @@ impl PeerServer {
             return Err(not_led());
         }
         let response = self.shared.observer.respond_to_request(request).await;
+        let confirmed = self
+            .context
+            .reads
+            .confirm_leadership(&self.context.raft, &self.shared);
         match response {
-            Some(response) if is_change || leads(&self.context.raft, &self.shared) => {
-                Ok(answer::What::Response(response))
-            }
+            Some(response) if is_change || confirmed.await => Ok(answer::What::Response(response)),
             _ => Err(not_led()),
         }
     }

@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout_at};
 
 use super::responses::DEFERRED_RESPONSE_DELAY;
 use super::{PeerServer, RETRY_INTERVAL, Reader, disconnected, invalid};
+use crate::peers::progress::ProgressReports;
 use crate::peers::translate::{self, AppendResult};
 use crate::task::boxed;
 use crate::types::type_config::TypeConfig;
@@ -32,6 +33,10 @@ pub(super) async fn receive(
     mut frames: Reader,
     responses: mpsc::Sender<Answer>,
 ) -> io::Result<()> {
+    frames.report_to(ProgressReports::new(
+        &responses,
+        server.shared.timing.election,
+    ));
     let mut session: Option<Session> = None;
     let mut responding = JoinSet::new();
     loop {
@@ -61,6 +66,7 @@ pub(super) async fn receive(
         let (id, append) = append;
         // More entries would not help a store that is behind. Applying never waits for the store.
         while server.shared.member_state.unflushed_bytes() > server.context.unflushed_limit_bytes {
+            frames.report_progress();
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
         let request = translate::parse_append(append).map_err(invalid)?;

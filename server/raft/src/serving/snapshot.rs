@@ -21,6 +21,7 @@ use tokio::time::timeout;
 use super::PeerServer;
 use super::{Reader, disconnected, invalid};
 use crate::metrics::PeerMetrics;
+use crate::peers::progress::ProgressReports;
 use crate::peers::translate;
 use crate::types::encoding::AppliedState;
 use crate::types::snapshot;
@@ -114,6 +115,11 @@ async fn install(
     );
     let from = answer::What::SnapshotFrom(revision(partial.next));
     send_response(responses, from).await?;
+    // Earlier releases accept no report before that response.
+    frames.report_to(ProgressReports::new(
+        responses,
+        server.shared.timing.election,
+    ));
     let (mut rows, mut digest) = (0, 0);
     let end = loop {
         let what = tokio::select! {

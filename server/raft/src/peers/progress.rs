@@ -1,0 +1,37 @@
+//! Reports to the sender of a large message that its bytes are arriving.
+//!
+//! A sender closes a connection on which it hears nothing, and its own pings wait behind the message. The report is a
+//! response to no request, which earlier releases also take as a sign of life.
+
+use std::time::Duration;
+
+use keystead_proto::peer::{Answer, Pong, answer};
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+/// Sends the reports of one connection.
+pub(crate) struct ProgressReports {
+    responses: mpsc::Sender<Answer>,
+    interval: Duration,
+    last: Instant,
+}
+
+impl ProgressReports {
+    pub(crate) fn new(responses: &mpsc::Sender<Answer>, election_timeout: Duration) -> Self {
+        Self {
+            responses: responses.clone(),
+            interval: election_timeout / 4,
+            last: Instant::now(),
+        }
+    }
+
+    /// Sends a report, unless the last one is recent.
+    pub(crate) fn report(&mut self) {
+        if self.last.elapsed() >= self.interval && !failpoint!(TimeWholeMessages) {
+            self.last = Instant::now();
+            let what = Some(answer::What::Ping(Pong::default()));
+            // If the queue is full, its responses serve the purpose.
+            self.responses.try_send(Answer { id: 0, what }).ok();
+        }
+    }
+}
