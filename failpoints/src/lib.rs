@@ -90,6 +90,8 @@ declare! {
     ForwardLost,
     /// A connection between members is closed if one message takes long, although its bytes are arriving.
     TimeWholeMessages,
+    /// Members start the next election before the votes of the last one are synced.
+    RetryElectionEarly,
     /// A leader whose disk hangs stays the leader.
     LeadWithStalledDisk,
     /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.

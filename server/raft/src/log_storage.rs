@@ -15,9 +15,10 @@ use keystead_storage::wal::{self, EntryId, Recovered, Wal};
 use keystead_storage::{Position, position_after};
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
+use tokio::time::Instant;
 
 use crate::config::ENTRY_BYTES;
-use crate::member_state::MemberState;
+use crate::member_state::{MemberState, VoteState};
 use crate::types::encoding;
 use crate::types::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
 
@@ -190,6 +191,7 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
 
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         self.member_state.begin_vote(vote.leader_id.term);
+        let began = Instant::now();
         let (done, saved) = tokio::sync::oneshot::channel();
         // The receiver is gone if the core has ended.
         self.log.wal.save_vote(
@@ -200,6 +202,12 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
             saved.await.map_err(io::Error::other)??;
         }
         *self.log.vote.lock() = Some(*vote);
+        self.member_state.vote.send_replace(match vote.committed {
+            true => VoteState::Decided,
+            false => VoteState::Cast {
+                sync: began.elapsed(),
+            },
+        });
         Ok(())
     }
 

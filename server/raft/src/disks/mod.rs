@@ -34,6 +34,11 @@ const SYNC_STEP: Duration = Duration::from_millis(5);
 /// The time between two warnings about one disk.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The time after which a sync of the log counts as hung.
+pub(crate) fn hung_after(election_timeout: Duration) -> Duration {
+    stalled_after(election_timeout.max(SHORTEST_LIMIT))
+}
+
 /// What a disk is used for. Both may be the same device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Disk {

@@ -59,6 +59,7 @@ pub(crate) async fn follow(
     leading: watch::Sender<Leadership>,
 ) {
     let mut metrics = raft.server_metrics();
+    let mut votes = member_state.vote.subscribe();
     let mut known_term = 0;
     let mut known_membership = None;
     loop {
@@ -99,7 +100,7 @@ pub(crate) async fn follow(
         tokio::select! {
             changed = metrics.changed() => if changed.is_err() { return },
             () = member_state.term_applied.notified() => {}
-            () = member_state.vote_begun.notified() => {}
+            _ = votes.changed() => {}
         }
     }
 }

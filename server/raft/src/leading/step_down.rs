@@ -3,7 +3,6 @@
 //! openraft's leader would keep its role for ever. Its heartbeats would keep the members that it still reaches from voting, and
 //! leases would expire while no client can renew them.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::Instant as _;
@@ -13,9 +12,11 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::config::Config;
+use crate::disks::hung_after;
 use crate::leading::leadership::{Leader, Leadership};
-use crate::member_state::MemberState;
+use crate::peers::Peers;
 use crate::raft_handle::Raft;
+use crate::types::member_info::is_quorum;
 use crate::types::type_config::{LogId, Vote};
 
 /// No member has this id.
@@ -24,19 +25,22 @@ const NO_MEMBER: u64 = 0;
 /// Watches this member's quorum while it leads.
 pub(crate) struct StepDown {
     raft: Raft,
-    member_state: Arc<MemberState>,
+    peers: Peers,
     interval: Duration,
     /// The leader steps down after this long without a response from a quorum.
     max_wait: Duration,
+    /// How long voters may take to save the result of the election, behind a sync in progress. They respond only after that.
+    save_time: Duration,
 }
 
 impl StepDown {
-    pub(crate) fn new(raft: Raft, member_state: Arc<MemberState>, config: &Config) -> Self {
+    pub(crate) fn new(raft: Raft, peers: Peers, config: &Config) -> Self {
         Self {
             raft,
-            member_state,
+            peers,
             interval: config.heartbeat,
             max_wait: 2 * config.election_timeout,
+            save_time: 2 * hung_after(config.election_timeout),
         }
     }
 
@@ -46,9 +50,10 @@ impl StepDown {
         while leading.wait_for(leads).await.is_ok() {
             let leader = leading.borrow().leader;
             // The election was the first response of a quorum.
-            let mut confirmed = Instant::now();
+            let elected = Instant::now();
+            let mut confirmed = elected;
             while leading.borrow().leader == leader {
-                confirmed = confirmed.max(self.last_confirmed().unwrap_or(confirmed));
+                confirmed = confirmed.max(self.last_confirmed(elected).unwrap_or(confirmed));
                 if confirmed.elapsed() > self.max_wait && !self.step_down().await {
                     return;
                 }
@@ -57,12 +62,19 @@ impl StepDown {
         }
     }
 
-    fn last_confirmed(&self) -> Option<Instant> {
-        if self.member_state.is_lone_voter() {
+    fn last_confirmed(&self, elected: Instant) -> Option<Instant> {
+        if self.peers.shared.member_state.is_lone_voter() {
             return Some(Instant::now());
         }
-        let acknowledged = self.raft.metrics().borrow_watched().last_quorum_acked?;
-        Instant::now().checked_sub(acknowledged.elapsed())
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if let Some(acknowledged) = metrics.last_quorum_acked {
+            return Instant::now().checked_sub(acknowledged.elapsed());
+        }
+        let voters = metrics.membership_config.membership().get_joint_config();
+        let mut connected = self.peers.connected();
+        connected.push(metrics.id);
+        (elected.elapsed() < self.save_time && is_quorum(voters, &connected)).then(Instant::now)
     }
 
     /// openraft has no call for this, so the member votes in the next term for a candidate that does not exist. openraft refuses

@@ -17,7 +17,7 @@ use keystead_storage::activity::Activity;
 use keystead_storage::{Position, position_after};
 use openraft::{Instant as _, RaftMetrics, ServerState};
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::metrics::Metrics;
@@ -62,11 +62,21 @@ pub(crate) struct MemberState {
     pub(crate) applied_more: Notify,
     /// Notified when an entry of a new term was applied.
     pub(crate) term_applied: Notify,
-    /// Notified when the member begins to save a vote.
-    pub(crate) vote_begun: Notify,
+    pub(crate) vote: watch::Sender<VoteState>,
     /// The entries that are applied on a blocking thread, where they may wait for the store's disk.
     pub(crate) blocking_applies: Activity,
     pub(crate) metrics: Metrics,
+}
+
+/// The state of this member's latest vote.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum VoteState {
+    /// It is on its way to the disk.
+    Saving,
+    /// It is for a candidate, and its sync took this long.
+    Cast { sync: Duration },
+    /// It is for an elected leader, or the member has not voted since its start.
+    Decided,
 }
 
 impl MemberState {
@@ -92,7 +102,7 @@ impl MemberState {
             addresses: PeerUrls::default(),
             applied_more: Notify::new(),
             term_applied: Notify::new(),
-            vote_begun: Notify::new(),
+            vote: watch::Sender::new(VoteState::Decided),
             blocking_applies: Activity::default(),
             metrics: Metrics::default(),
         }
@@ -125,7 +135,7 @@ impl MemberState {
 
     pub(crate) fn begin_vote(&self, term: u64) {
         self.vote_term.store(term, Ordering::Release);
-        self.vote_begun.notify_one();
+        self.vote.send_replace(VoteState::Saving);
     }
 
     /// Whether this member is the leader, given openraft's `state` and `term`. openraft updates those only after it has saved a

@@ -25,6 +25,7 @@ use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::purge::Purger;
+use crate::leading::election_backoff;
 use crate::leading::failover::Failover;
 use crate::leading::incarnation;
 use crate::leading::leadership::{self, Leadership};
@@ -162,6 +163,12 @@ impl Core {
             self.observer,
             leading_sender,
         ));
+        let votes = self.member_state.vote.subscribe();
+        spawn(election_backoff::run(
+            raft.clone(),
+            votes,
+            self.config.election_timeout,
+        ));
         let led = tokio::select! {
             led = lead(&raft, &self.config, &peers, leading.clone()) => led,
             () = lacks_space(&self.wal, self.config.flush_interval) => Err(StartError::NoSpace),
@@ -207,7 +214,7 @@ impl Core {
             deadline: self.config.proposal_deadline(),
             check_interval: self.config.election_timeout,
         }));
-        let step_down = StepDown::new(raft.clone(), self.member_state.clone(), &self.config);
+        let step_down = StepDown::new(raft.clone(), peers.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
         spawn(Failover::new(raft.clone(), peers.clone(), &self.config).run(leading.clone()));
         spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
@@ -264,7 +271,8 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
         cluster_name: format!("{:016x}", config.identity.cluster_id),
         heartbeat_interval: config.heartbeat.as_millis() as u64,
         // openraft campaigns after its lease, which is `election_timeout_max`, plus a random time between the two values.
-        // That is 1.1 to 1.3 of the configured timeout. A candidate tries again after the random time.
+        // That is 1.1 to 1.3 of the configured timeout. A candidate tries again after the random time, or after
+        // its backoff.
         election_timeout_min: election_ms * 45 / 100,
         election_timeout_max: election_ms * 65 / 100,
         // The store itself is the snapshot, and the flusher decides by bytes what to purge.
