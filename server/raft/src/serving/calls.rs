@@ -55,9 +55,10 @@ pub(super) async fn respond_to_all(
             return Ok(());
         };
         let what = what.ok_or_else(|| invalid("an empty request"))?;
-        // The removed member learns the reason from the handshake when it dials again.
+        // The removed member learns the reason from the handshake when it dials again. A removed leader first needs this
+        // connection to transfer its leadership.
         let is_question = matches!(what, ask::What::Ping(_) | ask::What::Ballot(_));
-        if is_question && server.context.reader.was_removed(from) {
+        if is_question && server.context.reader.was_removed(from) && !server.follows(from) {
             return Err(disconnected());
         }
         if hello.dials_back && (is_first || is_question) {
@@ -98,6 +99,20 @@ async fn resume_replication(raft: Raft, member: u64) {
 }
 
 impl PeerServer {
+    fn follows(&self, member: u64) -> bool {
+        let leader = self
+            .context
+            .raft
+            .server_metrics()
+            .borrow_watched()
+            .current_leader;
+        leader == Some(member)
+            && self
+                .shared
+                .member_state
+                .has_leader(self.shared.timing.election)
+    }
+
     /// Responds to a call of the member `from`, whose newest format is `format`.
     async fn respond(&self, from: u64, format: Format, what: ask::What) -> answer::What {
         let responded = match what {
