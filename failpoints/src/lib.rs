@@ -92,6 +92,10 @@ declare! {
     TimeWholeMessages,
     /// Members start the next election before the votes of the last one are synced.
     RetryElectionEarly,
+    /// A leader whose entries reach no quorum stays the leader.
+    LeadWithoutCommits,
+    /// A leader steps aside for a member whose links are just as slow.
+    StepAsideForSlowLinks,
     /// A leader whose disk hangs stays the leader.
     LeadWithStalledDisk,
     /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.

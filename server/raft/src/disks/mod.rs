@@ -184,7 +184,7 @@ impl Disks {
     }
 
     /// The response to a ping of another member.
-    pub(crate) fn report(&self, ping: peer::Ping) -> peer::Disks {
+    pub(crate) fn report(&self, ping: &peer::Ping) -> peer::Disks {
         let (log, store) = (self.speed(Disk::Log), self.speed(Disk::Store));
         peer::Disks {
             log_ms: log.longest.as_millis() as u64,

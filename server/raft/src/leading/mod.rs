@@ -6,5 +6,6 @@ pub(crate) mod incarnation;
 pub(crate) mod leadership;
 pub(crate) mod placement;
 pub(crate) mod slow_disk;
+pub(crate) mod slow_link;
 pub(crate) mod step_down;
 pub(crate) mod transfer;

@@ -97,7 +97,13 @@ impl DiskComparison {
     }
 
     async fn ask(&self, voter: u64) -> Option<(u64, Option<peer::Disks>)> {
-        let ping = self.peers.ping(voter, Ping { sync: true });
+        let ping = self.peers.ping(
+            voter,
+            Ping {
+                sync: true,
+                ..Ping::default()
+            },
+        );
         let pong = tokio::time::timeout(self.response_limit, ping)
             .await
             .ok()??;

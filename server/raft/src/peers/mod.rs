@@ -28,6 +28,7 @@ mod heartbeats;
 pub(crate) mod histories;
 mod history_rules;
 mod inbound;
+pub(crate) mod link_probe;
 pub(crate) mod member_list;
 mod network;
 mod older_copy;

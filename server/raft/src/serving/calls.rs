@@ -21,8 +21,9 @@ use tokio::task::JoinSet;
 
 use super::{PeerServer, Reader, disconnected, invalid};
 use crate::applying::machine::last_flush;
+use crate::log_storage;
 use crate::peers::progress::ProgressReports;
-use crate::peers::{Shared, translate};
+use crate::peers::{Shared, link_probe, translate};
 use crate::proposing::proposer::{ForwardResult, ForwardSink};
 use crate::proposing::queue::ForwardId;
 use crate::raft_handle::{Raft, member_ids};
@@ -119,7 +120,7 @@ impl PeerServer {
             ask::What::Append(append) => self.append(append).await,
             ask::What::Ballot(ballot) => self.vote(&ballot).await,
             ask::What::Transfer(transfer) => self.transfer(&transfer).await,
-            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(from, ping))),
+            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(from, &ping).await)),
             ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
             ask::What::Backing(vote) => self.confirm_vote(vote),
             ask::What::Forward(forward) => self.forward(forward, format).await,
@@ -185,7 +186,12 @@ impl PeerServer {
         Ok(answer::What::Appended(translate::appended(1, &result)))
     }
 
-    fn pong(&self, from: u64, ping: Ping) -> Pong {
+    async fn pong(&self, from: u64, ping: &Ping) -> Pong {
+        let reached = match &ping.probe {
+            Some(probe) => link_probe::run(&self.peers, probe).await,
+            None => Vec::new(),
+        };
+        let last = self.context.log.wal().last().map(log_storage::log_id);
         let flushed = last_flush(&self.context.flusher).ok().flatten();
         let flushed = flushed.and_then(|applied_state| applied_state.last);
         let flushed = flushed.map_or(0, |last| position_after(last.index));
@@ -195,6 +201,8 @@ impl PeerServer {
             disks: Some(self.context.disks.report(ping)),
             leader_loss: *self.shared.leader_loss.lock(),
             claim: Some(self.shared.histories.claim(from)),
+            last: last.as_ref().map(translate::log_id),
+            reached,
         }
     }
 

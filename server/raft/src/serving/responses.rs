@@ -68,6 +68,8 @@ mod tests {
         connected: Vec::new(),
         durable: None,
         disks: None,
+        last: None,
+        reached: Vec::new(),
     });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it a response.

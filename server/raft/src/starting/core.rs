@@ -31,6 +31,7 @@ use crate::leading::incarnation;
 use crate::leading::leadership::{self, Leadership};
 use crate::leading::placement::LeaderPlacement;
 use crate::leading::slow_disk::DiskComparison;
+use crate::leading::slow_link::LinkComparison;
 use crate::leading::step_down::StepDown;
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
@@ -205,6 +206,12 @@ impl Core {
             leading.clone(),
             self.config.election_timeout,
         ));
+        let links = LinkComparison {
+            raft: raft.clone(),
+            peers: peers.clone(),
+            log: log.clone(),
+        };
+        spawn(links.run());
         spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
             log,
