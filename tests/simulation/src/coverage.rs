@@ -83,6 +83,15 @@ coverage! {
     silent_leaders_replaced,
     /// Leaders that were replaced at once while they ran and renewed a lease.
     rejected_leaders_replaced,
+    /// Leaders that transferred their leadership after their removal.
+    removed_leaders_replaced,
+    /// Leaders that stepped aside because their links dropped full-sized packets.
+    leaders_stepped_aside,
+    /// Clusters that made progress with limited bandwidth, long round trips, slow syncs and slow lookups.
+    bandwidths_limited,
+    round_trips_delayed,
+    syncs_slowed,
+    lookups_slowed,
     /// Rolling restarts of proxies in front of the peer ports, without an election.
     proxies_restarted,
     /// Clusters that served under one leader while all their disks were slow.

@@ -7,7 +7,6 @@ use std::collections::BTreeSet;
 use turmoil::Sim;
 
 use crate::network::Network;
-use crate::plan::Plan;
 use crate::world::{Facts, World};
 
 /// Stalled dials between the members of a healthy cluster.
@@ -24,7 +23,7 @@ impl LastingFault {
         let mut facts = world.lock();
         let mut random = fastrand::Rng::with_seed(facts.plan.seed ^ 0x1a57);
         let (members, leader) = (facts.members(), facts.leader());
-        let mut voters = voters(&facts);
+        let mut voters = facts.voters();
         random.shuffle(&mut voters);
         let majority = &voters[..voters.len().min(voters.len() / 2 + 1)];
         let mut stalled = BTreeSet::new();
@@ -74,11 +73,4 @@ impl LastingFault {
         };
         !self.members.iter().any(is_cut)
     }
-}
-
-fn voters(facts: &Facts) -> Vec<usize> {
-    let leader = facts.leader().and_then(|at| facts.member(at));
-    let members = leader.map_or(Vec::new(), |(_, reader)| reader.members());
-    let voters = members.iter().filter(|member| !member.is_learner);
-    voters.map(|member| Plan::at(member.id)).collect()
 }

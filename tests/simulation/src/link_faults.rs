@@ -5,12 +5,14 @@
 //! Messages can overtake each other only on different connections, and members use several. If a member itself sends a write
 //! twice, `rules.rs` notices that the write was applied twice.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use keystead_raft::simulation::{Endpoints, NetworkFaults, WriteOutcome};
 
+use crate::bandwidth::{Bandwidth, PACKET_BYTES};
 use crate::world::World;
 
 /// A fault of the connections between two hosts.
@@ -30,10 +32,12 @@ pub enum LinkFault {
     Rejected,
     /// The same for the connections that the first host dials, as if a proxy in front of the second one had stopped.
     PortClosed,
+    /// Full-sized packets are dropped, as with a wrong MTU. Only a scripted case has this fault.
+    SmallPacketsOnly,
 }
 
 impl LinkFault {
-    pub const ALL: [LinkFault; 7] = [
+    pub const RANDOM: [LinkFault; 7] = [
         LinkFault::Late,
         LinkFault::Cut,
         LinkFault::Silent,
@@ -49,6 +53,8 @@ pub struct LinkFaults {
     world: World,
     random: RefCell<fastrand::Rng>,
     active: RefCell<Vec<ActiveFault>>,
+    pub bandwidth: RefCell<Bandwidth>,
+    pub lookup_ms: Cell<u64>,
 }
 
 struct ActiveFault {
@@ -65,6 +71,8 @@ impl LinkFaults {
             world: world.clone(),
             random: RefCell::new(fastrand::Rng::with_seed(seed ^ 0x3173)),
             active: RefCell::default(),
+            bandwidth: RefCell::default(),
+            lookup_ms: Cell::default(),
         })
     }
 
@@ -110,6 +118,9 @@ impl NetworkFaults for LinkFaults {
                 LinkFault::Silent if chance < 3 => {
                     (|it| &mut it.connections_silent, WriteOutcome::Swallowed)
                 }
+                LinkFault::SmallPacketsOnly if bytes >= PACKET_BYTES => {
+                    (|it| &mut it.connections_silent, WriteOutcome::Swallowed)
+                }
                 LinkFault::Stalled => (|it| &mut it.connections_stalled, WriteOutcome::Swallowed),
                 LinkFault::Rejected | LinkFault::PortClosed => {
                     (|it| &mut it.connections_cut, WriteOutcome::Cut(0))
@@ -127,6 +138,19 @@ impl NetworkFaults for LinkFaults {
             return write_outcome;
         }
         WriteOutcome::Sent
+    }
+
+    fn packet_bytes(&self, from: IpAddr, to: IpAddr) -> Option<usize> {
+        self.bandwidth.borrow().packet_bytes(from, to)
+    }
+
+    fn transmit(&self, from: IpAddr, to: IpAddr, bytes: usize) -> Duration {
+        let now = Duration::from_millis(self.world.lock().now_ms);
+        self.bandwidth.borrow_mut().transmit(now, from, to, bytes)
+    }
+
+    fn lookup_time(&self) -> Duration {
+        Duration::from_millis(self.lookup_ms.get())
     }
 
     fn refuses(&self, ends: Endpoints) -> bool {

@@ -65,7 +65,10 @@ pub async fn write_leased(
         facts.numbers
     };
     let key = Bytes::copy_from_slice(key);
-    let value = Bytes::from(format!("{number:0bytes$}"));
+    let value = Bytes::from(format!(
+        "{}{number:010}",
+        "0".repeat(bytes.saturating_sub(10))
+    ));
     let outcome = consensus.propose_one(put(&key, &value, lease)).await;
     let mut facts = world.lock();
     match outcome {

@@ -1,5 +1,5 @@
-//! Followers that lose their leader, and the rules for it. Each run has the first case, one of the next three, and one of the
-//! last two:
+//! Followers that lose their leader, and the rules for it. Each run has the first case, one of the next three, one of the
+//! two after these, and the last one if it has five voters:
 //!
 //! | case | rule |
 //! |---|---|
@@ -9,17 +9,22 @@
 //! | a firewall rejects all connections of a leader that renews a lease | another member leads as soon, and the lease lasts |
 //! | the proxies in front of the peer ports restart one by one | the term stays |
 //! | the leadership moves several times per TTL | an abandoned lease expires |
+//! | the leader is removed | it transfers its leadership |
+
+use keystead_raft::MemberChange;
 
 use crate::faults::crash;
 use crate::network::Network;
 use crate::plan::Plan;
-use crate::scenario::{SERVICE_MS, Scenario};
-use crate::world::{Command, Facts};
+use crate::scenario::{SERVICE_MS, Scenario, highest_term};
+use crate::world::Command;
 
 /// The time between two leadership transfers, far below the TTL of the abandoned lease.
 const TERM_MS: u64 = 700;
 /// Enough terms for two restarts of the TTL and its countdown.
 const TERMS: usize = 16;
+/// The time from a leader's removal until openraft begins the transfer.
+const HANDOVER_MS: u64 = 150;
 
 impl Scenario<'_, '_> {
     /// Runs the cases that the seed chooses. Afterwards all members run and are connected.
@@ -36,6 +41,30 @@ impl Scenario<'_, '_> {
             0 => self.restarted_proxies(network),
             _ => self.restless_leadership(),
         }
+    }
+
+    /// Runs the last case. The member does not return.
+    pub fn check_removed_leader(&mut self) -> Option<()> {
+        let leader = self.leader()?;
+        if self.world.lock().voters().len() < 5 || !self.has_fast_links() {
+            return Some(());
+        }
+        self.wait(self.election_ms())?;
+        let term = self.term();
+        {
+            let mut facts = self.world.lock();
+            // Otherwise the run would end the member as soon as the removal is applied.
+            facts.hosts[leader].removed = true;
+            facts.send(
+                leader,
+                Command::ChangeMembers(MemberChange::Remove(Plan::id(leader))),
+            );
+        }
+        self.wait(HANDOVER_MS)?;
+        self.require_failover(leader, term)?;
+        self.world.lock().coverage.removed_leaders_replaced += 1;
+        crash(self.world, self.sim, leader, false, None);
+        Some(())
     }
 
     fn restarted_proxies(&mut self, network: &mut Network) -> Option<()> {
@@ -172,27 +201,8 @@ impl Scenario<'_, '_> {
         })
     }
 
-    fn restart(&mut self, at: usize) -> Option<()> {
-        self.world.lock().hosts[at].restart_at = Some(0);
-        self.require("it starts", SERVICE_MS, |it| it.member(at).is_some())
-    }
-
     /// Whether a member can connect to another one in a small part of the election timeout.
     fn has_fast_links(&self) -> bool {
         self.election_ms() >= 30 * self.world.lock().plan.latency_ms
     }
-
-    fn term(&self) -> u64 {
-        highest_term(&self.world.lock())
-    }
-
-    fn election_ms(&self) -> u64 {
-        self.world.lock().plan.election_ms()
-    }
-}
-
-fn highest_term(facts: &Facts) -> u64 {
-    let members = facts.up().into_iter().filter_map(|at| facts.member(at));
-    let terms = members.map(|(consensus, _)| consensus.status().term);
-    terms.max().unwrap_or(0)
 }

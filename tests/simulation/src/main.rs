@@ -13,7 +13,7 @@
 //! | Component | Simulation |
 //! |---|---|
 //! | Threads | Tasks; blocking loops wait through `server/storage/src/blocking.rs` |
-//! | Network | turmoil: partitions, delays, stalls, refused and broken connections, one-way loss; no duplicates, as in TCP |
+//! | Network | turmoil: partitions, delays, limited bandwidth, slow lookups, stalls, refused and broken connections, one-way loss; no duplicates, as in TCP |
 //! | Log disk | Slow syncs, errors, a full disk, and power failures that keep random unsynced sectors |
 //! | Store | Real LMDB, since it commits durably within one step; compacted and defragmented while members lag |
 //! | Randomness | The process overrides `getrandom`; a test runs one seed twice to verify determinism |
@@ -21,6 +21,7 @@
 //! | Members | Joins, promotions, removals, address changes, stops and crashes |
 
 mod auto_start;
+mod bandwidth;
 mod coverage;
 mod disk;
 mod faults;
@@ -39,6 +40,7 @@ mod run;
 mod scenario;
 mod seeds;
 mod sick_member;
+mod slowness;
 mod world;
 
 use std::process::ExitCode;

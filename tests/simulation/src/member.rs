@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
 use keystead_raft::{Consensus, Observer, ResponseFuture};
-use keystead_server::lease::{self, Checkpoints, Lessor, Revocations, RunningClock};
+use keystead_server::lease::{self, Checkpoints, Lessor, Renewal, Revocations, RunningClock};
 use keystead_server::{Renewals, respond_about_leases};
 use keystead_state::{Applied, Reader, Refusal};
 use keystead_storage::wal::EntryId;
@@ -141,6 +141,17 @@ async fn run_command(
             }
             Ok(())
         }
+        Command::Put(bytes) => {
+            load::write_once(&world, at, &consensus, b"large", *bytes).await;
+            Ok(())
+        }
+        Command::RenewLease(id) => {
+            leases::grant(&world, *id, leases::MAX_TTL_SECS, &consensus).await;
+            match renewals.renew(*id).await {
+                Ok(Renewal::Gone) => Err(Refusal::LeaseNotFound),
+                renewal => renewal.map(drop),
+            }
+        }
         Command::FillLog(bytes) => {
             load::fill_log(&consensus, *bytes).await;
             Ok(())
@@ -173,10 +184,15 @@ async fn run_command(
         match command {
             Command::MoveLeader(_) => facts.coverage.leaders_moved += 1,
             Command::ChangeMembers(change) => facts.members_changed(&change),
-            Command::Write | Command::FillLog(_) => facts.hosts[at].final_write_done = true,
+            Command::Write | Command::FillLog(_) | Command::RenewLease(_) => {
+                facts.hosts[at].final_write_done = true
+            }
             Command::Defragment => facts.coverage.defragmentations += 1,
             Command::Read => facts.hosts[at].reads_done += 1,
-            Command::ClearAlarms | Command::HoldLease(_) | Command::AbandonLease(_) => {}
+            Command::ClearAlarms
+            | Command::Put(_)
+            | Command::HoldLease(_)
+            | Command::AbandonLease(_) => {}
             Command::Stop => {
                 facts.coverage.clean_stops += 1;
                 facts.hosts[at].stopped = true;

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use turmoil::Sim;
 
+use crate::bandwidth::Bandwidth;
 use crate::link_faults::{LinkFault, LinkFaults};
 use crate::plan::Plan;
 use crate::world::World;
@@ -72,6 +73,8 @@ impl Network {
     pub fn heal(&mut self, sim: &mut Sim<'_>) {
         self.end_partition(sim);
         self.update(sim, u64::MAX);
+        self.link_faults.bandwidth.take();
+        self.slow_lookups(0);
     }
 
     fn end_partition(&mut self, sim: &mut Sim<'_>) {
@@ -142,6 +145,42 @@ impl Network {
         self.slow.push((now + duration, a, b));
     }
 
+    /// Gives the links between `at` and each of `others` a constant round trip, until all faults end.
+    pub fn delay(&mut self, sim: &Sim<'_>, at: usize, others: &[usize], round_trip_ms: u64) {
+        for other in others {
+            let one_way = Duration::from_millis(round_trip_ms / 2);
+            sim.set_link_latency(Plan::host(at), Plan::host(*other), one_way);
+            self.slow.push((u64::MAX, at, *other));
+        }
+    }
+
+    /// Limits the bandwidth of each of `hosts`, until all faults end.
+    pub fn throttle(&mut self, sim: &Sim<'_>, hosts: &[usize], bytes_per_sec: u64) {
+        let hosts = hosts.iter().map(|at| sim.lookup(Plan::host(*at))).collect();
+        self.link_faults
+            .bandwidth
+            .replace(Bandwidth::new(hosts, bytes_per_sec));
+    }
+
+    /// See [`Bandwidth::bulk_bytes`].
+    pub fn throttled_bytes(&self) -> u64 {
+        self.link_faults.bandwidth.borrow().bulk_bytes
+    }
+
+    /// Makes every lookup of a name take this long, until all faults end.
+    pub fn slow_lookups(&mut self, lookup_ms: u64) {
+        self.link_faults.lookup_ms.set(lookup_ms);
+    }
+
+    /// Drops full-sized packets between `at` and each of `others`, until all faults end.
+    pub fn drop_full_packets(&mut self, sim: &Sim<'_>, at: usize, others: &[usize]) {
+        for other in others {
+            let between = (sim.lookup(Plan::host(at)), sim.lookup(Plan::host(*other)));
+            self.link_faults
+                .start(LinkFault::SmallPacketsOnly, between, u64::MAX);
+        }
+    }
+
     /// Holds back all messages between two hosts and later delivers them together.
     pub fn hold(
         &mut self,
@@ -198,7 +237,7 @@ impl Network {
         (a, b): (usize, usize),
         random: &mut fastrand::Rng,
     ) {
-        let fault = LinkFault::ALL[random.usize(..LinkFault::ALL.len())];
+        let fault = LinkFault::RANDOM[random.usize(..LinkFault::RANDOM.len())];
         let until = now + random.u64(500..4_000);
         let between = (sim.lookup(Plan::host(a)), sim.lookup(Plan::host(b)));
         let mut facts = self.world.lock();
@@ -271,5 +310,7 @@ fn set_cut(sim: &mut Sim<'_>, pairs: &[(usize, usize)], cut: bool) {
 }
 
 fn set_latency(sim: &mut Sim<'_>, a: usize, b: usize, ms: u64) {
+    // This resets the shortest latency.
+    sim.set_link_latency(Plan::host(a), Plan::host(b), Duration::ZERO);
     sim.set_link_max_message_latency(Plan::host(a), Plan::host(b), Duration::from_millis(ms));
 }

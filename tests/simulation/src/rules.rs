@@ -21,6 +21,7 @@
 //! | after all faults: one leader, writes through every member, equal stores | `run::has_recovered` |
 //! | a majority that can talk serves while the fault lasts | [`lasting_fault`](crate::lasting_fault) |
 //! | a healthy majority serves beside a sick member, and slow disks keep their leader | [`sick_member`](crate::sick_member) |
+//! | slow links, disks and lookups delay a majority and never stop it | [`slowness`](crate::slowness) |
 //! | only a member on an older copy of its data stops for that reason | `run::end_older_copies` |
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,5 +1,5 @@
 //! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must replace a lost leader, and
-//! serve beside a sick member and under a fault that lasts.
+//! serve beside a sick member, on slow links and disks, and under a fault that lasts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -64,18 +64,17 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
     faults.heal(&mut sim);
     world.lock().load_stopped = true;
     recover(&world, &mut sim, dirs.path());
-    if has_no_violation(&world) {
-        let mut scenario = Scenario {
-            world: &world,
-            sim: &mut sim,
-            step: &|sim| step(&world, sim, dirs.path()),
-        };
-        scenario
-            .calm_down()
-            .and_then(|()| scenario.check_lost_leader(&mut faults.network))
-            .and_then(|()| scenario.check_sick_member());
-        recover(&world, &mut sim, dirs.path());
-    }
+    run_cases(&world, &mut sim, dirs.path(), |cases| {
+        cases.calm_down()?;
+        cases.check_lost_leader(&mut faults.network)?;
+        cases.check_sick_member()
+    });
+    run_cases(&world, &mut sim, dirs.path(), |cases| {
+        cases.check_slowness(&mut faults.network)
+    });
+    run_cases(&world, &mut sim, dirs.path(), |cases| {
+        cases.check_removed_leader()
+    });
     if has_no_violation(&world) {
         let fault = LastingFault::start(&world, &mut faults.network, &sim);
         check_service(&world, &mut sim, dirs.path(), &fault);
@@ -98,6 +97,20 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         coverage: facts.coverage.clone(),
         violations: facts.violations.clone(),
     })
+}
+
+/// Runs scripted cases unless a rule is violated, and then requires that the cluster recovers.
+fn run_cases(
+    world: &World,
+    sim: &mut Sim<'_>,
+    dirs: &Path,
+    cases: impl FnOnce(&mut Scenario<'_, '_>) -> Option<()>,
+) {
+    if has_no_violation(world) {
+        let step = &|sim: &mut Sim<'_>| step(world, sim, dirs);
+        cases(&mut Scenario { world, sim, step });
+        recover(world, sim, dirs);
+    }
 }
 
 /// Requires that every member writes, and that all have the same data.

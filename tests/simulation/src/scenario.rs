@@ -1,4 +1,7 @@
-//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs` and `sick_member.rs`.
+//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`, `slowness.rs` and
+//! `sick_member.rs`.
+
+use std::ops::RangeInclusive;
 
 use turmoil::Sim;
 
@@ -52,6 +55,27 @@ impl Scenario<'_, '_> {
         })
     }
 
+    pub fn restart(&mut self, at: usize) -> Option<()> {
+        self.world.lock().hosts[at].restart_at = Some(0);
+        self.require("it starts", SERVICE_MS, |it| it.member(at).is_some())
+    }
+
+    pub fn term(&self) -> u64 {
+        highest_term(&self.world.lock())
+    }
+
+    pub fn election_ms(&self) -> u64 {
+        self.world.lock().plan.election_ms()
+    }
+
+    pub fn set_sync_ms(&self, hosts: &[usize], sync_ms: RangeInclusive<u64>) {
+        let mut facts = self.world.lock();
+        facts.note(|| format!("syncs of {hosts:?} take {sync_ms:?} ms"));
+        for at in hosts {
+            facts.hosts[*at].disk.set_sync_ms(sync_ms.clone());
+        }
+    }
+
     pub fn wait(&mut self, duration_ms: u64) -> Option<()> {
         let until = self.world.lock().now_ms + duration_ms;
         self.require("time passes", duration_ms, |facts| facts.now_ms >= until)
@@ -82,4 +106,10 @@ impl Scenario<'_, '_> {
             }
         }
     }
+}
+
+pub fn highest_term(facts: &Facts) -> u64 {
+    let members = facts.up().into_iter().filter_map(|at| facts.member(at));
+    let terms = members.map(|(consensus, _)| consensus.status().term);
+    terms.max().unwrap_or(0)
 }

@@ -146,14 +146,6 @@ impl Scenario<'_, '_> {
         facts.hosts[at].durable = durable;
         Some(())
     }
-
-    fn set_sync_ms(&self, hosts: &[usize], sync_ms: RangeInclusive<u64>) {
-        let mut facts = self.world.lock();
-        facts.note(|| format!("syncs of {hosts:?} take {sync_ms:?} ms"));
-        for at in hosts {
-            facts.hosts[*at].disk.set_sync_ms(sync_ms.clone());
-        }
-    }
 }
 
 fn reports_disk(facts: &Facts, at: usize) -> bool {

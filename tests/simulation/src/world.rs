@@ -93,6 +93,10 @@ pub enum Command {
     ChangeMembers(MemberChange),
     /// Repeat a write and a linearizable read until both get a response.
     Write,
+    /// Write a value of this size once, whether it gets a response or not.
+    Put(usize),
+    /// Grant the lease with this id, and renew it once. Completes like `Write` if both succeed.
+    RenewLease(i64),
     /// Append this many bytes to the log without growing the store. Completes like `Write`.
     FillLog(u64),
     /// Grant the lease with this id, and renew it as often as possible until it has ended.
@@ -211,6 +215,14 @@ impl Facts {
         let members = leader.map_or(Vec::new(), |(_, reader)| reader.members());
         let hosts = members.iter().map(|member| Plan::at(member.id));
         hosts.filter(|at| *at < self.hosts.len()).collect()
+    }
+
+    /// The hosts of the voters among these members.
+    pub fn voters(&self) -> Vec<usize> {
+        let leader = self.leader().and_then(|at| self.member(at));
+        let members = leader.map_or(Vec::new(), |(_, reader)| reader.members());
+        let voters = members.iter().filter(|member| !member.is_learner);
+        voters.map(|member| Plan::at(member.id)).collect()
     }
 
     /// Queues a command for the member on a host.

@@ -1,5 +1,5 @@
-//! A connection between simulated hosts with faults on a single connection: delayed, lost or truncated data. turmoil itself
-//! can only break the link between two hosts.
+//! A connection between simulated hosts with faults on a single connection: delayed, lost or truncated data, and a limited
+//! bandwidth. turmoil itself can only break the link between two hosts.
 
 use std::cell::RefCell;
 use std::io;
@@ -9,6 +9,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use turmoil::net::TcpStream;
@@ -43,6 +44,15 @@ pub trait NetworkFaults {
 
     /// The largest number of bytes that the next read returns; at least one.
     fn chunk(&self, endpoints: Endpoints) -> usize;
+
+    /// The size of the parts in which data arrives; `None` if the bandwidth is unlimited.
+    fn packet_bytes(&self, from: IpAddr, to: IpAddr) -> Option<usize>;
+
+    /// Queues such a part on its link, and returns the time until it has passed.
+    fn transmit(&self, from: IpAddr, to: IpAddr, bytes: usize) -> Duration;
+
+    /// The time that the lookup of a name takes.
+    fn lookup_time(&self) -> Duration;
 }
 
 /// Uses `faults` for all connections on this thread.
@@ -57,6 +67,10 @@ fn with_faults<T>(sound: T, ask: impl FnOnce(&dyn NetworkFaults) -> T) -> T {
 
 /// Resolves `host:port` in the simulated network.
 pub(super) async fn look_up(authority: &str) -> io::Result<Vec<SocketAddr>> {
+    let takes = with_faults(Duration::ZERO, |faults| faults.lookup_time());
+    if !takes.is_zero() {
+        sleep(takes).await;
+    }
     let (host, port) = authority.rsplit_once(':').unwrap_or_default();
     let port = port.parse().map_err(io::Error::other)?;
     Ok(vec![SocketAddr::new(turmoil::lookup(host), port)])
@@ -75,6 +89,11 @@ pub(crate) struct FaultyConnection {
     stream: TcpStream,
     endpoints: Endpoints,
     send_state: SendState,
+    /// The other host and this one.
+    inbound: (IpAddr, IpAddr),
+    /// The next bytes to read, and when they have passed a link of limited bandwidth. Each connection has one packet on
+    /// the link at a time, so connections share it fairly.
+    packet: Option<(Bytes, Pin<Box<Sleep>>)>,
 }
 
 impl FaultyConnection {
@@ -85,22 +104,48 @@ impl FaultyConnection {
         if with_faults(false, |faults| faults.refuses(endpoints)) {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        Ok(Self::between(endpoints, stream))
+        Self::between(endpoints, stream)
     }
 
     /// # Errors
     /// The stream is closed.
     pub(crate) fn accepted(stream: TcpStream) -> io::Result<Self> {
         let endpoints = (stream.peer_addr()?.ip(), stream.local_addr()?.ip());
-        Ok(Self::between(endpoints, stream))
+        Self::between(endpoints, stream)
     }
 
-    fn between(endpoints: Endpoints, stream: TcpStream) -> Self {
-        Self {
+    fn between(endpoints: Endpoints, stream: TcpStream) -> io::Result<Self> {
+        Ok(Self {
+            inbound: (stream.peer_addr()?.ip(), stream.local_addr()?.ip()),
             stream,
             endpoints,
             send_state: SendState::Open,
+            packet: None,
+        })
+    }
+
+    /// Puts up to `max_bytes` of what the other host has sent on the link.
+    fn poll_packet(&mut self, cx: &mut Context<'_>, max_bytes: usize) -> Poll<io::Result<()>> {
+        let mut bytes = vec![0; max_bytes];
+        let mut packet = ReadBuf::new(&mut bytes);
+        ready!(Pin::new(&mut self.stream).poll_read(cx, &mut packet))?;
+        // turmoil returns one write at a time, where TCP would combine them.
+        let mut length = 0;
+        while length < packet.filled().len() {
+            length = packet.filled().len();
+            if length < max_bytes
+                && Pin::new(&mut self.stream)
+                    .poll_read(cx, &mut packet)?
+                    .is_pending()
+            {
+                break;
+            }
         }
+        bytes.truncate(length);
+        let (from, to) = self.inbound;
+        let takes = with_faults(Duration::ZERO, |faults| faults.transmit(from, to, length));
+        self.packet = Some((bytes.into(), Box::pin(sleep(takes))));
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -110,6 +155,18 @@ impl AsyncRead for FaultyConnection {
         cx: &mut Context<'_>,
         buf: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
+        let (from, to) = self.inbound;
+        if self.packet.is_none()
+            && let Some(max_bytes) = with_faults(None, |faults| faults.packet_bytes(from, to))
+        {
+            ready!(self.poll_packet(cx, max_bytes))?;
+        }
+        if let Some((bytes, passed)) = &mut self.packet {
+            ready!(passed.as_mut().poll(cx));
+            buf.put_slice(&bytes.split_to(bytes.len().min(buf.remaining())));
+            self.packet.take_if(|(bytes, _)| bytes.is_empty());
+            return Poll::Ready(Ok(()));
+        }
         let endpoints = self.endpoints;
         let max = with_faults(usize::MAX, |faults| faults.chunk(endpoints));
         if max >= buf.remaining() {
