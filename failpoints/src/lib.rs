@@ -96,6 +96,8 @@ declare! {
     LeadWithoutCommits,
     /// A leader steps aside for a member whose links are just as slow.
     StepAsideForSlowLinks,
+    /// A member with a full disk raises the alarm although a healthy majority is left.
+    AlarmForOneDisk,
     /// A leader whose disk hangs stays the leader.
     LeadWithStalledDisk,
     /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.

@@ -11,9 +11,9 @@
 //! | `applying` | The committed entry changes the state, and the client gets its response. |
 //! | `flushing` | Later, the store gets the change and the log is purged. |
 //!
-//! `reading`, `leading`, `membership`, `checks` and `disks` work alongside this path, and `starting` puts everything
-//! together. Imports run one way:
-//! `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving < starting`.
+//! `reading`, `leading`, `membership`, `checks`, `disks` and `alarms` work alongside this path, and `starting` puts
+//! everything together. Imports run one way:
+//! `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving, alarms < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -29,6 +29,7 @@ macro_rules! failpoint {
 }
 
 pub mod advice;
+mod alarms;
 mod applying;
 mod callbacks;
 mod checks;
@@ -63,6 +64,7 @@ pub use consensus::tail::{AppliedEntry, Tail, TailError};
 pub use disks::{Disk, DiskProblem};
 pub use keystead_state::{Format, NewerFormat};
 pub use keystead_storage::data_dir::Identity;
+pub use member_state::faults::DiskFault;
 pub use member_state::tails::Head;
 pub use membership::MemberChange;
 pub use peers::{NoRoster, Roster, ask_for_members};

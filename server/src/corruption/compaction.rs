@@ -62,7 +62,7 @@ async fn check(member: &LocalMember, checked_up_to: &mut i64) {
                         "Detected compaction hash mismatch"
                     );
                     // If this fails, the next check tries again.
-                    raise_alarm(member, culprit).await.ok();
+                    raise_alarm(member, culprit).await;
                 }
                 break;
             }

@@ -50,7 +50,7 @@ async fn check(member: &LocalMember) -> Result<(), Refusal> {
             "data corruption detected: {why}"
         );
         // If this fails, the next check tries again.
-        raise_alarm(member, culprit).await.ok();
+        raise_alarm(member, culprit).await;
     }
     let checked = responses.iter().filter(|it| it.response.is_ok()).count();
     tracing::info!(

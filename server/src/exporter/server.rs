@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use keystead_metrics::{Families, Unit};
-use keystead_proto::etcdserverpb::AlarmType;
+use keystead_proto::etcdserverpb::{AlarmMember, AlarmType};
 use keystead_proto::internal::RecordKind;
 
 use crate::error::GrpcStatus;
@@ -141,7 +141,14 @@ fn identity(member: &LocalMember, families: &mut Families) {
         "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
         gates,
     );
-    let alarms = member.reader.alarms().into_iter().map(|alarm| {
+    let mut alarms = member.reader.alarms();
+    // Alert rules on this metric must also fire for a fault that stops only this member.
+    let own = member.consensus.withdrawn().map(|fault| AlarmMember {
+        member_id: member.headers.member_id(),
+        alarm: fault.alarm().into(),
+    });
+    alarms.extend(own.filter(|own| !alarms.contains(own)));
+    let alarms = alarms.into_iter().map(|alarm| {
         let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
         let labels = [
             ("alarm_type", kind.to_owned()),

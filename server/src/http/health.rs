@@ -16,8 +16,8 @@ struct Health {
 }
 
 /// Serves `/health`. The parameter `exclude` names an alarm to ignore. With `serializable=true`,
-/// the response depends neither on the other members, nor on the cluster's role, nor on the disks'
-/// speed: liveness probes ask so, and a restart repairs none of these.
+/// the response depends neither on the other members, nor on the cluster's role, nor on the disks:
+/// liveness probes ask so, and a restart repairs none of these.
 pub(super) async fn respond(member: &LocalMember, head: &Parts) -> HttpResponse {
     if let Some(refusal) = refuse_other_than_get(&head.method) {
         return refusal;
@@ -59,6 +59,9 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     let role = member.role();
     if !serializable && role != Role::Primary {
         return Some(format!("ROLE {}", role.as_str_name()));
+    }
+    if !serializable && let Some(fault) = member.consensus.withdrawn() {
+        return Some(format!("DISK FAULT: {fault}"));
     }
     if !serializable && let Err(problem) = member.consensus.check_disks().await {
         return Some(format!("DISK STALLED: {problem}"));

@@ -35,8 +35,8 @@ pub(super) struct Probe {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Check {
-    /// The member can sync a write. etcd lacks this check, so a list of all checks names it only
-    /// if it fails.
+    /// The member is in service and can sync a write. etcd lacks this check, so a list of all
+    /// checks names it only if it fails.
     Disk,
     DataCorruption,
     SerializableRead,
@@ -136,6 +136,9 @@ impl Check {
         let text = |status: GrpcStatus| status.message.into_owned();
         match self {
             Self::Disk => {
+                if let Some(fault) = member.consensus.withdrawn() {
+                    return Err(fault.to_string());
+                }
                 let checked = member.consensus.check_disks().await;
                 checked.map_err(|problem| problem.to_string())
             }

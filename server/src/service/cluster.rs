@@ -40,6 +40,7 @@ impl Cluster {
         }
         let consensus = &self.local.consensus;
         let members = if request.linearizable {
+            super::withdrawn::require_log(consensus, metadata)?;
             consensus.read_barrier().await?;
             self.local.reader.members()
         } else {

@@ -206,7 +206,7 @@ impl Maintenance {
         }
     }
 
-    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its stalled disks.
+    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and the state of its disks.
     fn errors(&self, leader: u64) -> Vec<String> {
         let no_leader =
             (leader == 0).then(|| GrpcStatus::from(Refusal::NoLeader).message.into_owned());
@@ -223,8 +223,11 @@ impl Maintenance {
         let problems = Disk::ALL.map(|disk| self.member.consensus.disk_problem(disk));
         let stalled = problems.into_iter().flatten();
         let stalled = stalled.map(|problem| format!("stalled:{} ", problem.disk.name()));
+        let withdrawn = self.member.consensus.withdrawn();
+        let withdrawn =
+            withdrawn.map(|fault| format!("withdrawn:{} ", fault.alarm().as_str_name()));
         let errors = no_leader.into_iter().chain(alarms).chain(role);
-        errors.chain(stalled).collect()
+        errors.chain(stalled).chain(withdrawn).collect()
     }
 }
 

@@ -30,6 +30,7 @@ mod top;
 mod unary;
 mod waiting_call;
 mod watch;
+mod withdrawn;
 
 #[cfg(test)]
 mod tests;
@@ -219,6 +220,19 @@ impl Services {
     fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
         if route.is_none() && self.member.consensus.is_learner() {
             return Err(Refusal::LearnerUnsupported.into());
+        }
+        let consensus = &self.member.consensus;
+        if let (Some(route), Some(fault)) = (route, consensus.withdrawn()) {
+            if !route.while_withdrawn {
+                return Err(withdrawn::refusal(
+                    fault,
+                    &call.metadata,
+                    route.rpc.streaming,
+                ));
+            }
+            if route.priority.is_some() {
+                withdrawn::require_log(consensus, &call.metadata)?;
+            }
         }
         Ok(self.member.require_leader(&call.metadata)?)
     }

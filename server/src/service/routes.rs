@@ -26,6 +26,8 @@ pub(super) struct Route {
     /// Whether a member serves the method before it has confirmed its users and roles. Such a method shows no data and
     /// changes nothing; operators need it to diagnose a cluster without a quorum.
     pub(super) while_unconfirmed: bool,
+    /// Whether a member that is out of service because of its disk serves the method.
+    pub(super) while_withdrawn: bool,
     /// Decides in which roles the cluster serves the method. Some requests of the method may need more.
     pub(super) needs: Needs,
 }
@@ -56,7 +58,7 @@ static ROUTES: &[Route] = &[
     unary("/etcdserverpb.Lease/LeaseRevoke", |s, call| s.lease.revoke(call))
         .gateway(&["lease/revoke", "kv/lease/revoke"]).proposes(Normal),
     bidi_stream("/etcdserverpb.Lease/LeaseKeepAlive", |s, call| s.lease.keep_alive(call))
-        .gateway(&["lease/keepalive"]),
+        .gateway(&["lease/keepalive"]).while_withdrawn(),
     unary("/etcdserverpb.Lease/LeaseTimeToLive", |s, call| s.lease.time_to_live(call))
         .gateway(&["lease/timetolive", "kv/lease/timetolive"]),
     unary("/etcdserverpb.Lease/LeaseLeases", |s, call| s.lease.leases(call))
@@ -78,7 +80,7 @@ static ROUTES: &[Route] = &[
     unary("/etcdserverpb.Maintenance/Status", |s, call| serve(call, &s.maintenance, Maintenance::status))
         .gateway(&["maintenance/status"]).on_learners().any_role().while_unconfirmed(),
     unary("/etcdserverpb.Maintenance/Defragment", |s, call| serve(call, &s.maintenance, Maintenance::defragment))
-        .gateway(&["maintenance/defragment"]).any_role(),
+        .gateway(&["maintenance/defragment"]).any_role().while_withdrawn(),
     unary("/etcdserverpb.Maintenance/Hash", |s, call| serve(call, &s.maintenance, Maintenance::hash))
         .gateway(&["maintenance/hash"]).any_role(),
     unary("/etcdserverpb.Maintenance/HashKV", |s, call| serve(call, &s.maintenance, Maintenance::hash_kv))
@@ -97,7 +99,7 @@ static ROUTES: &[Route] = &[
     unary("/etcdserverpb.Auth/AuthStatus", |s, call| serve(call, &s.auth, Auth::auth_status))
         .gateway(&["auth/status"]).proposes(Normal).any_role(),
     unary("/etcdserverpb.Auth/Authenticate", |s, call| serve(call, &s.auth, Auth::authenticate))
-        .gateway(&["auth/authenticate"]).proposes(Normal).any_role(),
+        .gateway(&["auth/authenticate"]).proposes(Normal).any_role().while_withdrawn(),
     unary("/etcdserverpb.Auth/UserAdd", |s, call| serve(call, &s.auth, Auth::user_add))
         .gateway(&["auth/user/add"]).proposes(Normal),
     unary("/etcdserverpb.Auth/UserGet", |s, call| serve(call, &s.auth, Auth::user_get))
@@ -166,11 +168,11 @@ static ROUTES: &[Route] = &[
         .any_role(),
 
     unary("/keystead.top.Top/Load", |s, call| serve(call, &s.top, Top::load))
-        .gateway(&["keystead/top/load"]).on_learners().any_role(),
+        .gateway(&["keystead/top/load"]).on_learners().any_role().while_withdrawn(),
     unary("/keystead.top.Top/Space", |s, call| serve(call, &s.top, Top::space))
-        .gateway(&["keystead/top/space"]).on_learners().any_role(),
+        .gateway(&["keystead/top/space"]).on_learners().any_role().while_withdrawn(),
     unary("/keystead.top.Top/Disconnect", |s, call| s.top.disconnect(call))
-        .gateway(&["keystead/top/disconnect"]).on_learners().any_role(),
+        .gateway(&["keystead/top/disconnect"]).on_learners().any_role().while_withdrawn(),
 
     unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role().while_unconfirmed(),
     server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role().while_unconfirmed(),
@@ -227,6 +229,7 @@ impl Route {
             priority: None,
             on_learners: false,
             while_unconfirmed: false,
+            while_withdrawn: false,
             needs: Needs::Primary,
         }
     }
@@ -253,6 +256,11 @@ impl Route {
 
     const fn while_unconfirmed(mut self) -> Self {
         self.while_unconfirmed = true;
+        self.while_withdrawn()
+    }
+
+    const fn while_withdrawn(mut self) -> Self {
+        self.while_withdrawn = true;
         self
     }
 

@@ -28,6 +28,7 @@ use crate::callbacks::ReplySink;
 use crate::disks::{Disk, DiskProblem, Disks};
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
+use crate::member_state::faults::DiskFault;
 use crate::membership::{MemberChange, Members};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -332,6 +333,11 @@ impl Consensus {
     /// The trouble of a disk, as far as the member's own work has shown it. Returns at once.
     pub fn disk_problem(&self, disk: Disk) -> Option<DiskProblem> {
         self.0.disks.problem(disk)
+    }
+
+    /// The fault because of which this member leaves its clients to a healthy majority, if it does. Reads atomics.
+    pub fn withdrawn(&self) -> Option<DiskFault> {
+        self.0.member_state.faults.withdrawn()
     }
 
     /// How long the operation in progress on a disk has taken; zero if there is none.

@@ -20,6 +20,7 @@ use crate::flushing::host::FlusherHost;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::{LogReader, LogStorage};
 use crate::member_state::MemberState;
+use crate::member_state::faults::DiskFault;
 use crate::peers;
 use crate::proposing::queue::ProposalQueue;
 use crate::reading::reads;
@@ -77,6 +78,10 @@ impl Consensus {
         let member_id = identity.member_id;
         let member_state = Arc::new(MemberState::of(member_id));
         member_state.incarnation.open(&config.data_dir)?;
+        member_state.faults.set(
+            DiskFault::Damaged,
+            Marker::Damaged.is_set(&config.data_dir)?,
+        );
         let log = LogStorage::new(
             wal.clone(),
             &recovered,
@@ -94,8 +99,6 @@ impl Consensus {
                 member_state: member_state.clone(),
                 wal: wal.clone(),
                 reader: reader.clone(),
-                queue: queue.clone(),
-                alarm_proposal: Arc::default(),
             }),
             metrics: member_state.metrics.flusher.clone(),
         };

@@ -19,6 +19,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::config::Config;
 use crate::member_state::MemberState;
+use crate::member_state::faults::DiskFault;
 pub(crate) use waits::Speed;
 use waits::{Waits, stalled_after};
 
@@ -186,11 +187,15 @@ impl Disks {
     /// The response to a ping of another member.
     pub(crate) fn report(&self, ping: &peer::Ping) -> peer::Disks {
         let (log, store) = (self.speed(Disk::Log), self.speed(Disk::Store));
+        let faults = &self.member_state.faults;
         peer::Disks {
             log_ms: log.longest.as_millis() as u64,
             store_ms: store.longest.as_millis() as u64,
             synced: ping.sync && self.sync(),
-            slow: log.is_slow || store.is_slow,
+            slow: log.is_slow || store.is_slow || faults.withdrawn().is_some(),
+            full: faults.has(DiskFault::Full),
+            damaged: faults.has(DiskFault::Damaged),
+            withdrawn: faults.withdrawn().is_some(),
         }
     }
 

@@ -1,21 +1,16 @@
 //! The member as the flusher sees it: how far it has applied and synced, and its alarm NOSPACE.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
-use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{AlarmMember, AlarmRequest, AlarmType};
-use keystead_proto::internal::{Record, RecordKind};
-use keystead_state::{Outcome, Reader};
+use keystead_proto::etcdserverpb::{AlarmMember, AlarmType};
+use keystead_state::Reader;
 use keystead_storage::wal::Wal;
 use keystead_storage::{Position, flusher, position_after};
-use prost::Message as _;
 
-use crate::callbacks::ReplySink;
 use crate::config::Config;
 use crate::log_storage;
 use crate::member_state::MemberState;
-use crate::proposing::queue::ProposalQueue;
+use crate::member_state::faults::DiskFault;
 
 /// The parts of the member that the flusher reaches.
 pub(crate) struct FlusherHost {
@@ -23,8 +18,6 @@ pub(crate) struct FlusherHost {
     pub(crate) member_state: Arc<MemberState>,
     pub(crate) wal: Arc<Wal>,
     pub(crate) reader: Reader,
-    pub(crate) queue: Arc<ProposalQueue>,
-    pub(crate) alarm_proposal: Arc<AlarmProposal>,
 }
 
 impl flusher::Host for FlusherHost {
@@ -65,31 +58,11 @@ impl flusher::Host for FlusherHost {
         })
     }
 
-    fn propose_alarm(&self) {
-        if self.alarm_proposal.0.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let request = AlarmRequest {
-            action: AlarmAction::Activate.into(),
-            member_id: self.config.identity.member_id,
-            alarm: AlarmType::Nospace.into(),
-        };
-        let record = Record {
-            kind: RecordKind::Alarm.into(),
-            payload: request.encode_to_vec().into(),
-            ..Record::default()
-        };
-        let sink: Arc<dyn ReplySink> = self.alarm_proposal.clone();
-        self.queue.push(&sink, vec![(0, record)]);
+    fn set_full(&self, is_full: bool) {
+        self.member_state.faults.set(DiskFault::Full, is_full);
     }
-}
 
-/// Whether a proposal of the alarm is in progress. There is one at a time.
-#[derive(Default)]
-pub(crate) struct AlarmProposal(AtomicBool);
-
-impl ReplySink for AlarmProposal {
-    fn deliver(&self, _replies: Vec<(u64, Outcome)>) {
-        self.0.store(false, Ordering::Release);
+    fn request_alarm(&self) {
+        self.member_state.faults.request_alarm(DiskFault::Full);
     }
 }

@@ -169,7 +169,7 @@ mod tests {
                     log_ms,
                     store_ms,
                     synced,
-                    slow: false,
+                    ..peer::Disks::default()
                 };
                 is_faster(&theirs, disk, own, Duration::from_millis(400))
             };

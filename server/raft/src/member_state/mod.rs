@@ -4,6 +4,7 @@
 //! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
 
 mod confirmations;
+pub(crate) mod faults;
 pub(crate) mod incarnation;
 mod peer_urls;
 mod suspend;
@@ -23,6 +24,7 @@ use tokio::time::Instant;
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
 use confirmations::Confirmations;
+use faults::Faults;
 use incarnation::OwnIncarnation;
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
@@ -48,6 +50,7 @@ pub(crate) struct MemberState {
     unflushed_bytes: AtomicU64,
     pub(crate) incarnation: OwnIncarnation,
     pub(crate) confirmations: Confirmations,
+    pub(crate) faults: Faults,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
@@ -93,6 +96,7 @@ impl MemberState {
             unflushed_bytes: AtomicU64::new(0),
             incarnation: OwnIncarnation::default(),
             confirmations: Confirmations::default(),
+            faults: Faults::default(),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
             tails: Tails::default(),

@@ -3,7 +3,9 @@
 
 use std::future::Future;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures::Stream;
 use futures::StreamExt as _;
@@ -17,9 +19,11 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tokio::task::JoinHandle;
+use tokio::time::timeout;
 
 use super::connection::{ConnectionError, LogEvent, LogSession};
 use super::heartbeats::Heartbeats;
+use super::snapshot_send::SendError;
 use super::translate::{self, InvalidMessage};
 use super::window::Window;
 use super::{PeerConnections, Peers, snapshot_send};
@@ -28,6 +32,9 @@ use crate::types::encoding;
 use crate::types::member_info::MemberInfo;
 use crate::types::snapshot::{Snapshot, SnapshotData};
 use crate::types::type_config::{TypeConfig, Vote};
+
+/// The pause after a member has refused a snapshot, as it does for as long as its disk is full.
+const REFUSED_SNAPSHOT_PAUSE: Duration = Duration::from_secs(5);
 
 /// openraft's client for one member.
 pub(crate) struct Peer {
@@ -179,9 +186,10 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let sending = async move { metrics.sent_snapshots.measure(sending).await };
         // Aborts the transfer if openraft cancels this call.
         let mut sending = AbortOnDrop(self.peers.runtime.spawn(boxed(sending)));
+        let mut cancel = pin!(cancel);
         let sent = tokio::select! {
             sent = &mut sending.0 => sent,
-            closed = cancel => return Err(closed.into()),
+            closed = &mut cancel => return Err(closed.into()),
         };
         match sent {
             Ok(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
@@ -191,6 +199,11 @@ impl RaftNetworkV2<TypeConfig> for Peer {
                     %error,
                     "the snapshot transfer failed"
                 );
+                if let SendError::Refused(_) = error
+                    && let Ok(closed) = timeout(REFUSED_SNAPSHOT_PAUSE, cancel).await
+                {
+                    return Err(closed.into());
+                }
                 // `Unreachable` makes openraft wait before the next attempt.
                 Err(Unreachable::new(&error).into())
             }

@@ -159,10 +159,10 @@ async fn send_message(
         // A full socket accepts more only when much of it has drained, so the receiver's reports count too.
         tokio::select! {
             biased;
-            is_sent = writing => if is_sent? { return Ok(()) },
             response = receive(frames) => if !matches!(response?, answer::What::Ping(_)) {
                 return Err(SendError::InvalidResponse);
             },
+            is_sent = writing => if is_sent? { return Ok(()) },
         }
     }
 }

@@ -19,6 +19,7 @@ use openraft::{Config as RaftConfig, SnapshotPolicy};
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
 
+use crate::alarms::Alarms;
 use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::machine::Machine;
 use crate::callbacks::Observer;
@@ -184,6 +185,8 @@ impl Core {
             &self.config,
         );
         let members = Arc::new(members);
+        let (reader, queue) = (self.reader.clone(), self.queue.clone());
+        spawn(Alarms::new(raft.clone(), peers.clone(), reader, queue, &self.config).run());
         let serving = ServerContext {
             members: members.clone(),
             raft: raft.clone(),

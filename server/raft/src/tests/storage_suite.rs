@@ -79,7 +79,9 @@ impl flusher::Host for Host {
         false
     }
 
-    fn propose_alarm(&self) {}
+    fn set_full(&self, _: bool) {}
+
+    fn request_alarm(&self) {}
 }
 
 /// Like [`alone`], with a chosen synced position of the log.

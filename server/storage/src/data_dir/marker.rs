@@ -7,7 +7,7 @@ use keystead_platform::sync_dir;
 
 use super::error::DataDirError;
 use super::files;
-use super::names::{DIVERGED, FORCED, MEMBER, REMOVED, RESTORED};
+use super::names::{DAMAGED, DIVERGED, FORCED, MEMBER, REMOVED, RESTORED};
 
 /// An event that a data directory records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +18,8 @@ pub enum Marker {
     Forced,
     /// The member served another history than the cluster that lists it. It must not serve again.
     Diverged,
+    /// A read has found damage in the store. A restart does not repair it.
+    Damaged,
     /// The member was removed from its cluster, and joins it again at its next start.
     Removed,
 }
@@ -57,6 +59,7 @@ impl Marker {
             Self::Restored => RESTORED,
             Self::Forced => FORCED,
             Self::Diverged => DIVERGED,
+            Self::Damaged => DAMAGED,
             Self::Removed => REMOVED,
         })
     }

@@ -11,7 +11,7 @@
 //!   RESTORING/      the store while it is restored; see `restored`
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
-//!   FORCED, DIVERGED, REMOVED    see `marker`
+//!   FORCED, DIVERGED, DAMAGED, REMOVED    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -49,7 +49,7 @@ pub use restored::RestoredDir;
 pub use set_aside::{has_set_aside, set_aside};
 
 use layout::Layout;
-use names::{DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, WAL};
+use names::{DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, WAL};
 
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl DataDir {
             return Err(DataDirError::InUse(path.to_owned()));
         }
         if layout == Layout::Empty {
-            for name in [INCARNATION, FORCED, DIVERGED, REMOVED] {
+            for name in [INCARNATION, FORCED, DIVERGED, DAMAGED, REMOVED] {
                 files::remove(&subdir.join(name))
                     .map_err(fail("remove a file of an earlier member"))?;
             }

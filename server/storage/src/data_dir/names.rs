@@ -14,6 +14,7 @@ pub(super) const INCARNATION: &str = "INCARNATION";
 pub(super) const INCARNATION_DRAFT: &str = "INCARNATION.draft";
 pub(super) const FORCED: &str = "FORCED";
 pub(super) const DIVERGED: &str = "DIVERGED";
+pub(super) const DAMAGED: &str = "DAMAGED";
 pub(super) const REMOVED: &str = "REMOVED";
 /// How the names of the directories with the data of removed members begin.
 pub(super) const SET_ASIDE: &str = "removed-";

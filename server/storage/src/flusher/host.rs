@@ -28,6 +28,9 @@ pub trait Host: Send + Sync {
     /// Whether this member's alarm NOSPACE is raised.
     fn alarm_is_raised(&self) -> bool;
 
-    /// Proposes to raise the alarm. The proposal may be refused.
-    fn propose_alarm(&self);
+    /// Reports whether space has run out, and has not returned since.
+    fn set_full(&self, is_full: bool);
+
+    /// Asks for the alarm. The member proposes it only if the cluster cannot do without this disk.
+    fn request_alarm(&self);
 }

@@ -341,7 +341,11 @@ impl Task {
         if bound <= self.flushed {
             // A flush does this too. An idle member must also give the space back.
             self.flusher.remove_retired();
-            self.space.refresh(&self.flusher);
+            match self.wal.lacks_space() || self.next_step.is_some() {
+                true => self.space.refresh(&self.flusher),
+                // No write waits any more, and none may come to show that.
+                false => self.space.on_success(&self.flusher),
+            }
             return Ok(());
         }
         let mut flushed = self.flusher.flush(bound);

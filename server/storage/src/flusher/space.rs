@@ -1,6 +1,6 @@
 //! Handles a full disk or a full store. It releases the ballast and the store's reserve, so that waiting writes can finish,
-//! and raises the alarm NOSPACE. While the alarm is raised, only requests that free space are accepted. Owned by the
-//! flusher.
+//! and asks the member for the alarm NOSPACE. While the alarm is raised, only requests that free space are accepted. Owned
+//! by the flusher.
 
 use std::sync::Arc;
 
@@ -19,8 +19,10 @@ pub(super) struct Space {
     writes_fail: bool,
     /// Whether space ran out and the reserves are not restored yet.
     scarce: bool,
-    /// Whether the alarm must be raised and is not raised yet.
+    /// Whether the alarm is needed and is not raised yet.
     alarm_pending: bool,
+    /// Whether the alarm is needed, or is raised because it was. The quota raises it too.
+    is_full: bool,
     /// The alarm is raised while less than this is free, because everything that waits for a flush may need it.
     min_free_bytes: u64,
 }
@@ -39,6 +41,7 @@ impl Space {
             writes_fail: false,
             scarce: false,
             alarm_pending: false,
+            is_full: false,
             min_free_bytes,
         };
         space.reserve();
@@ -61,12 +64,11 @@ impl Space {
         if !std::mem::replace(&mut self.writes_fail, true) {
             tracing::error!(
                 ballast,
-                "no space is left on the disk or in the store: raising NOSPACE; free space, or delete keys, compact and \
-                 defragment, then disarm the alarm"
+                "no space is left on the disk or in the store; free space, or delete keys, compact and defragment"
             );
         }
         self.alarm_pending = true;
-        self.raise_alarm();
+        self.report();
         ballast || reserve
     }
 
@@ -84,10 +86,17 @@ impl Space {
         self.metrics.has_reserves.set(to_spare.into());
         // The alarm may have been raised before the last restart.
         self.scarce = !to_spare && (self.scarce || self.host.alarm_is_raised());
-        // If an operator disarms the alarm while there is too little space, it must be raised again: the next writes would
-        // find neither space nor a reserve.
-        self.alarm_pending |= self.scarce && self.free_bytes(flusher) < self.min_free_bytes;
-        self.raise_alarm();
+        if !self.scarce {
+            self.alarm_pending = false;
+        } else if self.free_bytes(flusher) < self.min_free_bytes {
+            // If an operator disarms the alarm while there is too little space, it must be raised again: the next writes would
+            // find neither space nor a reserve.
+            self.alarm_pending = true;
+        } else if !self.writes_fail && self.free_bytes(flusher) >= 2 * self.host.ballast_bytes() {
+            // A compaction has freed pages within the store's file.
+            self.alarm_pending = false;
+        }
+        self.report();
     }
 
     /// The bytes that the store can still write: free pages in its file, and what the file may grow by.
@@ -107,11 +116,14 @@ impl Space {
         self.scarce
     }
 
-    /// Proposes the alarm until it is raised. A single proposal could be refused, for example without a leader.
-    fn raise_alarm(&mut self) {
-        self.alarm_pending = self.alarm_pending && !self.host.alarm_is_raised();
+    /// Asks for the alarm until it is raised. A single proposal could be refused, for example without a leader.
+    fn report(&mut self) {
+        let is_raised = self.scarce && self.host.alarm_is_raised();
+        self.is_full = self.alarm_pending || (self.is_full && is_raised);
+        self.host.set_full(self.is_full);
+        self.alarm_pending &= !is_raised;
         if self.alarm_pending {
-            self.host.propose_alarm();
+            self.host.request_alarm();
         }
     }
 }
