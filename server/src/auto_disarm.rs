@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType};
-use keystead_proto::internal::RecordKind;
+use keystead_proto::internal::{RecordKind, Role};
 use keystead_state::Refusal;
 use prost::Message as _;
 
@@ -52,7 +52,8 @@ async fn check(member: &LocalMember, progress: &mut Progress) -> Result<(), Refu
     let (reader, own) = (&member.reader, member.headers.member_id());
     let alarmed = alarmed_ids(member);
     let margin_bytes = reader.quota().map_or(0, |quota| quota.div_ceil(FREE_PART));
-    let is_nearly_full = reader.over_quota(margin_bytes);
+    // A standby applies whatever its source has admitted.
+    let is_nearly_full = member.role() == Role::Primary && reader.over_quota(margin_bytes);
     if is_nearly_full && !progress.has_checked && !alarmed.is_empty() && !alarmed.contains(&own) {
         propose(member, AlarmAction::Activate, own).await?;
     }

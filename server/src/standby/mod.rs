@@ -26,7 +26,6 @@ use std::sync::{Arc, Weak};
 use std::{fs, io};
 
 use keystead_mvcc::Read;
-use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
     Author, Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, Record, RecordKind, Role,
@@ -411,12 +410,11 @@ async fn propose(
         author,
         ..own_record(RecordKind::Follow, follow)
     };
-    // The state applies the source's records in spite of the standby's alarms, so they are enforced here.
+    // The state applies the source's records in spite of the standby's alarms, so they are enforced here. Its quota is not:
+    // the source has admitted the records, and the compaction that frees space comes after them.
     if let Some(alarm) = member.reader.alarms().first() {
         return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));
     }
-    let admitted = member.admit_cost(record.payload.len() as u64);
-    admitted.map_err(|_| StandbyError::Alarm(AlarmType::Nospace.as_str_name()))?;
     loop {
         match member
             .consensus

@@ -420,14 +420,12 @@ fn a_demotion_ends_streams_and_waiting_locks_which_keep_their_place() {
 }
 
 #[test]
-fn a_standby_pauses_under_an_alarm_of_its_own() {
+fn a_standby_applies_what_its_source_has_admitted_whatever_its_own_quota() {
     let source = Running::start();
     let standby = Running::start_with(|config| config.quota_bytes = Some(1));
     run(async {
-        let refused = load(&standby, &source).await;
-        assert!(
-            matches!(refused, Err(StandbyError::Alarm("NOSPACE"))),
-            "{refused:?}"
-        );
+        load(&standby, &source)
+            .await
+            .expect("the quota does not count");
     });
 }
