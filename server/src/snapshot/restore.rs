@@ -216,8 +216,12 @@ pub(super) fn build(
         Bump::To(_) => return Err(RestoreError::UsedRevision(highest_revision)),
     };
     store.rows(last_row(&mut cut, last, bump)?)?;
-    // The alarms of a promotion have stopped an etcd, and say nothing about its data.
-    facts.tables.alarms.retain(|it| !is_fence(it.member_id));
+    // Alarms concern the members of the old cluster, but may be the only warning about a file that was not verified. Those
+    // of a promotion say nothing about the data.
+    facts
+        .tables
+        .alarms
+        .retain(|it| what.skip_hash_check && !is_fence(it.member_id));
     let revision = cut.revision;
     let restored = Restored {
         revision,

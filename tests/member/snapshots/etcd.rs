@@ -28,7 +28,7 @@ async fn data_of_etcd_move_to_keystead_and_back() {
         };
         let mut s = Session::new(etcd);
         Program::new(seed).run(&mut s, STEPS).await;
-        add_users_and_an_alarm(&mut s).await;
+        add_users(&mut s).await;
         // A restart forgets the hashes that compactions have left.
         s.server().terminate();
         s.server().restart().await;
@@ -51,11 +51,33 @@ async fn data_of_etcd_move_to_keystead_and_back() {
     }
 }
 
+#[tokio::test]
+async fn only_a_restore_without_verification_keeps_the_alarms() {
+    let mut s = Session::new(Server::keystead().await);
+    for alarm in [1, 2] {
+        let (action, member_id) = (1, 77);
+        s.call(AlarmRequest {
+            action,
+            member_id,
+            alarm,
+        })
+        .await
+        .expect("an alarm");
+    }
+    let file = s.server().directory().join("alarmed.db");
+    save(s.server(), &file);
+    for (flags, count) in [(&[][..], 0), (&["--skip-hash-check"], 2)] {
+        let mut restored = start_restored(&keystead(), stopped(Kind::Keystead), &file, flags).await;
+        let listed = restored.call(AlarmRequest::default()).await;
+        assert_eq!(listed.expect("a list").alarms.len(), count, "{flags:?}");
+    }
+}
+
 fn stopped(kind: Kind) -> Server {
     Server::prepare(kind, &[], &[]).expect("it is installed")
 }
 
-async fn add_users_and_an_alarm(s: &mut Session) {
+async fn add_users(s: &mut Session) {
     for name in ["root", "ann"] {
         let (name, role) = (name.to_owned(), name.to_owned());
         let user = AuthUserAddRequest {
@@ -79,12 +101,6 @@ async fn add_users_and_an_alarm(s: &mut Session) {
     s.call(AuthRoleGrantPermissionRequest { name, perm })
         .await
         .expect("granted");
-    let alarm = AlarmRequest {
-        action: 1,
-        alarm: 1,
-        member_id: 77,
-    };
-    s.call(alarm).await.expect("an alarm");
     s.call(AuthEnableRequest {}).await.expect("enabled");
 }
 
