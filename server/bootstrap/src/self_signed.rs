@@ -1,12 +1,13 @@
 //! Self-signed certificates for etcd's `--auto-tls` and `--peer-auto-tls`. A member creates them at
 //! its first start and keeps them, so that clients can trust the file.
 
-use std::fs::{DirBuilder, OpenOptions};
+use std::fs::{self, DirBuilder};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
+use keystead_atomic_file::{Draft, PRIVATE};
 use keystead_tls::KeyPair as Files;
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -35,7 +36,9 @@ impl SelfSigned {
     /// The files cannot be written, or a host is not valid in a certificate.
     pub fn ensure(&self) -> io::Result<()> {
         let Files { certificate, key } = &self.pair;
-        if certificate.exists() && key.exists() {
+        // After a power failure, the files of an earlier release may be empty.
+        let has_content = |path: &Path| path.metadata().is_ok_and(|file| file.len() > 0);
+        if has_content(certificate) && has_content(key) {
             return Ok(());
         }
         if let Some(directory) = certificate.parent() {
@@ -45,8 +48,12 @@ impl SelfSigned {
                 .create(directory)?;
         }
         let (certificate_pem, key_pem) = self.make().map_err(io::Error::other)?;
+        // The key completes the pair, so an old one must not outlast an interruption.
+        if key.exists() {
+            fs::remove_file(key)?;
+        }
         write(certificate, 0o644, &certificate_pem)?;
-        write(key, 0o600, &key_pem)?;
+        write(key, PRIVATE, &key_pem)?;
         tracing::warn!(
             path = %certificate.display(),
             years = self.validity_years,
@@ -79,7 +86,37 @@ impl SelfSigned {
 }
 
 fn write(path: &Path, mode: u32, contents: &str) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    let options = options.write(true).create(true).truncate(true).mode(mode);
-    options.open(path)?.write_all(contents.as_bytes())
+    let draft = Draft::at(&path.with_extension("draft"), path, mode)?;
+    draft.file().write_all(contents.as_bytes())?;
+    draft.sync()?.commit()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pair_is_kept_unless_one_of_its_files_is_empty() -> io::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let files = ["cert.pem", "key.pem"].map(|name| dir.path().join(name));
+        let [certificate, key] = files.clone();
+        let wanted = SelfSigned {
+            pair: Files { certificate, key },
+            hosts: vec!["localhost".to_owned()],
+            validity_years: 1,
+        };
+        let ensured = || {
+            wanted.ensure()?;
+            io::Result::Ok([fs::read(&files[0])?, fs::read(&files[1])?])
+        };
+        for file in &files {
+            let before = ensured()?;
+            assert_eq!(ensured()?, before);
+            fs::write(file, "")?;
+            for (old, new) in before.iter().zip(ensured()?) {
+                assert!(!new.is_empty() && new != *old);
+            }
+        }
+        Ok(())
+    }
 }
