@@ -82,6 +82,32 @@ async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
 }
 
 #[tokio::test]
+async fn an_agent_that_was_killed_before_its_first_head_leaves_a_valid_backup() {
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    write(&source, "a").await;
+    destination.recording(&source, &[]).await.stop().await;
+    let remove = |part| {
+        for file in destination.files(part) {
+            fs::remove_file(file).expect("removed");
+        }
+    };
+    remove("/heads/");
+    let verified = destination.run("verify", &[]);
+    assert!(
+        !verified.status.success(),
+        "the marker proves that a head was lost"
+    );
+    remove(".stored");
+    destination.verify();
+
+    let recorder = destination.recording(&source, &[]).await;
+    recorder.stores(&source, "b").await;
+    recorder.stop().await;
+    destination.verify();
+    assert_eq!(keys(&mut destination.restored(&[]).await).await, "a b");
+}
+
+#[tokio::test]
 async fn an_idle_cluster_makes_no_chunks_and_sigterm_stores_the_last_one() {
     let (destination, source) = (Destination::new(), Server::keystead().await);
     let recorder = destination.recording(&source, &[]).await;

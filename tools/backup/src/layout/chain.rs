@@ -233,6 +233,12 @@ impl Chain {
             || self.snapshots.iter().any(|it| !it.is_unfinished())
     }
 
+    /// Whether no head was written yet. The first one follows the parts of the first snapshot, and precedes its marker.
+    pub(crate) fn awaits_first_head(&self) -> bool {
+        let is_unmarked = |it: &StoredSnapshot| it.stored_at().is_none() && !it.has(Role::Oldest);
+        self.heads.is_empty() && matches!(&self.snapshots[..], [first] if is_unmarked(first))
+    }
+
     /// When a backup agent last added to the chain, by its wall clock.
     pub(crate) fn last_time(&self) -> Time {
         let head = self.head.iter().map(|it| it.current);

@@ -88,7 +88,8 @@ impl Chain {
             .iter()
             .filter(|it| !it.is_unfinished());
         let finished = Vec::from_iter(finished);
-        let mut problems = Vec::from_iter(self.head.clone().err());
+        let head = self.head.clone().err();
+        let mut problems = Vec::from_iter(head.filter(|_| !self.awaits_first_head()));
         let is_first = |it: &&StoredSnapshot| {
             let begins = |run: &Run| it.name.mark.order() <= run.from.order();
             self.oldest().is_some() || runs.first().is_none_or(begins)
