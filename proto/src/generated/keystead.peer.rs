@@ -44,6 +44,9 @@ pub struct Claim {
     pub has_leader: bool,
     #[prost(enumeration = "Relation", tag = "4")]
     pub relation: i32,
+    /// Whether the sender has had a leader so recently that its cluster may be electing the next one.
+    #[prost(bool, tag = "5")]
+    pub had_leader: bool,
 }
 /// The answer to a Hello.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -169,7 +172,7 @@ pub mod ask {
         HashAt(i64),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Answer {
     #[prost(uint64, tag = "1")]
     pub id: u64,
@@ -178,7 +181,7 @@ pub struct Answer {
 }
 /// Nested message and enum types in `Answer`.
 pub mod answer {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum What {
         #[prost(message, tag = "2")]
         Appended(super::Appended),
@@ -186,6 +189,7 @@ pub mod answer {
         Polled(super::Polled),
         #[prost(message, tag = "4")]
         Transferred(super::Transferred),
+        /// With the id 0, it reports that the bytes of an Ask are arriving.
         #[prost(message, tag = "5")]
         Ping(super::Pong),
         /// The read must wait until this log index is applied.
@@ -214,11 +218,28 @@ pub mod answer {
         DialBack(super::Nothing),
     }
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ping {
     /// The receiver must sync its log, unless it has just done so. The answer does not wait for that.
     #[prost(bool, tag = "1")]
     pub sync: bool,
+    /// The receiver must run this probe before it answers. Earlier releases ignore it.
+    #[prost(message, optional, tag = "2")]
+    pub probe: ::core::option::Option<LinkProbe>,
+    /// Ignored. A probe sends its bytes here.
+    #[prost(bytes = "bytes", tag = "3")]
+    pub padding: ::prost::bytes::Bytes,
+}
+/// A test of the links from the receiver to other members.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LinkProbe {
+    #[prost(uint64, repeated, tag = "1")]
+    pub members: ::prost::alloc::vec::Vec<u64>,
+    /// What each of them must receive, and how soon.
+    #[prost(uint64, tag = "2")]
+    pub bytes: u64,
+    #[prost(uint64, tag = "3")]
+    pub limit_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Pong {
@@ -234,6 +255,12 @@ pub struct Pong {
     pub leader_loss: ::core::option::Option<LeaderLoss>,
     #[prost(message, optional, tag = "5")]
     pub claim: ::core::option::Option<Claim>,
+    /// The last entry of the sender's log.
+    #[prost(message, optional, tag = "6")]
+    pub last: ::core::option::Option<LogId>,
+    /// The members that passed the probe.
+    #[prost(uint64, repeated, tag = "7")]
+    pub reached: ::prost::alloc::vec::Vec<u64>,
 }
 /// A voter's report that its leader has closed all connections and refuses new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -256,9 +283,17 @@ pub struct Disks {
     /// A sync of the log has just ended, so `log_ms` is not low merely because the log is idle.
     #[prost(bool, tag = "3")]
     pub synced: bool,
-    /// One of the disks is slow or does not answer.
+    /// One of the disks is slow, does not answer or has a fault, so the sender should not lead.
     #[prost(bool, tag = "4")]
     pub slow: bool,
+    /// The faults: space has run out, or a read has found damage in the store.
+    #[prost(bool, tag = "5")]
+    pub full: bool,
+    #[prost(bool, tag = "6")]
+    pub damaged: bool,
+    /// The sender has left its clients to a healthy majority, so its faults need no alarm.
+    #[prost(bool, tag = "7")]
+    pub withdrawn: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Nothing {}
@@ -290,11 +325,15 @@ pub struct Entry {
     #[prost(bytes = "bytes", tag = "2")]
     pub stored: ::prost::bytes::Bytes,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Appended {
     /// How many Asks of the session are answered so far, this one included.
     #[prost(uint64, tag = "1")]
     pub count: u64,
+    /// With a conflict: some of the receiver's log ids, in order, up to its last one. Without them the leader searches for the
+    /// end of the common log, and sends entries with every attempt.
+    #[prost(message, repeated, tag = "5")]
+    pub hint: ::prost::alloc::vec::Vec<LogId>,
     #[prost(oneof = "appended::How", tags = "2, 3, 4")]
     pub how: ::core::option::Option<appended::How>,
 }

@@ -1,13 +1,17 @@
 //! Members whose data have another history than their cluster's, and the recovery from quorum loss. `tests/cluster_roles`
 //! searches for such cases on a cluster of `keystead init`.
 
+use std::collections::BTreeMap;
 use std::process::Command;
+use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{MemberAddRequest, MemberListRequest};
-use keystead_tests::{Cluster, Kind, Server, Unary, eventually, free_address, keystead, output_of};
+use keystead_tests::{
+    Cluster, Kind, Link, Server, Unary, eventually, free_address, keystead, output_of,
+};
 
 use super::volumes::{copy, data, stops};
-use super::{TIMING, get, put_eventually};
+use super::{TIMING, get, logs, put_eventually};
 
 const OTHER_HISTORY: &str = "has another history than";
 
@@ -252,6 +256,33 @@ async fn a_history_that_an_older_copy_began_is_not_mixed_with_the_original_one()
             .then_some(())
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_of_a_majority_survives_a_restart_beside_a_wrongly_recovered_one() {
+    // With this timeout, a busy machine too restarts a member within the grace period of the other one.
+    let cluster = Cluster::start(Kind::Keystead, 3, &["--election-timeout", "3000"]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    put_eventually(&cluster, 0, "k", "old").await;
+    cluster.assert_equal().await;
+    cluster.member(2).kill();
+    for other in [0, 1] {
+        cluster.network().set_between(2, other, Link::Refuse);
+    }
+    cluster
+        .member(2)
+        .launch_with(&["--force-new-cluster".to_owned()], &BTreeMap::new());
+    put_eventually(&cluster, 2, "k", "recovered").await;
+    put_eventually(&cluster, 0, "k", "majority").await;
+
+    cluster.member(0).kill();
+    cluster.network().set_between(0, 2, Link::Open);
+    cluster
+        .network()
+        .set_between(0, 1, Link::Slow(Duration::from_millis(100)));
+    cluster.member(0).restart().await;
+    logs(&cluster.members()[0], "history mismatch").await;
+    assert_eq!(read(&cluster, 0).await.as_deref(), Some("majority"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

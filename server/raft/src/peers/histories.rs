@@ -4,7 +4,7 @@
 //! [`Incarnation`]. Members exchange theirs in each handshake and ping, and `history_rules.rs` decides what follows.
 
 use std::cmp::Ordering;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use keystead_storage::halt::halt;
 use keystead_storage::position_after;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
+use tokio::time::Instant;
 
 use super::history_rules::{self as rules, Cause};
 use crate::advice::{KEEP_THIS_HISTORY, REPLACE_MEMBER};
@@ -48,6 +49,10 @@ pub(crate) struct Histories {
     upgraded: Mutex<BTreeSet<u64>>,
     /// The members that this one has removed, and whose last handshake reported a leader in another history.
     witnesses: Mutex<BTreeSet<u64>>,
+    /// When a member of this history first reported a recent leader. After a restart, only the others know of it.
+    leader_reported: Mutex<Option<Instant>>,
+    /// The claims to which this member may have to give way. `None` once it has pinged all members after its start.
+    deferred: Mutex<Option<BTreeMap<u64, Claim>>>,
 }
 
 /// Another member has another history, so no message may pass between the two.
@@ -83,6 +88,8 @@ impl Histories {
             observer,
             upgraded: Mutex::default(),
             witnesses: Mutex::default(),
+            leader_reported: Mutex::default(),
+            deferred: Mutex::new(Some(BTreeMap::new())),
         }
     }
 
@@ -112,7 +119,12 @@ impl Histories {
             id,
             has_leader: self.member_state.has_leader(self.election_timeout),
             relation: self.relation(peer).into(),
+            had_leader: self.member_state.had_leader_within(self.grace()),
         }
+    }
+
+    fn grace(&self) -> Duration {
+        ELECTION_GRACE_TIMEOUTS * self.election_timeout
     }
 
     fn relation(&self, id: u64) -> Relation {
@@ -150,6 +162,9 @@ impl Histories {
             own.set(rules::incarnation(theirs)).await;
         }
         self.compare(peer, theirs)?;
+        if theirs.had_leader || theirs.has_leader {
+            self.leader_reported.lock().get_or_insert_with(Instant::now);
+        }
         if can_adopt {
             own.set(rules::incarnation(theirs)).await;
         } else if lacks_incarnations {
@@ -184,8 +199,10 @@ impl Histories {
                 witnesses.len() >= MIN_WITNESSES && self.member_state.is_lone_voter()
             }
             Some(Cause::Dropped | Cause::OtherIncarnation) if !mine.has_leader => {
-                let grace = ELECTION_GRACE_TIMEOUTS * self.election_timeout;
-                !self.member_state.had_leader_within(grace)
+                let reported = *self.leader_reported.lock();
+                let is_electing =
+                    mine.had_leader || reported.is_some_and(|at| at.elapsed() < self.grace());
+                !is_electing && !self.defer(peer, theirs)
             }
             _ => true,
         };
@@ -194,6 +211,23 @@ impl Histories {
             had_leader: mine.has_leader,
             cause: cause.filter(|_| is_certain),
         })
+    }
+
+    /// Keeps a claim for later, if this member may still learn that it belongs to a majority.
+    fn defer(&self, peer: u64, theirs: Claim) -> bool {
+        let mut deferred = self.deferred.lock();
+        let deferred = deferred.as_mut().filter(|_| !self.own().is_provisional());
+        deferred.map(|claims| claims.insert(peer, theirs)).is_some()
+    }
+
+    /// Decides about the deferred claims. Call it when every member has responded to a ping, or has failed to.
+    pub(super) fn resolve_deferred(&self) {
+        let deferred = self.deferred.lock().take();
+        for (peer, theirs) in deferred.unwrap_or_default() {
+            if let Err(conflict) = self.compare(peer, theirs) {
+                self.resolve(conflict);
+            }
+        }
     }
 
     /// The conflict with a `peer` of another cluster id, if one of the two lists the other with its right member id.

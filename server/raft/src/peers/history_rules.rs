@@ -128,6 +128,7 @@ mod tests {
             id,
             has_leader,
             relation,
+            had_leader: has_leader,
         }
     }
 

@@ -6,6 +6,7 @@
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use keystead_proto::peer::Ping;
 
 use super::Peers;
@@ -18,23 +19,28 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
         let members = member_ids(&raft);
         peers.shared.older_copy_check.retain(&members);
         let me = peers.shared.me.member_id;
-        for other in members.into_iter().filter(|id| *id != me) {
-            let peers = peers.clone();
-            // The connection itself notices a silent peer, and then ends the call.
-            spawn(async move {
-                let Some(pong) = peers.ping(other, Ping::default()).await else {
-                    return;
-                };
-                if let Some(durable) = pong.durable {
-                    peers.shared.older_copy_check.note(other, durable);
-                }
-                // The connection may be older than the id of the incarnation.
-                let histories = &peers.shared.histories;
-                if let Err(conflict) = histories.meet(other, pong.claim).await {
-                    histories.resolve(conflict);
-                }
-            });
-        }
+        let others = members.into_iter().filter(|id| *id != me);
+        let pings = Vec::from_iter(others.map(|other| ping(peers.clone(), other)));
+        let shared = peers.shared.clone();
+        spawn(async move {
+            join_all(pings).await;
+            shared.histories.resolve_deferred();
+        });
         tokio::time::sleep(interval).await;
+    }
+}
+
+/// The connection itself notices a silent peer, and then ends the call.
+async fn ping(peers: Peers, other: u64) {
+    let Some(pong) = peers.ping(other, Ping::default()).await else {
+        return;
+    };
+    if let Some(durable) = pong.durable {
+        peers.shared.older_copy_check.note(other, durable);
+    }
+    // The connection may be older than the id of the incarnation.
+    let histories = &peers.shared.histories;
+    if let Err(conflict) = histories.meet(other, pong.claim).await {
+        histories.resolve(conflict);
     }
 }
