@@ -1,4 +1,4 @@
-//! Parses the status of one member. Alarms, the cluster's role and stalled disks are reported as strings in the errors
+//! Parses the status of one member. Alarms, the cluster's role and disk problems are reported as strings in the errors
 //! of the status response.
 
 /// The upper half of the member id in the alarms with which a promoted standby stops etcd.
@@ -15,6 +15,8 @@ pub struct Status {
     pub alarms: Vec<Alarm>,
     /// What it cannot write: `log` or `store`.
     pub stalled_disks: Vec<String>,
+    /// If it is out of service because of its disk, the fault: `NOSPACE` or `CORRUPT`.
+    pub withdrawn: Option<String>,
 }
 
 /// The role of a cluster.
@@ -73,6 +75,7 @@ impl From<keystead_client::Status> for Status {
             },
             alarms: errors().filter_map(alarm).collect(),
             stalled_disks: stalled.map(str::to_owned).collect(),
+            withdrawn: errors().find_map(|error| Some(field(error, "withdrawn:")?.to_owned())),
             response,
         }
     }

@@ -20,6 +20,7 @@ const FAR_BEHIND_ENTRIES: u64 = 5000;
 const FAR_BEHIND_SECS: f64 = 30.0;
 
 const STANDBY_STATUS: &str = "keystead standby status";
+const DEFRAGMENT: &str = "keystead defrag --cluster";
 const DISARM: &str = "keystead alarm disarm";
 const REGAIN_QUORUM: &str = "An election needs a majority of the voting members. Start those that are down with \
                              their data, and check the network between them. A new member cannot \
@@ -27,7 +28,8 @@ const REGAIN_QUORUM: &str = "An election needs a majority of the voting members.
 
 /// The findings at a Unix time, with the worst one first. There is always one.
 pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
-    let mut problems = Vec::from_iter(disks(cluster));
+    let mut problems = Vec::from_iter(cluster.members.iter().filter_map(withdrawal));
+    problems.extend(disks(cluster));
     problems.extend(comparison::findings(&cluster.endpoints, &cluster.silent));
     problems.extend(two_primaries(cluster).or_else(|| unconfirmed_source(cluster)));
     problems.extend(leadership(cluster));
@@ -81,7 +83,21 @@ fn all_well(cluster: &Cluster) -> Finding {
     Finding::new(Good, format!("{well}: {up} and no alarm is raised."))
 }
 
-/// These come first, because a member whose disk hangs may also know no leader.
+fn withdrawal(Member { name, status, .. }: &Member) -> Option<Finding> {
+    let (cause, advice) = match status.as_ref()?.withdrawn.as_deref()? {
+        "NOSPACE" => (
+            "its disk is full",
+            "Free space or inodes on that disk. The member then catches up by itself; the others serve meanwhile.",
+        ),
+        _ => (
+            "its store is damaged",
+            "Check its disk, and replace the member with one that has an empty directory. The others serve meanwhile.",
+        ),
+    };
+    Some(Finding::new(Bad, format!("{name} is out of service, because {cause}.")).advise(advice))
+}
+
+/// These come early, because a member whose disk hangs may also know no leader.
 fn disks(cluster: &Cluster) -> impl Iterator<Item = Finding> {
     cluster.members.iter().filter_map(|member| {
         let disks = &member.status.as_ref()?.stalled_disks;
@@ -153,9 +169,19 @@ fn alarms(cluster: &Cluster) -> Vec<Finding> {
     }
     if alarms.iter().any(|alarm| alarm.kind == "NOSPACE") {
         let sentence = "The store or its disk is full (alarm NOSPACE), so puts fail.";
-        let advice =
-            "Delete keys or add space. Then compact the history, defragment and disarm the alarm.";
-        found.push(shrink(Finding::new(Bad, sentence).advise(advice), cluster).run(DISARM));
+        let finding = Finding::new(Bad, sentence);
+        // A standby refuses deletes and compactions, and so does a cluster with the alarm CORRUPT.
+        let can_shrink =
+            cluster.status.role == Role::Primary && alarms.iter().all(|it| it.kind != "CORRUPT");
+        let finding = if can_shrink {
+            let advice = "Delete keys or add space. Then compact the history, defragment and disarm the alarm.";
+            shrink(finding.advise(advice), cluster)
+        } else {
+            finding
+                .advise("Add disk space or defragment, and then disarm the alarm.")
+                .run(DEFRAGMENT)
+        };
+        found.push(finding.run(DISARM));
     }
     found
 }
@@ -271,7 +297,7 @@ fn shrink(finding: Finding, cluster: &Cluster) -> Finding {
     let revision = cluster.status.response.header.revision;
     finding
         .run(format!("keystead compaction --physical {revision}"))
-        .run("keystead defrag --cluster")
+        .run(DEFRAGMENT)
 }
 
 fn lag(member: &Member) -> Option<Finding> {

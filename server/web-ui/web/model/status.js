@@ -94,6 +94,7 @@ export function decodeStatus(status) {
     /** Of its cluster: `primary`, `standby`, `loading` or `demoted`. */
     role: /^role:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1]?.toLowerCase() ?? "primary",
     alarms,
+    withdrawn: (status.errors ?? []).flatMap((error) => /^withdrawn:(\w+)/.exec(error)?.[1] ?? []).at(0),
     stalledDisks: (status.errors ?? []).flatMap((error) => /^stalled:(\w+)/.exec(error)?.[1] ?? []),
   };
 }

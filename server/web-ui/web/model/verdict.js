@@ -42,6 +42,7 @@ const TONES = ["bad", "warning", "neutral", "good"];
  */
 export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
   const problems = [
+    ...withdrawals(cluster),
     ...disks(cluster),
     ...(cluster.comparison?.findings ?? []),
     ...twoPrimaries(cluster),
@@ -134,7 +135,25 @@ function highest(members, metric) {
 }
 
 /**
- * These come first, because a member whose disk hangs may also know no leader.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* withdrawals({ members }) {
+  for (const { name, status } of members) {
+    if (!status?.withdrawn) continue;
+    const isFull = status.withdrawn === "NOSPACE";
+    yield {
+      tone: "bad",
+      sentence: `${name} is out of service, because ${isFull ? "its disk is full" : "its store is damaged"}.`,
+      advice: isFull
+        ? "Free space or inodes on that disk. The member then catches up by itself; the others serve meanwhile."
+        : "Check its disk, and replace the member with one that has an empty directory. The others serve meanwhile.",
+    };
+  }
+}
+
+/**
+ * These come early, because a member whose disk hangs may also know no leader.
  * @param {Cluster} cluster
  * @returns {Generator<Finding>}
  */
@@ -188,11 +207,15 @@ function* alarms({ members, status }) {
     };
   }
   if (status.alarms.some(({ type }) => type === "NOSPACE")) {
+    // A standby refuses deletes and compactions, and so does a cluster with the alarm CORRUPT.
+    const canShrink = status.role === "primary" && status.alarms.every(({ type }) => type !== "CORRUPT");
     yield {
       tone: "bad",
       sentence: "The store or its disk is full (alarm NOSPACE), so puts fail.",
-      advice: "Delete keys or add space. Then compact the history, defragment and disarm the alarm.",
-      commands: [...shrink(status.revision), "keystead alarm disarm"],
+      advice: canShrink
+        ? "Delete keys or add space. Then compact the history, defragment and disarm the alarm."
+        : "Add disk space or defragment, and then disarm the alarm.",
+      commands: [...(canShrink ? shrink(status.revision) : ["keystead defrag --cluster"]), "keystead alarm disarm"],
     };
   }
 }
