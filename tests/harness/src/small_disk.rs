@@ -37,6 +37,13 @@ impl SmallDisk {
         skipped("no permission to mount a file system")
     }
 
+    /// Changes options of the mounted file system, such as `size=72m`.
+    pub fn remount(&self, options: &str) {
+        let mut mount = Command::new("mount");
+        mount.args(["-o", &format!("remount,{options}")]);
+        assert!(succeeds(mount.arg(self.path())), "{mount:?}");
+    }
+
     /// The mount point.
     pub fn path(&self) -> &Path {
         self.0.path()

@@ -70,7 +70,7 @@ fn client(server: &Server) -> Client {
 }
 
 /// A client with several endpoints.
-fn client_of<const N: usize>(addresses: [SocketAddr; N]) -> Client {
+pub(crate) fn client_of<const N: usize>(addresses: [SocketAddr; N]) -> Client {
     let endpoints = addresses.map(|address| format!("http://{address}"));
     Client::lazy(ConnectOptions::new(endpoints)).expect("addresses are endpoints")
 }

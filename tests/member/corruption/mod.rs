@@ -12,7 +12,7 @@ use bytes::Bytes;
 use keystead_mvcc::{Opened, Options, Row, Store};
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{
-    AlarmRequest, AlarmType, CompactionRequest, PutRequest, RangeRequest,
+    AlarmRequest, AlarmType, CompactionRequest, MemberRemoveRequest, PutRequest, RangeRequest,
 };
 use keystead_tests::{Cluster, Kind, Unary, eventually, kinds, oracle};
 use tonic::{Code, Status};
@@ -312,12 +312,12 @@ async fn a_corrupt_member_does_not_start_with_the_initial_check() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_row_with_a_wrong_checksum_is_refused_and_raises_an_alarm() {
+async fn a_row_with_a_wrong_checksum_is_refused_and_stops_only_its_member() {
     expect_reported_damage(|_, data| alter_bytes(&data.join(DATA_FILE))).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_lost_page_is_refused_and_raises_an_alarm() {
+async fn a_lost_page_is_refused_and_stops_only_its_member() {
     expect_reported_damage(|_, data| {
         let mut content = fs::read(data.join(DATA_FILE)).expect("the file is readable");
         for page in content.chunks_mut(rustix::param::page_size()) {
@@ -343,7 +343,8 @@ async fn expect_reported_damage(alter: fn(Kind, &Path)) {
         .expect_err("the row is damaged");
     let error = (refused.code(), refused.message());
     assert_eq!(error, (Code::DataLoss, "etcdserver: corrupt cluster"));
-    expect_alarm(&cluster, other, id).await;
+    expect_withdrawal(&cluster, altered).await;
+    assert_eq!(alarms(&cluster, other).await, Some(Vec::new()));
     eventually("a line in the log", async || {
         cluster.members()[altered]
             .log()
@@ -356,4 +357,47 @@ async fn expect_reported_damage(alter: fn(Kind, &Path)) {
             .expect("the other member is healthy"),
         WRITTEN
     );
+
+    let third = 3 - other - altered;
+    cluster.member(third).kill();
+    expect_alarm(&cluster, other, id).await;
+    cluster.member(third).restart().await;
+    expect_no_alarm(&cluster, other).await;
+
+    tokio::task::block_in_place(|| cluster.member(altered).terminate());
+    cluster.member(altered).launch();
+    expect_withdrawal(&cluster, altered).await;
+}
+
+async fn expect_withdrawal(cluster: &Cluster, member: usize) {
+    eventually("a withdrawal", async || {
+        let errors = cluster.status(member).await.ok()?.errors;
+        errors.into_iter().find(|it| it == "withdrawn:CORRUPT ")
+    })
+    .await;
+}
+
+async fn expect_no_alarm(cluster: &Cluster, member: usize) {
+    eventually("the end of the alarm", async || {
+        alarms(cluster, member).await.filter(Vec::is_empty)
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_alarm_of_a_mismatch_ends_with_the_removal_of_its_member() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &["--corrupt-check-time", "1s"]).await;
+    let mut cluster = cluster.expect("Keystead is always built");
+    let (other, altered, id) = alter_a_follower(&mut cluster, alter_with_valid_checksums).await;
+    cluster.member(altered).launch();
+    expect_alarm(&cluster, other, id).await;
+    cluster.member(altered).kill();
+    eventually("the removal", async || {
+        MemberRemoveRequest { id }
+            .send(cluster.channel(other))
+            .await
+            .ok()
+    })
+    .await;
+    expect_no_alarm(&cluster, other).await;
 }

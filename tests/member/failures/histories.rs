@@ -77,8 +77,8 @@ async fn direct_cluster() -> Cluster {
     cluster.expect("only etcd may be missing")
 }
 
-/// Adds and starts a spare member.
-async fn add(cluster: &mut Cluster, member: usize) {
+/// Adds a member by a request to the member `through`, and starts it.
+pub(super) async fn add(cluster: &mut Cluster, member: usize, through: usize) {
     let request = MemberAddRequest {
         peer_urls: vec![
             cluster
@@ -89,7 +89,7 @@ async fn add(cluster: &mut Cluster, member: usize) {
         is_learner: false,
     };
     eventually("a new member", async || {
-        request.clone().send(cluster.channel(0)).await.ok()
+        request.clone().send(cluster.channel(through)).await.ok()
     })
     .await;
     cluster.member(member).restart().await;
@@ -100,7 +100,7 @@ async fn one_founder_and_a_spare(flags: &[&str]) -> Cluster {
     let mut cluster = cluster.expect("only etcd may be missing");
     cluster.member(0).restart().await;
     put_eventually(&cluster, 0, "k", "old").await;
-    add(&mut cluster, 1).await;
+    add(&mut cluster, 1, 0).await;
     cluster
 }
 

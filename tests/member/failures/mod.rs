@@ -10,6 +10,7 @@ mod leases;
 mod links;
 mod log_lines;
 mod majority;
+mod one_disk;
 mod refusals;
 mod snapshot;
 mod stalled_disk;

@@ -12,7 +12,7 @@ use super::{TIMEOUT, leader_among, logs, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
 
 /// Waits until a page has the status `code`, and returns its text.
-async fn page(server: &Server, path: &str, code: &str) -> String {
+pub(super) async fn page(server: &Server, path: &str, code: &str) -> String {
     eventually(&format!("{code} at {path}"), async || {
         let response = http(server.address(), Request::get(path), "").await;
         match response.head().starts_with(code) {

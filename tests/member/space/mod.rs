@@ -3,6 +3,7 @@
 
 mod auto_defrag;
 mod auto_disarm;
+mod cluster;
 mod readers;
 
 use std::fs::File;

@@ -71,6 +71,8 @@ coverage! {
     disks_failed,
     /// Log disks that were full for a while.
     disks_full,
+    /// Members that withdrew because of a full disk, while the others served.
+    full_members_withdrawn,
     /// Log disks whose syncs took seconds for a while.
     disks_stalled,
     /// Leaders that were replaced while their disks hung or were very slow.

@@ -70,6 +70,9 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         cases.check_sick_member()
     });
     run_cases(&world, &mut sim, dirs.path(), |cases| {
+        cases.check_full_disk()
+    });
+    run_cases(&world, &mut sim, dirs.path(), |cases| {
         cases.check_slowness(&mut faults.network)
     });
     run_cases(&world, &mut sim, dirs.path(), |cases| {

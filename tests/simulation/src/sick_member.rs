@@ -1,4 +1,4 @@
-//! A member that is half alive, and the rules for it. Each run ends with one of these cases, in a cluster without other faults:
+//! A member that is half alive, and the rules for it. Each run has the last of these cases and one other, in a cluster without other faults:
 //!
 //! | case | rule |
 //! |---|---|
@@ -6,6 +6,7 @@
 //! | all disks are slow | the leader stays and serves, and no member reports its disk |
 //! | then the disk of a follower or learner hangs, or is very slow, and a feed may stall | the leader serves, and its log stays within its limit |
 //! | a member starts on an older copy of its data | it stops, and all others serve |
+//! | the disk of any member is full | it withdraws, all others serve without an alarm, and it returns with the space |
 
 use std::ops::RangeInclusive;
 use std::path::Path;
@@ -28,6 +29,8 @@ const TRANSFER_MS: u64 = 2_000;
 const REPORT_MS: u64 = 1_500;
 /// The time in which a member on an older copy must stop.
 const STOP_MS: u64 = 3_000;
+/// Usually more than the segments that a log has prepared or can reuse.
+const FILL_BYTES: u64 = 256 << 10;
 
 impl Scenario<'_, '_> {
     /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
@@ -39,6 +42,50 @@ impl Scenario<'_, '_> {
             2 => self.all_slow().and_then(|()| self.sick_follower(seed / 4)),
             _ => self.older_copy(seed as usize / 4),
         }
+    }
+
+    /// Runs the last case.
+    pub fn check_full_disk(&mut self) -> Option<()> {
+        self.wait(2 * self.election_ms())?;
+        self.leader()?;
+        let (sick, alarms) = {
+            let mut facts = self.world.lock();
+            let members = facts.members();
+            let sick = members[facts.plan.seed as usize / 2 % members.len()];
+            facts.note(|| format!("the disk of m{sick} is full"));
+            facts.hosts[sick].disk.set_full(true);
+            (sick, facts.coverage.alarms_raised)
+        };
+        let others = self.others(sick);
+        self.world.lock().hosts[others[0]].final_write_done = false;
+        self.world
+            .lock()
+            .send(others[0], Command::FillLog(FILL_BYTES));
+        self.require_writes(&others[..1])?;
+        self.wait(REPORT_MS)?;
+        self.write_through(&others);
+        self.require_writes(&others)?;
+        let is_withdrawn = |facts: &Facts| {
+            facts
+                .member(sick)
+                .is_some_and(|(it, _)| it.withdrawn().is_some())
+        };
+        self.require(
+            "only the member with the full disk stops",
+            TRANSFER_MS,
+            |facts| {
+                facts.coverage.alarms_raised == alarms
+                    && !(is_withdrawn(facts) && facts.leader() == Some(sick))
+            },
+        )?;
+        {
+            let mut facts = self.world.lock();
+            facts.coverage.full_members_withdrawn += u64::from(is_withdrawn(&facts));
+            facts.hosts[sick].disk.set_full(false);
+        }
+        self.require("it returns to service", SERVICE_MS, |facts| {
+            !is_withdrawn(facts)
+        })
     }
 
     fn sick_leader(&mut self, sync_ms: RangeInclusive<u64>) -> Option<()> {
