@@ -1,5 +1,4 @@
-//! Members with long round trips between them. The default timers work for up to 120 ms; longer round trips need the
-//! timers that etcd's tuning page recommends.
+//! Members with long round trips between them. The simulation sweeps them up to 1.5 election timeouts.
 
 use std::time::Duration;
 
@@ -12,13 +11,8 @@ use super::put;
 const IDLE: Duration = Duration::from_millis(800);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_50_ms_apart_accept_writes_after_an_idle_time() {
-    accept_writes_after_an_idle_time(50, &[]).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn members_120_ms_apart_accept_writes_after_an_idle_time() {
-    accept_writes_after_an_idle_time(120, &[]).await;
+async fn members_700_ms_apart_accept_writes_after_an_idle_time() {
+    accept_writes_after_an_idle_time(700, &[]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
