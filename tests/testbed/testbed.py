@@ -236,7 +236,7 @@ class Relay(_Resource):
 
     def delay(self, one_way_ms: int) -> None:
         """Opens the link, and delays the bytes of both directions."""
-        self._call("link", link={"slow": {"secs": one_way_ms // 1000, "nanos": one_way_ms % 1000 * 1_000_000}})
+        self._call("link", link=_slow(one_way_ms))
 
     def balance(self, targets: Sequence[str]) -> None:
         """Forwards each new connection to a random `IP:PORT` of `targets`."""
@@ -262,3 +262,23 @@ class Relay(_Resource):
     def heal(self) -> None:
         """Opens the link, ends a stall, disarms the trap and releases the trapped connections."""
         self._call("heal")
+
+
+class Network(_Resource):
+    """The peer links of running members, each of which advertises one URL and listens on another."""
+
+    def __init__(self, advertised: Sequence[str], listening: Sequence[str], pids: Sequence[int]) -> None:
+        relays, targets = ([url.rpartition("/")[2] for url in urls] for urls in (advertised, listening))
+        super().__init__(_connect().call("network", relays=relays, targets=targets, pids=pids))
+
+    def delay(self, member: int, one_way_ms: int) -> None:
+        """Delays the bytes from and to the member with this index."""
+        self._call("isolate", member=member, link=_slow(one_way_ms))
+
+    def throttle(self, member: int, bytes_per_sec: int) -> None:
+        """Limits each direction of each link of the member with this index."""
+        self._call("isolate", member=member, link={"throttle": bytes_per_sec})
+
+
+def _slow(one_way_ms: int) -> object:
+    return {"slow": {"secs": one_way_ms // 1000, "nanos": one_way_ms % 1000 * 1_000_000}}

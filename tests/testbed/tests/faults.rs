@@ -53,6 +53,24 @@ async fn a_held_link_delivers_all_bytes_when_it_opens_again() {
 }
 
 #[tokio::test]
+async fn the_connections_of_a_throttled_link_share_its_bandwidth() {
+    let (network, relay, listener, near, far) = connected().await;
+    let second = TcpStream::connect(relay).await.expect("it listens");
+    let (second_far, _) = listener.accept().await.expect("the relay connects");
+    network.set(0, 1, Link::Throttle(40_000));
+    let transfer = async |mut near: TcpStream, mut far: TcpStream| {
+        let sent = Vec::from_iter((0..=u8::MAX).cycle().take(4_000));
+        near.write_all(&sent).await.expect("it is open");
+        for byte in sent {
+            assert_eq!(arrives(&mut far).await, Some(byte));
+        }
+    };
+    let began = Instant::now();
+    tokio::join!(transfer(near, far), transfer(second, second_far));
+    assert!(began.elapsed() >= Duration::from_millis(190));
+}
+
+#[tokio::test]
 async fn a_swallowing_link_breaks_its_connections_when_it_opens_again() {
     let (network, relay, listener, mut near, mut far) = connected().await;
     network.isolate(1, Link::Swallow);

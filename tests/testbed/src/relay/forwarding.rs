@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 use tokio::io::{self, AsyncReadExt, AsyncWriteExt};
 use tokio::net::tcp::{ReadHalf, WriteHalf};
@@ -17,6 +18,10 @@ use super::route::{Link, Route, State, Trap};
 /// How many chunks a slow or held link buffers. When it is full, the sender is blocked.
 const CHUNKS: usize = 64;
 const CHUNK_BYTES: usize = 64 << 10;
+/// Connections take turns on a throttled link with this many bytes.
+const PACKET_BYTES: usize = 1500;
+/// A throttled link may be this far ahead of its rate, because timers are too coarse for single packets.
+const THROTTLE_SLACK: Duration = Duration::from_millis(5);
 
 /// A port that forwards connections until it is dropped.
 pub(crate) struct Listener {
@@ -168,7 +173,7 @@ impl Connection {
                 chunk.truncate(usize::try_from(left).unwrap_or(usize::MAX));
                 rationed += chunk.len() as u64;
             }
-            if to.write_all(&chunk).await.is_err() {
+            if self.deliver(direction, &chunk, &mut to).await.is_err() {
                 // The receiver has exited. Let the other direction deliver the bytes that were held back from it.
                 tokio::task::yield_now().await;
                 break;
@@ -182,6 +187,34 @@ impl Connection {
         None
     }
 
+    /// Writes a chunk, in paced packets while the link is throttled.
+    async fn deliver(
+        &self,
+        direction: Direction,
+        mut chunk: &[u8],
+        to: &mut WriteHalf<'_>,
+    ) -> io::Result<()> {
+        let link = || self.link(direction, &self.route.state.borrow());
+        while !chunk.is_empty()
+            && let Link::Throttle(bytes_per_sec) = link()
+        {
+            let (packet, rest) = chunk.split_at(chunk.len().min(PACKET_BYTES));
+            let now = Instant::now();
+            let due = {
+                let busy_until = &mut self.route.busy_until.lock()[direction as usize];
+                *busy_until =
+                    now.max(*busy_until) + Duration::from_secs(packet.len() as u64) / bytes_per_sec;
+                *busy_until - THROTTLE_SLACK
+            };
+            if due > now {
+                tokio::time::sleep_until(due).await;
+            }
+            to.write_all(packet).await?;
+            chunk = rest;
+        }
+        to.write_all(chunk).await
+    }
+
     /// Waits while a chunk is held back, and returns the link that it then meets. `None` if the connection must break.
     async fn admit(&self, direction: Direction, sent: Instant) -> Option<Link> {
         let mut state = self.route.state.subscribe();
@@ -189,7 +222,9 @@ impl Connection {
         loop {
             let link = self.link(direction, &state.borrow_and_update());
             match link {
-                Link::Open | Link::Discard | Link::Ration(_) => return (!is_lost).then_some(link),
+                Link::Open | Link::Discard | Link::Ration(_) | Link::Throttle(_) => {
+                    return (!is_lost).then_some(link);
+                }
                 Link::Slow(delay) => {
                     tokio::time::sleep_until(sent + delay).await;
                     return (!is_lost).then_some(link);

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 /// What happens to the bytes that travel in one direction.
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
@@ -17,6 +19,8 @@ pub enum Link {
     Open,
     /// Delivers them after this delay.
     Slow(Duration),
+    /// Delivers this many bytes per second. The connections that one side has dialed share them evenly.
+    Throttle(u32),
     /// Delivers them when the link is open again, like a network that drops packets. New connections are accepted but
     /// stay silent.
     Hold,
@@ -50,6 +54,8 @@ pub(crate) type Matcher = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub(crate) struct Route {
     pub state: watch::Sender<State>,
     pub carried_bytes: AtomicU64,
+    /// For requests and for responses: when a throttled link will have delivered the bytes that it has accepted.
+    pub busy_until: Mutex<[Instant; 2]>,
 }
 
 pub(crate) struct State {
@@ -85,6 +91,7 @@ impl Route {
                 intercepted: None,
             }),
             carried_bytes: AtomicU64::new(0),
+            busy_until: Mutex::new([Instant::now(); 2]),
         })
     }
 

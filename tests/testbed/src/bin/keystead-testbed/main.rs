@@ -30,13 +30,15 @@
 //! | `deployment` | `members` | Starts the reference deployment. Returns `handle`, `directory` and `endpoints`. |
 //! | `relay` | `target`, `address?` | Starts a TCP relay to `IP:PORT`. Returns `handle` and `address`. |
 //! | `balance` | `handle`, `targets` | Forwards each new connection to a random target. |
-//! | `link` | `handle`, `link` | Sets both directions to a [`Link`](keystead_testbed::Link): `open`, `hold`, `discard`, `refuse` or `{"slow": {"secs": 0, "nanos": 1000}}`. |
+//! | `link` | `handle`, `link` | Sets both directions to a [`Link`](keystead_testbed::Link): `open`, `hold`, `discard`, `refuse`, `{"throttle": 1000}` or `{"slow": {"secs": 0, "nanos": 1000}}`. |
 //! | `stall` | `handle`, `stalled` | Holds back all bytes, whatever the link is, or stops doing so. |
 //! | `retarget` | `handle`, `target` | Breaks all connections, and forwards new ones to `target`. |
 //! | `trap` | `handle`, `trap`, `patterns`, `unless` | Arms a [`Trap`](keystead_testbed::Trap), `request` or `response`, for bytes at which one of `patterns` begins and none of `unless`. A pattern is an array of bytes, with `null` for any byte. |
 //! | `heal` | `handle` | Opens the link, ends a stall, disarms the trap and releases the trapped connections. |
 //! | `inspect` | `handle` | Returns `has_sprung` and `is_healthy` of a relay. |
-//! | `close` | `handle` | Removes a member, a deployment or a relay. |
+//! | `network` | `relays`, `targets`, `pids` | Starts a [`Network`](keystead_testbed::Network) between running members, and returns its handle. |
+//! | `isolate` | `handle`, `member`, `link` | Sets all links of the network's member with this index. |
+//! | `close` | `handle` | Removes a member, a deployment, a relay or a network. |
 
 mod run;
 mod serve;

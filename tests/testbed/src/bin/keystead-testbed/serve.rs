@@ -13,7 +13,7 @@ use std::thread;
 
 use anyhow::{Context as _, Result, anyhow};
 use keystead_testbed::{
-    Deployment, Kind, Link, Relay, Server, Trap, eventually, free_address, free_addresses,
+    Deployment, Kind, Link, Network, Relay, Server, Trap, eventually, free_address, free_addresses,
     free_ports,
 };
 use parking_lot::Mutex;
@@ -51,6 +51,8 @@ enum Request {
     Trap { handle: u64, trap: Trap, patterns: Vec<Pattern>, unless: Vec<Pattern> },
     Heal { handle: u64 },
     Inspect { handle: u64 },
+    Network { relays: Vec<SocketAddr>, targets: Vec<SocketAddr>, pids: Vec<u32> },
+    Isolate { handle: u64, member: usize, link: Link },
     Close { handle: u64 },
 }
 
@@ -69,7 +71,7 @@ pub fn serve(runtime: &Handle) {
     });
 }
 
-/// The members, deployments and relays, by their handles.
+/// The members, deployments, relays and networks, by their handles.
 #[derive(Default)]
 struct Testbed {
     resources: Mutex<HashMap<u64, Arc<dyn Any + Send + Sync>>>,
@@ -156,6 +158,20 @@ impl Testbed {
                 let (has_sprung, is_healthy) = (relay.has_sprung(), relay.is_healthy());
                 return Ok(json!({"has_sprung": has_sprung, "is_healthy": is_healthy}));
             }
+            Request::Network {
+                relays,
+                targets,
+                pids,
+            } => {
+                let pids = pids.into_iter().map(|pid| Arc::new(pid.into())).collect();
+                let network = Network::start(&relays, &targets, pids).await;
+                return Ok(self.insert(network).into());
+            }
+            Request::Isolate {
+                handle,
+                member,
+                link,
+            } => self.get::<Network>(handle)?.isolate(member, link),
             Request::Close { handle } => {
                 let resource = self.resources.lock().remove(&handle);
                 // This may take long, so it happens without the lock.
