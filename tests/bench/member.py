@@ -59,6 +59,7 @@ class Member:
         peers: dict[str, str] | None = None,
         identity: tuple[str, str] | None = None,
         quota_bytes: int = QUOTA_BYTES,
+        listen_peer_url: str | None = None,
     ) -> None:
         self.name = name
         self.quota_bytes = quota_bytes
@@ -75,7 +76,7 @@ class Member:
             "--log-level=warn",
             f"--listen-client-urls={client}",
             f"--advertise-client-urls={client}",
-            f"--listen-peer-urls={peers[name]}",
+            f"--listen-peer-urls={listen_peer_url or peers[name]}",
             f"--initial-advertise-peer-urls={peers[name]}",
             "--initial-cluster=" + ",".join(f"{name}={peer}" for name, peer in peers.items()),
             f"--quota-backend-bytes={quota_bytes}",
