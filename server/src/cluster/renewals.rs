@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use keystead_raft::Consensus;
 use keystead_state::Refusal;
+use tokio::time::Instant;
 
 use super::leader_request;
 use crate::lease::{Lessor, Remaining, Renewal};
@@ -20,23 +21,16 @@ const FIRST_PAUSE: Duration = Duration::from_millis(5);
 pub struct Renewals {
     consensus: Consensus,
     lessor: Arc<Lessor>,
-    response_timeout: Duration,
     limit: Duration,
 }
 
 impl Renewals {
-    /// Creates a client of the leader. `response_timeout` limits each request to the leader, and
-    /// `limit` the whole time spent on finding one.
-    pub fn new(
-        consensus: Consensus,
-        lessor: Arc<Lessor>,
-        response_timeout: Duration,
-        limit: Duration,
-    ) -> Self {
+    /// Creates a client of the leader. `limit` bounds the search for a leader, and the wait for its response. A
+    /// request ends sooner if the leader is silent or replaced, so a shorter timeout would only discard slow responses.
+    pub fn new(consensus: Consensus, lessor: Arc<Lessor>, limit: Duration) -> Self {
         Self {
             consensus,
             lessor,
-            response_timeout,
             limit,
         }
     }
@@ -46,10 +40,11 @@ impl Renewals {
     /// # Errors
     /// [`Refusal::NoLeader`] when no leader responded in time. The lease may have been renewed.
     pub async fn renew(&self, id: i64) -> Result<Renewal, Refusal> {
-        let mut waited = Duration::ZERO;
+        let (began, mut paused) = (Instant::now(), Duration::ZERO);
         loop {
             let renewal = match self.lessor.renew(id).await {
-                Renewal::NotLeading => self.renew_at_leader(id).await,
+                // Boxed, so that the leader's renewals do not pay for the size of this future.
+                Renewal::NotLeading => Box::pin(self.renew_at_leader(id)).await,
                 // This member may have been suspended and not know yet that another one leads and
                 // keeps the lease.
                 _ if !self.consensus.confirm_leadership().await => Err(Refusal::NoLeader),
@@ -59,12 +54,12 @@ impl Renewals {
             if renewal.is_ok() {
                 return renewal;
             }
-            if waited >= self.limit {
+            if began.elapsed() >= self.limit {
                 return Err(Refusal::NoLeader);
             }
-            let pause = (waited / 2).clamp(FIRST_PAUSE, LEADER_INTERVAL);
+            let pause = (paused / 2).clamp(FIRST_PAUSE, LEADER_INTERVAL);
             tokio::time::sleep(pause).await;
-            waited += pause;
+            paused += pause;
         }
     }
 
@@ -74,7 +69,7 @@ impl Renewals {
     /// [`Refusal::NoLeader`] when there is no leader or it did not respond, and the errors of a read
     /// barrier.
     pub async fn remaining(&self, id: i64) -> Result<Option<Remaining>, Refusal> {
-        let mut waited = Duration::ZERO;
+        let began = Instant::now();
         loop {
             if self.lessor.is_leading() {
                 let found = self.lessor.remaining(id);
@@ -84,13 +79,11 @@ impl Renewals {
                 self.consensus.read_barrier().await?;
                 return Ok(self.lessor.remaining(id));
             }
-            let found =
-                leader_request::remaining(&self.consensus, id, self.response_timeout).await?;
-            if found.is_some() || !self.knows(id) || waited >= self.limit {
+            let found = leader_request::remaining(&self.consensus, id, self.limit).await?;
+            if found.is_some() || !self.knows(id) || began.elapsed() >= self.limit {
                 return Ok(found);
             }
             tokio::time::sleep(LEADER_INTERVAL).await;
-            waited += LEADER_INTERVAL;
         }
     }
 
@@ -103,7 +96,7 @@ impl Renewals {
     /// Asks the leader to renew. Fails if the leader does not know the lease but this member does,
     /// so that the caller tries again.
     async fn renew_at_leader(&self, id: i64) -> Result<Renewal, Refusal> {
-        let renewal = leader_request::renew(&self.consensus, id, self.response_timeout).await?;
+        let renewal = leader_request::renew(&self.consensus, id, self.limit).await?;
         if renewal == Renewal::Gone && self.knows(id) {
             return Err(Refusal::NoLeader);
         }

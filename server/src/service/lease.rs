@@ -60,16 +60,8 @@ impl Lease {
         proposals: Rc<Proposals>,
         stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
-        let (response_timeout, limit) = (
-            member.config.consensus.election_timeout,
-            member.config.request_timeout(),
-        );
-        let renewals = Renewals::new(
-            member.consensus.clone(),
-            lessor.clone(),
-            response_timeout,
-            limit,
-        );
+        let limit = member.config.request_timeout();
+        let renewals = Renewals::new(member.consensus.clone(), lessor.clone(), limit);
         Self {
             member,
             lessor,

@@ -343,7 +343,6 @@ impl Standby {
         let renewals = Renewals::new(
             member.consensus.clone(),
             self.lessor.clone(),
-            member.config.consensus.election_timeout,
             member.config.request_timeout(),
         );
         matches!(renewals.renew(lease).await, Ok(Renewal::Alive { .. }))

@@ -1,7 +1,10 @@
-//! Links that stay broken. The members of a majority that can talk must serve meanwhile.
+//! Links that stay broken or slow. The members of a majority that can talk must serve meanwhile.
+
+use std::time::Duration;
 
 use keystead_tests::{Cluster, Kind, Link, keep_alive};
 
+use super::leader::time_to_live;
 use super::leases::{LONG_TTL_SECS, grant_long};
 use super::{TIMING, eventually, get, on_each, put_eventually};
 
@@ -60,4 +63,22 @@ async fn a_follower_serves_while_its_link_to_the_leader_is_cut() {
     cluster.network().set_between(leader, follower, Link::Hold);
     assert_serves(&cluster, follower).await;
     assert_serves(&cluster, leader).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_serves_leases_although_a_round_trip_exceeds_the_election_timeout() {
+    let cluster = keystead_cluster().await;
+    let lease = grant_long(&cluster).await;
+    let follower = (cluster.leader().await + 1) % 3;
+    let slow = Link::Slow(Duration::from_millis(260));
+    cluster.network().isolate(follower, slow);
+    let renewed = eventually("a renewal", async || {
+        keep_alive(cluster.channel(follower), lease).await.ok()
+    });
+    let remaining = eventually("the remaining time", async || {
+        time_to_live(cluster.channel(follower), lease).await.ok()
+    });
+    let (renewed, remaining) = tokio::join!(renewed, remaining);
+    assert_eq!(renewed, LONG_TTL_SECS);
+    assert!(remaining > 0);
 }

@@ -70,7 +70,7 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
             tokio::task::spawn_local(lease::checkpoint(lessor.clone(), checkpoints));
             tokio::task::spawn_local(lease::monitor_leader(lessor.clone(), consensus.clone()));
             let timeout = Duration::from_secs(5) + 2 * election;
-            let renewals = Renewals::new(consensus.clone(), lessor, election, timeout);
+            let renewals = Renewals::new(consensus.clone(), lessor, timeout);
             let lease_client =
                 leases::run_client(world.clone(), at, consensus.clone(), renewals.clone());
             tokio::task::spawn_local(lease_client);
