@@ -24,7 +24,7 @@ pub(crate) struct LongRead(Arc<Slot>);
 pub(crate) struct LongReads {
     open: Mutex<Vec<Weak<Slot>>>,
     /// About how much all commits have written since the store was opened.
-    written_bytes: AtomicU64,
+    written_bytes: Arc<AtomicU64>,
 }
 
 /// What has happened since a long read began.
@@ -35,13 +35,18 @@ pub(crate) struct Age {
     pub file_bytes: u64,
     /// About how much the store has written since. The read keeps no more than this from being reused.
     pub written_bytes: u64,
+    /// The part of that since the read's last step.
+    pub idle_bytes: u64,
 }
 
 struct Slot {
     txn: Mutex<Txn>,
     env: EnvNumber,
     file_bytes: u64,
-    written_bytes: u64,
+    /// The store's counter of written bytes, and its values when the read began and at its last step.
+    written_bytes: Arc<AtomicU64>,
+    began_at_bytes: u64,
+    stepped_at_bytes: AtomicU64,
 }
 
 enum Txn {
@@ -54,10 +59,13 @@ enum Txn {
 impl LongReads {
     /// Begins a read of the last commit. The caller must hold the store's lock, so that `env` is not replaced meanwhile.
     pub(crate) fn begin(&self, env: &Arc<Environment>) -> Result<LongRead, StorageError> {
+        let began_at_bytes = self.written_bytes.load(Ordering::Relaxed);
         let slot = Arc::new(Slot {
             env: env.number(),
             file_bytes: env.file_bytes(),
-            written_bytes: self.written_bytes.load(Ordering::Relaxed),
+            written_bytes: self.written_bytes.clone(),
+            began_at_bytes,
+            stepped_at_bytes: began_at_bytes.into(),
             txn: Mutex::new(Txn::Idle(env.snapshot()?)),
         });
         let mut open = self.open.lock();
@@ -79,10 +87,13 @@ impl LongReads {
             let Some(slot) = slot.upgrade() else {
                 return false;
             };
+            let written_bytes = self.written_bytes.load(Ordering::Relaxed);
+            let stepped_at_bytes = slot.stepped_at_bytes.load(Ordering::Relaxed);
             let age = Age {
                 env: slot.env,
                 file_bytes: slot.file_bytes,
-                written_bytes: self.written_bytes.load(Ordering::Relaxed) - slot.written_bytes,
+                written_bytes: written_bytes - slot.began_at_bytes,
+                idle_bytes: written_bytes.saturating_sub(stepped_at_bytes),
             };
             let ends = is_due(&age);
             if ends {
@@ -111,6 +122,10 @@ impl LongRead {
         };
         drop(txn);
         let done = step(&snapshot);
+        let written_bytes = self.0.written_bytes.load(Ordering::Relaxed);
+        self.0
+            .stepped_at_bytes
+            .store(written_bytes, Ordering::Relaxed);
         let mut txn = self.0.txn.lock();
         if matches!(*txn, Txn::Ended) {
             return Err(ReadError::Compacted);

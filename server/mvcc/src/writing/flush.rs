@@ -113,9 +113,10 @@ impl Flusher {
     /// Aborts the exports and hashes that pin too much disk space, and returns their number. `disk_bytes` is the free
     /// space of the disk. Call it after flushes and compaction steps.
     ///
-    /// A read is aborted once the file has grown during the read and the read may be pinning more than its allowance.
-    /// The allowance is the size of the store, or [`Options::long_read_bytes`](crate::Options) if that is more, but at
-    /// most half of the free space. Files that a defragmentation has replaced may take that half too.
+    /// A read is aborted once the file has grown during the read and the read may be pinning more than half of the free
+    /// space. Files that a defragmentation has replaced may take that half too. A stalled read is aborted sooner: when
+    /// the writes since its last step exceed both the size of the store and [`Options::long_read_bytes`](crate::Options).
+    /// A slow read is not, because its retry would be just as slow.
     pub fn limit_long_reads(&self, disk_bytes: u64) -> usize {
         let (options, env) = (&self.shared.options, self.env());
         let file_bytes = self.shared.total_bytes.load(Ordering::Relaxed);
@@ -127,11 +128,11 @@ impl Flusher {
         let replaced_bytes: u64 = self.retired.iter().map(|env| env.file_bytes()).sum();
         self.shared.long_reads.end_if(|age| {
             if age.env != env.number() {
-                return replaced_bytes > disk_bytes / 2 || age.written_bytes > allowed_bytes;
+                return replaced_bytes > disk_bytes / 2 || age.idle_bytes > allowed_bytes;
             }
             let kept_bytes = age.written_bytes.min(self.free_in_file());
             file_bytes > age.file_bytes
-                && kept_bytes > allowed_bytes
+                && (kept_bytes > room_bytes / 2 || kept_bytes.min(age.idle_bytes) > allowed_bytes)
                 && !failpoint!(KeepStalledRead)
         })
     }

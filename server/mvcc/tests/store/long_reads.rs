@@ -56,6 +56,27 @@ fn a_stalled_export_is_ended_before_the_file_outgrows_its_allowance() {
 }
 
 #[test]
+fn a_slow_export_is_ended_only_when_the_disk_needs_its_space() {
+    for (disk_bytes, expected) in [(LARGE_DISK_BYTES, true), (2 * MIB, false)] {
+        let mut harness = Harness::new(Options {
+            long_read_bytes: MIB,
+            ..tiny()
+        });
+        for key in 0..20 {
+            harness.put(&key.to_string(), "v");
+        }
+        overwrite(&mut harness);
+        let mut slow = harness.store.export().expect("exports");
+        let survives = (0..20).all(|_| {
+            overwrite(&mut harness);
+            harness.flusher.limit_long_reads(disk_bytes);
+            slow.rows(1).is_ok()
+        });
+        assert_eq!(survives, expected, "with {disk_bytes} free bytes");
+    }
+}
+
+#[test]
 fn a_stalled_export_gives_its_pages_to_a_flush_that_lacks_space() {
     let mut harness = filled(Options {
         map_bytes: 2 * MIB,
