@@ -1,10 +1,12 @@
 //! `--corrupt-check-time`: the leader periodically compares the history of every member with its
 //! own.
 
+use std::time::Duration;
+
 use keystead_mvcc::HashKv;
 use keystead_raft::{MemberHash, PeerHash};
 use keystead_state::Refusal;
-use tokio::time::{MissedTickBehavior, interval_at};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 
 use super::{id, raise_alarm};
 use crate::member::local_member::LocalMember;
@@ -15,25 +17,49 @@ pub(super) async fn run(member: &LocalMember) {
         return;
     };
     tracing::info!(?period, "enabled corruption checking");
-    let mut ticks = interval_at(tokio::time::Instant::now() + period, period);
+    let mut ticks = interval_at(Instant::now() + period, period);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+    let mut timeout = HashTimeout {
+        base: member.config.request_timeout(),
+        period,
+        last_wait: Duration::ZERO,
+    };
     loop {
         ticks.tick().await;
         if member.consensus.leads()
-            && let Err(refusal) = check(member).await
+            && let Err(refusal) = check(member, &mut timeout).await
         {
             tracing::warn!(%refusal, "failed to check hash KV");
         }
     }
 }
 
-async fn check(member: &LocalMember) -> Result<(), Refusal> {
+/// How long to wait for the other members' hashes. A member sends nothing while it reads its whole store, so a fixed limit
+/// would exclude a large store or a slow disk from every check.
+struct HashTimeout {
+    base: Duration,
+    /// Bounds the growth, so that a member whose disk hangs does not stop the checks of the others.
+    period: Duration,
+    /// How long the previous check has waited.
+    last_wait: Duration,
+}
+
+impl HashTimeout {
+    /// The limit, if this member's own hash has taken `own`.
+    fn after(&self, own: Duration) -> Duration {
+        self.base + 2 * own.max(self.last_wait.min(self.period))
+    }
+}
+
+async fn check(member: &LocalMember, timeout: &mut HashTimeout) -> Result<(), Refusal> {
     let consensus = &member.consensus;
+    let began = Instant::now();
     let before = consensus.hash_at(0).await?;
-    let timeout = member.config.request_timeout();
+    let hashed = Instant::now();
     let responses = consensus
-        .hashes_of_others(before.hash_revision, timeout)
+        .hashes_of_others(before.hash_revision, timeout.after(hashed - began))
         .await;
+    timeout.last_wait = hashed.elapsed();
     // After this barrier, the leader has applied every revision that a correct response can mention.
     consensus.read_barrier().await?;
     let after = consensus.hash_at(0).await?;
@@ -192,5 +218,20 @@ mod tests {
         assert_eq!(own(kv(8, 5, 21)).culprit(&equal), None);
         let changed = own(kv(8, 5, 20)).culprit(&equal);
         assert_eq!(changed.map(|(culprit, _)| culprit), Some(ME));
+    }
+
+    #[test]
+    fn the_wait_for_hashes_grows_with_the_store_and_after_each_timeout_up_to_a_bound() {
+        let secs = Duration::from_secs;
+        let mut timeout = HashTimeout {
+            base: secs(7),
+            period: secs(60),
+            last_wait: Duration::ZERO,
+        };
+        assert_eq!(timeout.after(secs(100)), secs(207));
+        for expected in [9, 25, 57, 121, 127, 127] {
+            timeout.last_wait = timeout.after(secs(1));
+            assert_eq!(timeout.last_wait, secs(expected));
+        }
     }
 }
