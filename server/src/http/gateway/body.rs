@@ -22,8 +22,8 @@ use crate::net::RequestBody;
 /// work linear.
 const REPARSED_BYTES: usize = 64 << 10;
 const GROWTH_SHARE: usize = 8;
-/// How long a client may take to send the body of a unary call.
-const DOCUMENT_TIMEOUT: Duration = Duration::from_secs(120);
+/// How long a client may pause within the body of a unary call.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// How often a request is in memory: as a document and as a message.
 const COPIES: usize = 2;
@@ -76,26 +76,25 @@ impl Documents {
     /// WebSocket, whose body does not end.
     ///
     /// # Errors
-    /// The body is too large, takes too long or is incomplete.
+    /// The body is too large, stalls or is incomplete.
     pub(super) async fn only(&mut self) -> Result<Bytes, GrpcStatus> {
-        let read = async {
-            if matches!(self.body, RequestBody::WebSocket(_)) {
-                let first = self.next_document().await?;
-                return first.ok_or_else(GrpcStatus::cancelled);
+        if matches!(self.body, RequestBody::WebSocket(_)) {
+            let first = unless_idle(self.next_document()).await??;
+            return first.ok_or_else(GrpcStatus::cancelled);
+        }
+        self.whole_body().await
+    }
+
+    async fn whole_body(&mut self) -> Result<Bytes, GrpcStatus> {
+        while !self.ended {
+            if let Err(refusal) = unless_idle(self.read_chunk()).await? {
+                (self.unread, self.memory) = (BytesMut::new(), None);
+                // Many clients read the response only after they have sent the whole body.
+                unless_idle(self.discard()).await?;
+                return Err(refusal);
             }
-            while !self.ended {
-                if let Err(refusal) = self.read_chunk().await {
-                    (self.unread, self.memory) = (BytesMut::new(), None);
-                    // Many clients read the response only after they have sent the whole body.
-                    self.discard().await;
-                    return Err(refusal);
-                }
-            }
-            Ok(std::mem::take(&mut self.unread).freeze())
-        };
-        timeout(DOCUMENT_TIMEOUT, read)
-            .await
-            .unwrap_or_else(|_| Err(too_slow()))
+        }
+        Ok(std::mem::take(&mut self.unread).freeze())
     }
 
     /// Returns the next message of a stream, or None when the body has ended.
@@ -187,6 +186,10 @@ impl Documents {
     }
 }
 
+async fn unless_idle<T>(step: impl Future<Output = T>) -> Result<T, GrpcStatus> {
+    timeout(IDLE_TIMEOUT, step).await.map_err(|_| too_slow())
+}
+
 fn undecodable(error: impl Display) -> GrpcStatus {
     GrpcStatus::new(
         Code::InvalidArgument,
@@ -204,6 +207,34 @@ fn too_large(limit_bytes: usize) -> GrpcStatus {
 fn too_slow() -> GrpcStatus {
     GrpcStatus::new(
         Code::DeadlineExceeded,
-        format!("etcdserver: the request's body did not arrive within {DOCUMENT_TIMEOUT:?}"),
+        format!("etcdserver: the request's body did not arrive within {IDLE_TIMEOUT:?}"),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::mpsc;
+    use tokio::time::sleep;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_body_is_refused_only_if_it_stalls() {
+        for (pause, expected) in [
+            (IDLE_TIMEOUT / 2, Ok(Bytes::from("xxxxx"))),
+            (IDLE_TIMEOUT * 2, Err(Code::DeadlineExceeded)),
+        ] {
+            let (chunks, body) = mpsc::channel(5);
+            let budget = Budget::new(64 << 20, 1 << 20);
+            let mut documents = Documents::new(RequestBody::WebSocket(body), None, 100, &budget);
+            let sending = async move {
+                for _ in 0..5 {
+                    chunks.send("x".into()).await.expect("the body exists");
+                    sleep(pause).await;
+                }
+            };
+            let (read, ()) = tokio::join!(documents.whole_body(), sending);
+            assert_eq!(read.map_err(|status| status.code), expected);
+        }
+    }
 }
