@@ -9,7 +9,7 @@ const { Write } = await import("../web/model/write.js");
 
 /** @type {Response[]} */
 const responses = [];
-mock.method(globalThis, "fetch", async () => responses.shift());
+const fetched = mock.method(globalThis, "fetch", async () => responses.shift());
 
 /** @param {bigint} lease */
 const shown = (lease) => ({ key: "k", value: "old", lease, version: 1n, createRevision: 2n, modRevision: 2n });
@@ -43,10 +43,22 @@ test("only the cluster's refusal is a lack of permission", async () => {
   }
 });
 
-test("calls wait as long as the context says", async (t) => {
-  const timeout = t.mock.method(AbortSignal, "timeout");
-  responses.push(Response.json({ timeout_ms: 90_000 }), Response.json({}));
+test("calls wait for each part of a response as long as the context says", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout"] });
+  responses.push(Response.json({ timeout_ms: 90_000 }));
   await readContext(new AbortController().signal);
-  await call("kv/range", {});
-  assert.deepEqual(timeout.mock.calls.at(-1)?.arguments, [91_000]);
+  const { readable, writable } = new TextEncoderStream();
+  const writer = writable.getWriter();
+  responses.push(new Response(readable));
+  const called = call("kv/range", {});
+  const signal = fetched.mock.calls.at(-1)?.arguments[1]?.signal;
+  for (const part of "{  ") {
+    t.mock.timers.tick(90_999);
+    await writer.write(part);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  assert.equal(signal?.aborted, false);
+  t.mock.timers.tick(91_000);
+  await writer.abort();
+  await assert.rejects(called, { message: "the server did not respond in time" });
 });

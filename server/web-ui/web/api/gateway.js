@@ -5,9 +5,13 @@ import { session } from "./session.js";
 /** @import { Responses, Context } from "./wire.d.ts" */
 
 /**
- * The longest wait for a response, unless the context has a limit. A server gives up on a write after seven seconds.
+ * The longest wait for a response or its next part, unless the context has a limit. A server gives up on a write after
+ * seven seconds.
  */
 let timeoutMs = 15_000;
+
+/** A longer timer would fire at once. */
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 /** The web UI waits this much longer than `keystead ui`, whose error includes the cause. */
 const TIMEOUT_MARGIN_MS = 1000;
@@ -101,7 +105,7 @@ export function authorization(token) {
  */
 export async function readContext(signal) {
   const context = /** @type {Context} */ (parse(await fetchText("context.json", signal)));
-  if (context.timeout_ms) timeoutMs = Math.min(context.timeout_ms + TIMEOUT_MARGIN_MS, Number.MAX_SAFE_INTEGER);
+  if (context.timeout_ms) timeoutMs = Math.min(context.timeout_ms + TIMEOUT_MARGIN_MS, MAX_TIMEOUT_MS);
   return context;
 }
 
@@ -133,10 +137,16 @@ export async function callEach(items, read) {
  * @param {RequestInit} [init]
  */
 export async function fetchText(url, signal, init) {
-  const limited = AbortSignal.any([AbortSignal.timeout(timeoutMs), ...(signal ? [signal] : [])]);
+  const silence = new AbortController();
+  const startTimer = () => setTimeout(() => silence.abort(), timeoutMs);
+  let timer = startTimer();
+  const limited = AbortSignal.any([silence.signal, ...(signal ? [signal] : [])]);
   try {
     const response = await fetch(url, { ...init, signal: limited });
-    const text = await readBody(response);
+    const text = await readBody(response, () => {
+      clearTimeout(timer);
+      timer = startTimer();
+    });
     if (!response.ok) throw refusal(response.status, text);
     return text;
   } catch (error) {
@@ -145,15 +155,21 @@ export async function fetchText(url, signal, init) {
       "unavailable",
       limited.aborted ? "the server did not respond in time" : "the server cannot be reached",
     );
+  } finally {
+    clearTimeout(timer);
   }
 }
 
-/** @param {Response} response */
-async function readBody({ body }) {
+/**
+ * @param {Response} response
+ * @param {() => void} onProgress
+ */
+async function readBody({ body }, onProgress) {
   if (!body) return "";
   const reader = body.pipeThrough(new TextDecoderStream()).getReader();
   let text = "";
   for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+    onProgress();
     text += chunk.value;
     if (text.length > MAX_RESPONSE_BYTES) {
       await reader.cancel();
