@@ -23,7 +23,7 @@ const DEMOTE: &str = "/keystead.replication.Replication/Demote";
 const ABORT: &str = "/keystead.replication.Replication/Abort";
 const RESUME: &str = "/keystead.replication.Replication/Resume";
 
-/// The default time limit of a promotion. It exceeds the member's own limits, so that the member's error arrives first.
+/// The default time limit of a promotion. It exceeds the member's limit for a stalled step, whose error has the cause.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The same for an abort, which calls the source a few times.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(60);

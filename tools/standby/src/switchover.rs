@@ -7,13 +7,14 @@
 //! 3. After an abort, [`release`] lets the source continue.
 
 use std::collections::HashSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use keystead_client::{Kind, Outcome};
 use keystead_proto::internal::{Promotion, Role, Stage};
 use keystead_server::standby::Switchover;
 use keystead_state::Conflict;
-use tokio::time::{sleep, timeout};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
 use crate::member::{Member, until};
@@ -49,11 +50,13 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
     // A source that this promotion has stopped must not wait for the comparison again.
     if promotion.stage() == Stage::Checking || status.role == Role::Primary {
         // Catch up first, so that a replication problem is reported as such, and not as differing data.
-        within(STEP_LIMIT, member, &promotion, catch_up(member, is_etcd)).await?;
-        let compared = compare::run(member, is_etcd || status.role == Role::Primary);
-        warning = within(compare::LIMIT, member, &promotion, compared).await?;
+        within(member, &promotion, catch_up(member, is_etcd)).await?;
+        let progress = Notify::new();
+        let compared = compare::run(member, is_etcd || status.role == Role::Primary, &progress);
+        warning = unless_stalled(compare::LIMIT, &progress, member, &promotion, compared).await?;
     }
-    within(STEP_LIMIT, member, &promotion, reduce_lag(member, is_etcd)).await?;
+    let reduced = reduce_lag(|| catch_up(member, is_etcd));
+    within(member, &promotion, reduced).await?;
     Ok(Vec::from_iter(warning))
 }
 
@@ -64,25 +67,13 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<Switcho
     info!("stopping the source's writes for a promotion");
     let (begin, mut warning) = (Instant::now(), None);
     if is_etcd {
-        let drained = within(
-            STEP_LIMIT,
-            member,
-            &promotion,
-            drain_etcd(member, promotion.id),
-        )
-        .await;
+        let drained = within(member, &promotion, drain_etcd(member, promotion.id)).await;
         if let Err(Problem::EtcdClaimed | Problem::EtcdDisarmed) = drained {
             withdraw(member, promotion.clone()).await?;
         }
         drained?;
     } else {
-        warning = within(
-            STEP_LIMIT,
-            member,
-            &promotion,
-            drain_keystead(member, &promotion),
-        )
-        .await?;
+        warning = within(member, &promotion, drain_keystead(member, &promotion)).await?;
     }
     info!(took = ?begin.elapsed(), "the standby has all changes of its stopped source");
     Ok(Switchover {
@@ -149,7 +140,17 @@ pub(crate) async fn unless_promoted<T>(
 
 /// Runs a step until it fails, takes too long, or its promotion ends.
 async fn within<T>(
+    member: &Member,
+    promotion: &Promotion,
+    step: impl Future<Output = Result<T, Problem>>,
+) -> Result<T, Problem> {
+    unless_stalled(STEP_LIMIT, &Notify::new(), member, promotion, step).await
+}
+
+/// Like [`within`], for work that a retry would repeat. Each notification of `progress` restarts the `limit`.
+async fn unless_stalled<T>(
     limit: Duration,
+    progress: &Notify,
     member: &Member,
     promotion: &Promotion,
     step: impl Future<Output = Result<T, Problem>>,
@@ -166,9 +167,10 @@ async fn within<T>(
         biased;
         () = until(is_over) => return Err(Conflict::Ended.into()),
         () = until(|| member.is_held()) => return Err(Conflict::Held.into()),
-        done = timeout(limit, step) => done,
+        done = step => Some(done),
+        () = silence(limit, progress) => None,
     };
-    done.map_err(|_| {
+    done.ok_or_else(|| {
         let progress = member.progress.lock();
         let reason = progress.feed.text();
         let reason = reason
@@ -178,21 +180,25 @@ async fn within<T>(
     })?
 }
 
-async fn reduce_lag(member: &Member, is_etcd: bool) -> Result<(), Problem> {
-    loop {
-        let begin = Instant::now();
-        catch_up(member, is_etcd).await?;
-        if begin.elapsed() <= MAX_LAG {
-            return Ok(());
-        }
-    }
+async fn silence(limit: Duration, progress: &Notify) {
+    while timeout(limit, progress.notified()).await.is_ok() {}
 }
 
-/// Waits until the member has the keys and the users that the source has now.
-async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
+async fn reduce_lag<F>(catch_up: impl Fn() -> F) -> Result<(), Problem>
+where
+    F: Future<Output = Result<Duration, Problem>>,
+{
+    while catch_up().await? > MAX_LAG {}
+    Ok(())
+}
+
+/// Waits until the member has the keys and the users that the source has now. Returns its lag, which excludes the calls to
+/// the source: catching up does not make a distant source respond sooner.
+async fn catch_up(member: &Member, is_etcd: bool) -> Result<Duration, Problem> {
     if !is_etcd {
         let last = member.source.end_of_log().await?;
         let (end, revision) = (last.after.unwrap_or_default(), last.source_revision);
+        let responded = Instant::now();
         until(|| {
             let place = member.standby.place();
             let cursor = place
@@ -201,19 +207,20 @@ async fn catch_up(member: &Member, is_etcd: bool) -> Result<(), Problem> {
             cursor.is_some_and(|it| it.position >= end.position) && place.revision >= revision
         })
         .await;
-        return Ok(());
+        return Ok(responded.elapsed());
     }
     // Changed users need a snapshot, which takes too long for a stopped source.
     while !has_users_of_etcd(member).await? {
         sleep(MAX_LAG).await;
     }
     let revision = member.source.read(0).await?.header.revision;
+    let responded = Instant::now();
     until(|| {
         let place = member.standby.place();
         place.cursor.is_some_and(|it| it.by_revision) && place.revision >= revision
     })
     .await;
-    Ok(())
+    Ok(responded.elapsed())
 }
 
 /// Returns a warning if the source is too old to record its successor.
@@ -298,4 +305,37 @@ async fn has_users_of_etcd(member: &Member) -> Result<bool, Problem> {
     let (revision, enabled) = member.standby.auth_status();
     // The revision counts from 1, but is not stored before the first change.
     Ok(remote.enabled == enabled && remote.auth_revision.max(1) == revision.max(1))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn the_limit_of_a_comparison_restarts_with_each_step() {
+        let (progress, began) = (Notify::new(), Instant::now());
+        let steps = async {
+            for _ in 0..6 {
+                sleep(compare::LIMIT / 2).await;
+                progress.notify_one();
+            }
+        };
+        tokio::join!(steps, silence(compare::LIMIT, &progress));
+        assert_eq!(began.elapsed().as_secs(), 4 * compare::LIMIT.as_secs());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_response_time_of_the_source_does_not_count_as_lag() {
+        let lag = Cell::new(8 * MAX_LAG);
+        let catch_up = || async {
+            lag.set(lag.get() / 2);
+            sleep(2 * MAX_LAG + lag.get()).await;
+            Ok(lag.get())
+        };
+        let reduced = timeout(STEP_LIMIT, reduce_lag(catch_up)).await;
+        assert!(matches!(reduced, Ok(Ok(()))));
+        assert_eq!(lag.get(), MAX_LAG);
+    }
 }
