@@ -1,6 +1,7 @@
 //! Renders the text of `/metrics` from the counters in `metrics/` and the member's current state, with one file for each
 //! group of metrics.
 
+mod backlog;
 mod certificates;
 mod disks;
 mod lease;
@@ -41,6 +42,7 @@ pub(crate) fn render(member: &LocalMember) -> String {
     health::collect(&member.metrics.health, &mut families);
     queues::collect(member, &mut families);
     memory::collect(member, &mut families);
+    backlog::collect(member, &mut families);
     disks::collect(member, &mut families);
     changes::collect(
         &member.metrics.changes,

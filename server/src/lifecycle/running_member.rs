@@ -285,6 +285,7 @@ impl RunningMember {
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
             was_removed: was_removed.clone(),
             is_behind: watch::Sender::default(),
+            backlog: parking_lot::Mutex::default(),
             stopping,
         });
         let standby = Standby::new(&member, lessor.clone())?;

@@ -38,7 +38,7 @@ impl Lag {
     }
 }
 
-/// Updates [`LocalMember::is_behind`]. Runs until it is dropped.
+/// Updates [`LocalMember::is_behind`] and [`LocalMember::backlog`]. Runs until it is dropped.
 pub(crate) async fn monitor(member: Arc<LocalMember>) {
     let interval = SHORTEST_INTERVAL.max(member.config.consensus.election_timeout / 2);
     let mut lag = Lag::default();
@@ -48,6 +48,8 @@ pub(crate) async fn monitor(member: Arc<LocalMember>) {
             member.consensus.applied(),
             member.consensus.leader_committed(),
         );
+        let status = member.consensus.status();
+        member.backlog.lock().sample(interval, &status, committed);
         let is_behind = lag.sample(applied, committed);
         if is_behind == *member.is_behind.borrow() {
             continue;

@@ -14,9 +14,11 @@ use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
+use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
 
+use super::backlog::Backlog;
 use super::header::Headers;
 use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
 use crate::budget::Budget;
@@ -84,6 +86,8 @@ pub struct LocalMember {
     pub(crate) was_removed: watch::Receiver<bool>,
     /// Whether the member lags far behind the cluster, so that clients should use another one.
     pub(crate) is_behind: watch::Sender<bool>,
+    /// How long entries have waited to be committed and applied.
+    pub(crate) backlog: Mutex<Backlog>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,
 }

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use http::Request;
-use keystead_tests::{Cluster, Kind, Server, eventually, http};
+use keystead_tests::{Cluster, Kind, Server, eventually, http, metric};
 use tokio::time::timeout;
 use tonic::Code;
 
 use super::streams::{end, watch};
-use super::{TIMEOUT, leader_among, logs, put_eventually};
+use super::{TIMEOUT, leader_among, logs, put, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
 
 /// Waits until a page has the status `code`, and returns its text.
@@ -21,6 +21,15 @@ pub(super) async fn page(server: &Server, path: &str, code: &str) -> String {
         }
     })
     .await
+}
+
+/// Waits until the member reports an age for its oldest `uncommitted` or `unapplied` entry, or reports none.
+async fn backlog(server: &Server, kind: &str, exists: bool) {
+    let name = format!("keystead_oldest_{kind}_entry_age_seconds");
+    eventually(&name, async || {
+        ((metric(server.address(), &name).await > 0.0) == exists).then_some(())
+    })
+    .await;
 }
 
 /// Lets the leader's disk hang, which holds either its `log` or its `store`.
@@ -75,6 +84,7 @@ async fn leader_is_replaced(disk_name: &str) {
 
     // While only its store hangs, the member applies entries until it reaches the limit of unflushed bytes.
     if disk_name == "log" {
+        backlog(server, "unapplied", true).await;
         let reopened = watch(cluster.channel(sick), false).await;
         for stream in [&mut events, &mut reopened.expect("the stream opens")] {
             let status = timeout(TIMEOUT, end(stream)).await;
@@ -88,6 +98,7 @@ async fn leader_is_replaced(disk_name: &str) {
     page(server, "/readyz", "200").await;
     put_eventually(&cluster, sick, "k", "after the stall").await;
     cluster.assert_equal().await;
+    backlog(server, "unapplied", false).await;
     eventually("a watch that is served again", async || {
         let mut events = watch(cluster.channel(sick), false).await.ok()?;
         events.message().await.ok()?
@@ -115,6 +126,10 @@ async fn a_single_member_whose_disk_hangs_is_not_ready_even_if_no_client_writes(
     member.directory.disk.hang_syncs();
     let text = page(&member.server, "/readyz", "503").await;
     assert!(text.starts_with("[-]disk failed: the log has"), "{text}");
+    let write = tokio::spawn(put(member.server.channel(), "k", "waits for the disk"));
+    backlog(&member.server, "uncommitted", true).await;
+    write.abort();
     member.directory.disk.slow_syncs(Duration::ZERO);
+    backlog(&member.server, "uncommitted", false).await;
     page(&member.server, "/readyz", "200").await;
 }

@@ -19,6 +19,9 @@ const FAR_BEHIND_ENTRIES: u64 = 5000;
 /// The lag of a standby from which the alert rule of the manual fires.
 const FAR_BEHIND_SECS: f64 = 30.0;
 
+/// The age of an uncommitted or unapplied entry from which the alert rules fire. By default, a write has timed out by then.
+const OVERDUE_SECS: f64 = 10.0;
+
 const STANDBY_STATUS: &str = "keystead standby status";
 const DEFRAGMENT: &str = "keystead defrag --cluster";
 const DISARM: &str = "keystead alarm disarm";
@@ -38,6 +41,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(standby(cluster));
     problems.extend(down(cluster));
     problems.extend(cluster.members.iter().filter_map(absence));
+    problems.extend(commits(cluster));
     problems.extend(certificates::findings(cluster, now_secs));
     problems.extend(space(cluster));
     problems.extend(history(cluster));
@@ -300,10 +304,38 @@ fn shrink(finding: Finding, cluster: &Cluster) -> Finding {
         .run(DEFRAGMENT)
 }
 
+/// The leader knows best. A member without a leader keeps its uncommitted entries while the others continue.
+fn commits(cluster: &Cluster) -> Option<Finding> {
+    let ages = cluster.members.iter().filter_map(|member| {
+        let (leader, metrics) = (
+            member.status.as_ref()?.response.leader,
+            member.metrics.as_ref()?,
+        );
+        let secs = metrics.value("keystead_oldest_uncommitted_entry_age_seconds")?;
+        (leader != 0).then_some((leader == member.id, secs))
+    });
+    let (_, secs) = ages.max_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)))?;
+    let sentence = format!(
+        "A write has been waiting for a quorum for {}.",
+        duration(secs)
+    );
+    let advice = "Check the disks of the members, and the bandwidth, packet loss and MTU of the network between them.";
+    (secs >= OVERDUE_SECS).then(|| Finding::new(Bad, sentence).advise(advice))
+}
+
 fn lag(member: &Member) -> Option<Finding> {
-    let entries = member.lag_entries.filter(|it| *it >= FAR_BEHIND_ENTRIES)?;
-    let (name, entries) = (&member.name, number(entries));
-    let sentence = format!("{name} is {entries} entries behind the leader.");
+    let (name, metrics) = (&member.name, member.metrics.as_ref());
+    let secs = metrics.and_then(|it| it.value("keystead_oldest_unapplied_entry_age_seconds"));
+    let sentence = match (secs, member.lag_entries) {
+        (Some(secs @ OVERDUE_SECS..), _) => format!(
+            "{name} has not applied a write that was committed {} ago.",
+            duration(secs)
+        ),
+        (_, Some(entries @ FAR_BEHIND_ENTRIES..)) => {
+            format!("{name} is {} entries behind the leader.", number(entries))
+        }
+        _ => return None,
+    };
     let advice = "If it does not catch up, check its disk, its CPU and its network.";
     Some(Finding::new(Warning, sentence).advise(advice))
 }

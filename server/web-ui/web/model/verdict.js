@@ -19,6 +19,9 @@ export const FAR_BEHIND_ENTRIES = 5000;
 /** The lag of a standby from which the alert rule of the manual fires. */
 const FAR_BEHIND_SECS = 30;
 
+/** The age of an uncommitted or unapplied entry from which the alert rules fire. */
+const OVERDUE_SECS = 10;
+
 /** etcd's own alert for slow syncs begins here. The web UI warns after this many such samples in a row. */
 const SLOW_SYNC = { secs: 0.5, samples: 3 };
 
@@ -50,6 +53,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...alarms(cluster),
     ...standby(cluster),
     ...availability(cluster),
+    ...commits(cluster),
     ...certificates(cluster, nowSecs),
     ...space(cluster),
     ...history(cluster),
@@ -296,16 +300,38 @@ function* history({ members }) {
 }
 
 /**
+ * The leader knows best. A member without a leader keeps its uncommitted entries while the others continue.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+function* commits({ members }) {
+  const metric = "keystead_oldest_uncommitted_entry_age_seconds";
+  const withLeader = members.filter(({ status }) => status?.leader);
+  const leaders = members.filter(({ id, status }) => status?.leader === id);
+  const secs = highest(leaders, metric) ?? highest(withLeader, metric) ?? 0;
+  if (secs < OVERDUE_SECS) return;
+  yield {
+    tone: "bad",
+    sentence: `A write has been waiting for a quorum for ${duration(secs)}.`,
+    advice: "Check the disks of the members, and the bandwidth, packet loss and MTU of the network between them.",
+  };
+}
+
+/**
  * @param {Cluster} cluster
  * @param {Rates[]} rates
  * @returns {Generator<Finding>}
  */
 function* speed({ members, status }, rates) {
-  for (const { name, lag = 0 } of members) {
-    if (lag < FAR_BEHIND_ENTRIES) continue;
+  for (const { name, metrics, lag = 0 } of members) {
+    const secs = metrics?.sum("keystead_oldest_unapplied_entry_age_seconds") ?? 0;
+    if (secs < OVERDUE_SECS && lag < FAR_BEHIND_ENTRIES) continue;
     yield {
       tone: "warning",
-      sentence: `${name} is ${count(lag, "entry", "entries")} behind the leader.`,
+      sentence:
+        secs >= OVERDUE_SECS
+          ? `${name} has not applied a write that was committed ${duration(secs)} ago.`
+          : `${name} is ${count(lag, "entry", "entries")} behind the leader.`,
       advice: "If it does not catch up, check its disk, its CPU and its network.",
     };
   }
