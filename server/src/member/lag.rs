@@ -1,7 +1,7 @@
 //! Detects that the cluster commits entries which this member does not apply, for example because its disk hangs.
 //!
 //! To a client that waits for events, such a member looks like a cluster without writes. So the member closes these
-//! calls, and refuses new ones until it has caught up.
+//! calls, and refuses new ones until it has caught up. A member that has withdrawn because of its disk does the same.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,7 +50,7 @@ pub(crate) async fn monitor(member: Arc<LocalMember>) {
         );
         let status = member.consensus.status();
         member.backlog.lock().sample(interval, &status, committed);
-        let is_behind = lag.sample(applied, committed);
+        let is_behind = lag.sample(applied, committed) || member.consensus.withdrawn().is_some();
         if is_behind == *member.is_behind.borrow() {
             continue;
         }
