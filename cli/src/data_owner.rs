@@ -60,20 +60,18 @@ impl Drop for OwnerGuard {
 
 impl NewOwner {
     /// Call this before the restore. The owner is that of the data directory, or of the nearest directory above it if
-    /// it is missing or is root's, as after an interrupted restore.
+    /// it is missing.
     pub fn of(data_dir: &Path) -> Option<NewOwner> {
         let data_dir = path::absolute(data_dir).ok()?;
-        let above = data_dir.ancestors().skip(1).find(|it| it.exists())?;
-        [&data_dir, above].into_iter().find_map(|path| {
-            let (dir, owner) = of_other_user(path, OFlags::CLOEXEC)?;
-            let below = data_dir.strip_prefix(path).ok()?.join(MEMBER);
-            let (is_inside, data_dir) = (below.iter().all(|it| it != ".."), data_dir.clone());
-            is_inside.then_some(NewOwner {
-                dir,
-                owner,
-                below,
-                data_dir,
-            })
+        let existing = data_dir.ancestors().find(|it| it.exists())?;
+        let (dir, owner) = of_other_user(existing, OFlags::CLOEXEC)?;
+        let below = data_dir.strip_prefix(existing).ok()?.join(MEMBER);
+        let is_inside = below.iter().all(|it| it != "..");
+        is_inside.then_some(NewOwner {
+            dir,
+            owner,
+            below,
+            data_dir,
         })
     }
 

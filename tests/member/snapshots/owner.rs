@@ -39,6 +39,12 @@ async fn offline_commands_keep_the_owner_of_the_directory() {
     keeps_owner("snapshot restore saved.db --config-file cluster/m1/keystead.yaml");
     keeps_owner("snapshot restore saved.db --data-dir cluster/m1/new/data");
 
+    fs::create_dir(dir.join("private")).expect("created");
+    site.run("snapshot restore saved.db --data-dir cluster/m1/private");
+    for path in ["private", "private/member"] {
+        assert_eq!(dir.join(path).metadata().expect("restored").uid(), 0);
+    }
+
     let linked = ["authority/ca.key", "authority/peer-ca.key"].map(|it| site.path(it));
     symlink(&linked[0], dir.join("data/member/symbolic")).expect("a link");
     fs::hard_link(&linked[1], dir.join("data/member/hard")).expect("a link");
