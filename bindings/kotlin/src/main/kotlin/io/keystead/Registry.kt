@@ -12,7 +12,6 @@ import io.keystead.internal.released
 import kotlinx.coroutines.delay
 import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
-import kotlinx.coroutines.flow.asStateFlow
 import kotlinx.coroutines.flow.update
 import kotlin.time.Duration
 import kotlin.time.toKotlinDuration
@@ -41,7 +40,7 @@ public class Registration internal constructor(reply: Reply) : AutoCloseable {
     public val key: Bytes = reply.bytes()
 
     /** Whether the endpoint is registered. */
-    public val state: StateFlow<RegistrationState> = states.asStateFlow()
+    public val state: StateFlow<RegistrationState> = Followed(handle, states) { it }
 
     /** Why the check fails. Null while the endpoint counts as healthy, and once it is withdrawn. It changes shortly before [state]. */
     public val failure: CheckFailure?

@@ -4,6 +4,7 @@ package io.keystead.blocking
 import io.keystead.ErrorKind
 import io.keystead.KeysteadException
 import io.keystead.Outcome
+import io.keystead.internal.Workers
 import kotlinx.coroutines.CancellationException
 import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.CoroutineScope
@@ -47,6 +48,7 @@ private class ThisThread : CoroutineDispatcher() {
                 if (wasInterrupted) Thread.currentThread().interrupt()
                 return ended.getOrElse { throw if (wasInterrupted && it is CancellationException) interrupted(ifCancelled) else it }
             }
+            Workers.beforeBlocking()
             try {
                 steps.take().run()
             } catch (_: InterruptedException) {

@@ -12,14 +12,12 @@ import io.keystead.Revision
 import io.keystead.events
 import io.keystead.next
 import kotlinx.coroutines.CompletableDeferred
+import kotlinx.coroutines.withContext
 import java.util.TreeMap
 import java.util.concurrent.ConcurrentHashMap
 import kotlin.time.Duration
 
-/**
- * The keys of a [Cache]. Only the thread of the replies applies the responses of [subscription], in their order, so that the keys never go
- * back.
- */
+/** The keys of a [Cache]. The responses of [subscription] are applied in their order, so that the keys never go back. */
 internal class CacheContents(private val subscription: Handle) {
     /** For reads of one key, which take no lock unless a change is being applied. */
     private val byKey = ConcurrentHashMap<Bytes, KeyValue>()
@@ -53,11 +51,11 @@ internal class CacheContents(private val subscription: Handle) {
     }
 
     /** Applies what the native cache already has. */
-    suspend fun catchUp() {
+    suspend fun catchUp(): Unit = withContext(Workers) {
         do {
             val applied = CompletableDeferred<Boolean>()
             // Not cancelled with the coroutine, because the answer's changes would be lost.
-            Calls.start(next(subscription.get(), Duration.ZERO)) { applied.complete(applyIfAny(it)) }
+            Calls.startInOrder(next(subscription.get(), Duration.ZERO)) { applied.complete(applyIfAny(it)) }
         } while (applied.await())
         ended?.let { throw it }
     }

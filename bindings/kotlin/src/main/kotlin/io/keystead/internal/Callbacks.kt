@@ -3,7 +3,6 @@ package io.keystead.internal
 import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.CoroutineScope
 import kotlinx.coroutines.ExperimentalCoroutinesApi
-import kotlinx.coroutines.asCoroutineDispatcher
 import kotlinx.coroutines.isActive
 import kotlin.coroutines.CoroutineContext
 
@@ -14,18 +13,14 @@ private const val MAX_THREADS = 256
  * cores. The threads of `Dispatchers.IO` never all end.
  */
 internal object Callbacks : CoroutineScope {
-    override val coroutineContext = threadPool()
+    @OptIn(ExperimentalCoroutinesApi::class)
+    override val coroutineContext = Workers.limitedParallelism(MAX_THREADS)
 }
 
-/** Resumes the coroutines that cancel work after a loss. They have threads of their own, so they never wait behind [Callbacks]. */
+/** Resumes the coroutines that cancel work after a loss. The limit of [Callbacks] does not apply to them. */
 internal object LossSignals : CoroutineDispatcher() {
-    private val threads = threadPool()
-
     /** A wait that was cancelled only has to end, so a block without a loss wakes no thread. */
     override fun isDispatchNeeded(context: CoroutineContext) = context.isActive
 
-    override fun dispatch(context: CoroutineContext, block: Runnable) = threads.dispatch(context, block)
+    override fun dispatch(context: CoroutineContext, block: Runnable) = Workers.execute(block)
 }
-
-@OptIn(ExperimentalCoroutinesApi::class)
-private fun threadPool() = Threads.callbacks.asCoroutineDispatcher().limitedParallelism(MAX_THREADS)

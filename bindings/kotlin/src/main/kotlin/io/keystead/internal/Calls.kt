@@ -3,8 +3,6 @@ package io.keystead.internal
 import io.keystead.internal.uniffi.runMethod
 import io.keystead.internal.uniffi.submitRequests
 import io.keystead.internal.uniffi.waitForReplies
-import kotlinx.coroutines.CancellableContinuation
-import kotlinx.coroutines.CoroutineDispatcher
 import kotlinx.coroutines.ExperimentalCoroutinesApi
 import kotlinx.coroutines.suspendCancellableCoroutine
 import java.nio.ByteBuffer
@@ -12,12 +10,11 @@ import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicLong
-import kotlin.coroutines.ContinuationInterceptor
 import kotlin.coroutines.resume
 
 /**
- * The calls under way. Requests that come together cross to the native library together, and so do replies. One of the [Threads] takes the
- * replies of the whole process.
+ * The calls under way. Requests that come together cross to the native library together, and so do replies. One of the [Workers] at a time
+ * takes the replies of the whole process.
  */
 internal object Calls {
     private val tokens = AtomicLong()
@@ -27,30 +24,44 @@ internal object Calls {
     private val waiting = ConcurrentLinkedQueue<ByteBuffer>()
     private val submitting = AtomicBoolean()
 
-    /** Starts a call and returns its token. [settled] gets the reply on the thread of the replies, where it must not block. */
-    fun start(request: Request, settled: (Reply) -> Unit): Long {
+    /** Starts a call and returns its token. [settled] gets the reply in a task of its own, so it may run code of the application. */
+    fun start(request: Request, settled: (Reply) -> Unit): Long =
+        enqueue(request) { reply -> Workers.execute { settled(reply) } }.also { submitSoon() }
+
+    /**
+     * Like [start], for state that replies must update in their order. All later replies wait for [update], so it must not block, and
+     * may resume only coroutines that are dispatched to [Workers].
+     */
+    fun startInOrder(request: Request, update: (Reply) -> Unit): Long = enqueue(request, update).also { submit() }
+
+    private fun enqueue(request: Request, received: (Reply) -> Unit): Long {
         val token = tokens.incrementAndGet()
         Threads.retain()
-        running[token] = settled
-        submit(request.submitted(token))
+        running[token] = received
+        waiting.add(request.submitted(token))
         return token
     }
 
     /** Cancels a call. Its reply is dropped, and an object in it is closed. */
     fun cancel(token: Long) {
         running.remove(token) ?: return
-        submit(Request("cancel").submitted(token))
+        waiting.add(Request("cancel").submitted(token))
+        submit()
         Threads.release()
     }
 
     /** Closes a native object. What it does ends in the background. */
     fun close(handle: Long) {
-        if (handle != 0L) submit(Request("close").submitted(handle))
+        if (handle == 0L) return
+        waiting.add(Request("close").submitted(handle))
+        submitSoon()
     }
 
+    /** The requests that follow from one batch of replies are submitted together, which wakes the I/O thread only once. */
+    private fun submitSoon() = if (Workers.hasBacklog) Workers.execute(::submit) else submit()
+
     /** The thread that finds [submitting] unset submits for all others. */
-    private fun submit(request: ByteBuffer) {
-        waiting.add(request)
+    private fun submit() {
         while (waiting.isNotEmpty() && submitting.compareAndSet(false, true)) {
             try {
                 submitBatch()
@@ -96,25 +107,14 @@ internal suspend fun Request.done() = reply().throwFailure()
 internal suspend fun Request.released(then: () -> Unit = {}) = suspendCancellableCoroutine<Reply> { continuation ->
     Calls.start(this) { reply ->
         if (!reply.failed) then()
-        continuation.resumeElsewhere { resume(reply) }
+        continuation.resume(reply)
     }
 }.throwFailure()
 
 @OptIn(ExperimentalCoroutinesApi::class)
 private suspend fun Request.reply(): Reply = suspendCancellableCoroutine { continuation ->
-    val token = Calls.start(this) { reply ->
-        continuation.resumeElsewhere { resume(reply) { Calls.close(reply.handle) } }
-    }
+    val token = Calls.start(this) { reply -> continuation.resume(reply) { Calls.close(reply.handle) } }
     continuation.invokeOnCancellation { Calls.cancel(token) }
-}
-
-/**
- * Runs [resume] so that the coroutine does not continue on the thread of the replies. One without a dispatcher would, as in
- * `suspend fun main`. If it blocked there, no call would end and no holder would learn of a loss.
- */
-private inline fun <T> CancellableContinuation<T>.resumeElsewhere(crossinline resume: CancellableContinuation<T>.() -> Unit) {
-    val dispatcher = context[ContinuationInterceptor] as? CoroutineDispatcher
-    if (dispatcher?.isDispatchNeeded(context) == true) resume() else Callbacks.coroutineContext.dispatch(context) { resume() }
 }
 
 /** Runs a method that sends nothing, on this thread. */

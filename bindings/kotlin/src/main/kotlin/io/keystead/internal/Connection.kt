@@ -13,12 +13,12 @@ internal class Connection {
     /** Closes the native client that has this handle, once. The future completes when its sessions have ended. */
     fun close(client: Long): CompletableFuture<Unit> {
         if (open.getAndSet(false)) {
-            Calls.start(Request("Client.close").long(client)) {
+            Calls.startInOrder(Request("Client.close").long(client)) {
                 Threads.clientClosed()
                 closed.complete(Unit)
             }
         }
-        return closed.copy()
+        return closed.thenApplyAsync({}, Workers)
     }
 
     /**

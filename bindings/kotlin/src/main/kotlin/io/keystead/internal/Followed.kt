@@ -3,8 +3,12 @@ package io.keystead.internal
 import io.keystead.ErrorKind
 import io.keystead.KeysteadException
 import kotlinx.coroutines.CancellationException
+import kotlinx.coroutines.currentCoroutineContext
+import kotlinx.coroutines.ensureActive
 import kotlinx.coroutines.flow.FlowCollector
 import kotlinx.coroutines.flow.StateFlow
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.withContext
 import java.lang.ref.Reference
 
 /**
@@ -26,11 +30,15 @@ internal class Followed<S, T>(
     override suspend fun collect(collector: FlowCollector<T>): Nothing {
         var last: Any? = this
         try {
-            states.collect { state ->
+            currentCoroutineContext().ensureActive()
+            while (true) {
+                val state = states.value
                 val next = view(state)
                 if (next != last) collector.emit(next)
                 last = next
                 end(state)?.let { throw if (it.kind == ErrorKind.CLOSED) SourceClosed(it) else it }
+                // A collector without a dispatcher would otherwise run inside the update, and could block it and all other collectors.
+                withContext(Workers) { states.first { it != state } }
             }
         } finally {
             Reference.reachabilityFence(handle)

@@ -19,9 +19,12 @@ internal class Handle(val number: Long, private val what: String, unreachable: (
     fun get(): Long = if (isClosed) throw KeysteadException.closed(what) else number
 
     /** Starts a call that ends with the handle; its reply may then never come. Returns false if the handle is closed. */
-    fun start(request: Request, settled: (Reply) -> Unit): Boolean = calls.start(request, settled)
+    fun start(request: Request, settled: (Reply) -> Unit): Boolean = calls.unlessClosed { Calls.start(request, settled) }
 
-    /** Starts the call that [next] returns, gives it the reply, and so on, until it returns null or the handle is closed. */
+    /**
+     * Starts the call that [next] returns, gives it the reply, and so on, until it returns null or the handle is closed. The rules of
+     * [Calls.startInOrder] apply, so the application sees the resulting state only through [Followed].
+     */
     fun follow(next: (Reply?) -> Request?) = calls.follow(next, null)
 
     override fun close() {
@@ -38,11 +41,11 @@ internal class Handle(val number: Long, private val what: String, unreachable: (
             private set
 
         fun follow(next: (Reply?) -> Request?, last: Reply?) {
-            next(last)?.let { request -> start(request) { follow(next, it) } }
+            next(last)?.let { request -> unlessClosed { Calls.startInOrder(request) { follow(next, it) } } }
         }
 
-        fun start(request: Request, settled: (Reply) -> Unit): Boolean = synchronized(this) {
-            if (!closed) running = Calls.start(request, settled)
+        fun unlessClosed(start: () -> Long): Boolean = synchronized(this) {
+            if (!closed) running = start()
             !closed
         }
 
