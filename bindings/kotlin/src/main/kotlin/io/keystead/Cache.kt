@@ -23,7 +23,10 @@ public class Cache private constructor(
 ) : AutoCloseable {
     /** Why the keys may be stale, such as an outage or a missing permission. Null while they are current. The cache retries by itself. */
     public val error: KeysteadException?
-        get() = if (handle.isClosed) KeysteadException.closed("cache") else request("Cache.error").now { optional { error() } }
+        get() = when {
+            handle.isClosed -> KeysteadException.closed("cache")
+            else -> contents.ended ?: request("Cache.error").now { optional { error() } }
+        }
 
     /** The number of keys. */
     public val size: Int get() = contents.size

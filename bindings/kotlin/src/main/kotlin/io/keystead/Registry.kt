@@ -174,16 +174,21 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
 
         /** Must not refer to the resolver, so that an unreachable one is closed. */
         fun follow(handle: Handle, resolver: Long, found: MutableStateFlow<Found>) = handle.follow { reply ->
-            if (reply?.failed == true) {
-                val end = reply.error()
+            if (reply == null) return@follow changeOf(resolver, found.value)
+            try {
+                reply.read {
+                    val next = Found(list { Endpoint.read(this) }, optional { error() }, optional { text() })
+                    found.update { next.copy(error = if (next.cause == it.cause) it.error else next.error, end = it.end) }
+                    // The request is as large as the response, so it can exhaust the heap too.
+                    changeOf(resolver, found.value)
+                }
+            } catch (end: KeysteadException) {
                 found.update { it.copy(end = it.end ?: end) }
-            } else if (reply != null) {
-                val next = with(reply) { Found(list { Endpoint.read(this) }, optional { error() }, optional { text() }) }
-                found.update { next.copy(error = if (next.cause == it.cause) it.error else next.error, end = it.end) }
-            }
-            found.value.takeIf { it.end == null }?.let { seen ->
-                Request("Resolver.update").long(resolver).list(seen.endpoints) { it.write(this) }.optional(seen.cause) { text(it) }
+                null
             }
         }
+
+        private fun changeOf(resolver: Long, seen: Found) =
+            Request("Resolver.update").long(resolver).list(seen.endpoints) { it.write(this) }.optional(seen.cause) { text(it) }
     }
 }

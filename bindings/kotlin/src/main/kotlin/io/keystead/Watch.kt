@@ -1,6 +1,7 @@
 package io.keystead
 
 import io.keystead.internal.Abandonable
+import io.keystead.internal.Calls
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
 import io.keystead.internal.Request
@@ -221,9 +222,11 @@ public class Watch internal constructor(reply: Reply) : AutoCloseable {
     private fun takeUnread() = generateSequence { unread.poll() }.toList().takeIf { it.isNotEmpty() }?.let { Result.success(it) }
 
     private suspend fun read(): Result<List<WatchEvent>> {
-        val reply = (next ?: start()).await()
-        next = null
-        return runCatching { reply?.read { optional { list { WatchEvent.read(this) } } }.orEmpty() }
+        val reply = (next ?: start()).await().takeUnless { handle.isClosed }
+        val batch = runCatching { reply?.read { optional { list { WatchEvent.read(this) } } }.orEmpty() }
+        // Later events would hide the gap, so every later reader gets this failure too.
+        if (reply?.isDropped == true) Calls.close(handle.number) else next = null
+        return batch
     }
 
     private fun start(): CompletableDeferred<Reply?> {

@@ -17,11 +17,18 @@ internal fun blockOf(requests: List<ByteBuffer>): Long {
     return block
 }
 
-/** Reads a block of replies and frees it. */
-internal inline fun <T> readBlock(block: Long, read: (ByteBuffer) -> T): T {
-    try {
-        return read(Pointer(block).getByteBuffer(0, blockLength(block).toLong()).order(ByteOrder.LITTLE_ENDIAN))
-    } finally {
-        freeBlock(block)
+/** A block of replies, which may be larger than one `ByteBuffer`. Closing it frees it. */
+internal class ReplyBlock(private val block: Long) : AutoCloseable {
+    private val length = blockLength(block).toLong()
+    private var offset = 0L
+
+    /** Copies the next reply into the heap. Null after the last one. If this throws, it has consumed nothing. */
+    fun next(): Reply? {
+        if (offset == length) return null
+        val rest = Pointer(block).getByteBuffer(offset, minOf(length - offset, Int.MAX_VALUE.toLong())).order(ByteOrder.LITTLE_ENDIAN)
+        val sizeBytes = rest.getInt().toUInt().toLong()
+        return Reply.from(rest, sizeBytes).also { offset += sizeBytes }
     }
+
+    override fun close() = freeBlock(block)
 }

@@ -28,7 +28,8 @@ internal class CacheContents(private val subscription: Handle) {
 
     /** Why the cache has ended. */
     @Volatile
-    private var ended: KeysteadException? = null
+    var ended: KeysteadException? = null
+        private set
 
     /** [byKey] may have half of a revision. */
     @Volatile
@@ -55,26 +56,34 @@ internal class CacheContents(private val subscription: Handle) {
         do {
             val applied = CompletableDeferred<Boolean>()
             // Not cancelled with the coroutine, because the answer's changes would be lost.
-            Calls.startInOrder(next(subscription.get(), Duration.ZERO)) { applied.complete(applyIfAny(it)) }
+            Calls.startInOrder(next(subscription.number, Duration.ZERO)) { applied.complete(applyIfAny(it)) }
         } while (applied.await())
         ended?.let { throw it }
     }
 
     /** Applies a response, unless it says that nothing has changed. */
-    private fun applyIfAny(reply: Reply): Boolean =
-        if (reply.failed && reply.error().kind == ErrorKind.DEADLINE_EXCEEDED) false else apply(reply)
+    private fun applyIfAny(reply: Reply): Boolean = reply.failure?.kind != ErrorKind.DEADLINE_EXCEEDED && apply(reply)
 
     /** Applies a response. Returns false if the cache has ended. */
     fun apply(reply: Reply): Boolean {
-        val events = runCatching { reply.read { events() } ?: throw KeysteadException.closed("cache") }
-        events.onSuccess(::applyAll)
-        events.onFailure { end(it as? KeysteadException ?: KeysteadException.mismatch(it.toString())) }
+        try {
+            val events = reply.read { events() } ?: throw KeysteadException.closed("cache")
+            applyAll(events, reply)
+        } catch (failure: Exception) {
+            end(failure as? KeysteadException ?: KeysteadException.mismatch(failure.toString()))
+        }
         return ended == null
     }
 
-    private fun applyAll(events: List<CacheEvent>) = synchronized(inOrder) {
+    private fun applyAll(events: List<CacheEvent>, reply: Reply) = synchronized(inOrder) {
         applying = true
-        events.forEach(::apply)
+        try {
+            events.forEach(::apply)
+        } catch (full: OutOfMemoryError) {
+            // The keys may be what fills the heap, and the error needs memory too.
+            clear()
+            end(reply.drop(full))
+        }
         applying = false
     }
 
@@ -103,11 +112,15 @@ internal class CacheContents(private val subscription: Handle) {
         inOrder.remove(key)
     }
 
+    private fun clear() {
+        byKey.clear()
+        inOrder.clear()
+    }
+
     fun end(why: KeysteadException) {
         synchronized(inOrder) {
             if (ended == null) ended = why
-            byKey.clear()
-            inOrder.clear()
+            clear()
         }
         subscription.close()
     }

@@ -10,6 +10,7 @@ import java.util.concurrent.ConcurrentHashMap
 import java.util.concurrent.ConcurrentLinkedQueue
 import java.util.concurrent.atomic.AtomicBoolean
 import java.util.concurrent.atomic.AtomicLong
+import java.util.concurrent.locks.LockSupport
 import kotlin.coroutines.resume
 
 /**
@@ -26,7 +27,7 @@ internal object Calls {
 
     /** Starts a call and returns its token. [settled] gets the reply in a task of its own, so it may run code of the application. */
     fun start(request: Request, settled: (Reply) -> Unit): Long =
-        enqueue(request) { reply -> Workers.execute { settled(reply) } }.also { submitSoon() }
+        enqueue(request) { reply -> awaitingMemory { Workers.execute { settled(reply) } } }.also { submitSoon() }
 
     /**
      * Like [start], for state that replies must update in their order. All later replies wait for [update], so it must not block, and
@@ -83,15 +84,38 @@ internal object Calls {
     }
 
     /** Blocks until there are replies, and settles their calls. */
-    fun takeReplies() = readBlock(waitForReplies()) { replies ->
-        while (replies.hasRemaining()) settle(Reply.from(replies))
+    fun takeReplies() {
+        val block = waitForReplies()
+        awaitingMemory { ReplyBlock(block) }.use { replies ->
+            while (true) {
+                val reply = awaitingMemory { replies.next() } ?: break
+                reportingFailure { settle(reply) }
+            }
+        }
     }
 
     private fun settle(reply: Reply) {
-        val settled = running.remove(reply.token) ?: return close(reply.handle)
-        reportingFailure { settled(reply) }
-        Threads.release()
+        val received = awaitingMemory { running.remove(reply.token) } ?: return close(reply.handle)
+        try {
+            received(reply)
+        } finally {
+            Threads.release()
+        }
     }
+
+    /** Retries a small allocation while the heap is full. Failing the call instead would need as much memory. */
+    private inline fun <T> awaitingMemory(allocate: () -> T): T {
+        while (true) {
+            try {
+                return allocate()
+            } catch (_: OutOfMemoryError) {
+                LockSupport.parkNanos(FULL_HEAP_PAUSE_NANOS)
+            }
+        }
+    }
+
+    /** Each attempt causes a full garbage collection. */
+    private const val FULL_HEAP_PAUSE_NANOS = 100_000_000L
 
     /** A larger batch would delay its first request. */
     private const val MOST_BATCH_BYTES = 1 shl 20
@@ -118,4 +142,6 @@ private suspend fun Request.reply(): Reply = suspendCancellableCoroutine { conti
 }
 
 /** Runs a method that sends nothing, on this thread. */
-internal inline fun <T> Request.now(answer: Reply.() -> T): T = readBlock(runMethod(blockOf(listOf(called()))), Reply::from).read(answer)
+internal inline fun <T> Request.now(answer: Reply.() -> T): T = replyNow().read(answer)
+
+internal fun Request.replyNow(): Reply = ReplyBlock(runMethod(blockOf(listOf(called())))).use { checkNotNull(it.next()) }

@@ -21,14 +21,36 @@ internal class Reply private constructor(val token: Long, val failed: Boolean, v
     private val array = answer
     private val buffer = ByteBuffer.wrap(answer).order(ByteOrder.LITTLE_ENDIAN)
 
-    /** Reads the response, or throws the error that the reply has instead. */
+    /** The error that the reply has instead of a response. */
+    var failure: KeysteadException? = null
+        get() = field ?: if (failed) error().also { field = it } else null
+        private set
+
+    /** Whether the response did not fit into the heap. The native library does not know that, so a stream must not continue. */
+    val isDropped: Boolean get() = failure?.cause is OutOfMemoryError
+
+    /** Reads the response, or throws [failure]. */
     inline fun <T> read(answer: Reply.() -> T): T {
         throwFailure()
-        return answer()
+        try {
+            return answer()
+        } catch (full: OutOfMemoryError) {
+            throw drop(full)
+        }
     }
 
     fun throwFailure() {
-        if (failed) throw error()
+        failure?.let { throw it }
+    }
+
+    /** Replaces the response with a [failure], and closes the object in it. */
+    fun drop(cause: OutOfMemoryError): KeysteadException {
+        Calls.close(handle)
+        val message = "the response does not fit into the JVM's heap: read less at a time, or raise -Xmx; a write may have been applied"
+        return KeysteadException(ErrorKind.TOO_LARGE, message, Outcome.UNKNOWN, code = 8).also {
+            it.initCause(cause)
+            failure = it
+        }
     }
 
     fun flag(): Boolean = buffer.get() != 0.toByte()
@@ -66,15 +88,22 @@ internal class Reply private constructor(val token: Long, val failed: Boolean, v
     }
 
     companion object {
-        /** Takes the next reply out of a block. */
-        fun from(block: ByteBuffer): Reply {
-            val length = block.getInt() - HEAD
+        /** Copies a reply out of [block], from which its size has been read. */
+        fun from(block: ByteBuffer, sizeBytes: Long): Reply {
             val token = block.getLong()
             val failed = block.get() != 0.toByte()
             val handle = block.getLong()
-            return Reply(token, failed, handle, ByteArray(length).also { block.get(it) })
+            try {
+                val answer = ByteArray(minOf(sizeBytes - HEAD, Int.MAX_VALUE.toLong()).toInt()).also { block.get(it) }
+                return Reply(token, failed, handle, answer)
+            } catch (full: OutOfMemoryError) {
+                if (sizeBytes < SMALL_BYTES) throw full
+                return Reply(token, true, handle, ByteArray(0)).apply { drop(full) }
+            }
         }
 
+        /** A smaller reply, such as the loss of a lock, needs no more memory than its failure would. */
+        private const val SMALL_BYTES = 4096
         private const val HEAD = Int.SIZE_BYTES + 2 * Long.SIZE_BYTES + 1
     }
 }
