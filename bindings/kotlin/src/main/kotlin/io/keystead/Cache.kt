@@ -91,10 +91,11 @@ public class Cache private constructor(
             val cache = Handle(request.await { handle }, "cache")
             val subscription = Handle(Request("Cache.subscribe").long(cache.get()).now { handle }, "cache")
             val contents = CacheContents(subscription)
+            val opened = Cache(cache, keys, contents)
             // The first answer has the keys.
-            contents.catchUp()
+            runCatching { contents.catchUp() }.onFailure { opened.close() }.getOrThrow()
             follow(subscription, contents)
-            return Cache(cache, keys, contents)
+            return opened
         }
 
         private fun follow(subscription: Handle, contents: CacheContents) {

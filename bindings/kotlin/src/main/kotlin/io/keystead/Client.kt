@@ -187,10 +187,7 @@ public class Client private constructor(
     public suspend fun cache(keys: Keys, mostBytes: Long = 0): Cache = Cache.open(request("Cache.open").long(mostBytes).keys(keys), keys)
 
     /** Grants a lease and keeps it alive until the session is closed. */
-    public suspend fun session(ttl: Duration = 10.seconds): Session {
-        val leak = connection.leak("a session", "It ends now, or with the last lock that it holds, and its keys are deleted.")
-        return request("Client.session").duration(ttl).await { Session(this, leak) }
-    }
+    public suspend fun session(ttl: Duration = 10.seconds): Session = request("Client.session").duration(ttl).await { Session(this) }
 
     /** Grants a lease that ends after [ttl], unless it is kept alive. */
     public suspend fun lease(ttl: Duration): Lease = request("Client.grant").duration(ttl).await { Lease(this@Client, this) }

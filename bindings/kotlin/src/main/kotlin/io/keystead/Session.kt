@@ -1,6 +1,5 @@
 package io.keystead
 
-import io.keystead.internal.Connection
 import io.keystead.internal.Followed
 import io.keystead.internal.Handle
 import io.keystead.internal.Reply
@@ -12,6 +11,7 @@ import kotlinx.coroutines.flow.MutableStateFlow
 import kotlinx.coroutines.flow.StateFlow
 import kotlinx.coroutines.flow.filterIsInstance
 import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.update
 import kotlin.time.Duration
 
 /** Whether a lease is valid, according to the local clock. */
@@ -59,10 +59,10 @@ public enum class Loss {
     }
 }
 
-/** A lease that the client keeps alive until the session is closed. Keep a reference to it: an unreachable session ends. */
-public class Session internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
+/** A lease that the client keeps alive until the session or its client is closed. */
+public class Session internal constructor(reply: Reply) : AutoCloseable {
     private val states = MutableStateFlow<SessionState>(SessionState.Active)
-    private val handle = Handle(reply.handle, "session", warnUnlessLost(states, leak))
+    private val handle = Handle(reply.handle, "session")
 
     /** The session's lease. */
     @get:JvmName("getLease")
@@ -71,14 +71,15 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
     /** The TTL that the server granted. */
     public val ttl: Duration = reply.duration()
 
-    /** Whether the session is valid. The flow and its collectors count as references to the session. */
+    /** Whether the session is valid. */
     public val state: StateFlow<SessionState> = Followed(handle, states) { it }
 
     /** How long the session stays valid if no further renewal succeeds. */
     public val remaining: Duration get() = request("Session.remaining").now { duration() }
 
     init {
-        follow(handle, reply.handle, states)
+        // The running call refers to this object, which therefore needs no other reference.
+        handle.follow(::next)
     }
 
     /** Writes a key that is deleted when the session ends. */
@@ -100,8 +101,7 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
     /** Closes the session in the background. */
     override fun close() {
         handle.close()
-        states.compareAndSet(SessionState.Active, SessionState.Lost(Loss.REVOKED))
-        states.compareAndSet(SessionState.Suspect, SessionState.Lost(Loss.REVOKED))
+        enter(SessionState.Lost(Loss.REVOKED))
     }
 
     /** A request whose first argument is this session. */
@@ -109,18 +109,15 @@ public class Session internal constructor(reply: Reply, leak: Connection.Leak) :
 
     internal fun handle() = handle.get()
 
-    private companion object {
-        fun warnUnlessLost(states: StateFlow<SessionState>, leak: Connection.Leak): () -> Unit =
-            { if (states.value !is SessionState.Lost) leak.warn() }
-
-        /** Must not refer to the session, so that an unreachable one is closed. */
-        fun follow(handle: Handle, session: Long, states: MutableStateFlow<SessionState>) = handle.follow { reply ->
-            // It fails only when the last client is closed or the process exits, which revokes the lease.
-            val state = if (reply?.failed == true) SessionState.Lost(Loss.REVOKED) else reply?.read { SessionState.read(this) }
-            if (state != null) states.value = state
-            if (state is SessionState.Lost) null else Request("Session.changed").long(session).flag(state == SessionState.Suspect)
-        }
+    private fun next(reply: Reply?): Request? {
+        // It fails only when the last client is closed or the process exits, which revokes the lease.
+        if (reply != null) enter(runCatching { reply.read { SessionState.read(this) } }.getOrDefault(SessionState.Lost(Loss.REVOKED)))
+        val seen = states.value
+        return if (seen is SessionState.Lost) null else Request("Session.changed").long(handle.number).flag(seen == SessionState.Suspect)
     }
+
+    /** A reply that crosses [close] must not undo it. */
+    private fun enter(state: SessionState) = states.update { it as? SessionState.Lost ?: state }
 }
 
 /** The owner of a lock: a session, or the client's shared session with a TTL. */

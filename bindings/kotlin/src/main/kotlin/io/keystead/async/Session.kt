@@ -9,7 +9,7 @@ import java.util.concurrent.CompletableFuture
 import java.util.function.Consumer
 import kotlin.time.toJavaDuration
 
-/** A lease that the client keeps alive until the session is closed. Keep a reference to it: an unreachable session ends. */
+/** A lease that the client keeps alive until the session or its client is closed. */
 public class Session internal constructor(internal val session: io.keystead.Session) : AutoCloseable {
     /** The session's lease. */
     public val lease: Long get() = session.lease.id
