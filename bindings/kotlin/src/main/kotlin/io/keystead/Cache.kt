@@ -118,6 +118,12 @@ public data class CacheView(@get:JvmName("getRevision") val revision: Revision, 
 
     /** One of these keys, or null. */
     public operator fun get(key: String): KeyValue? = get(Bytes(key))
+
+    public companion object {
+        /** The constructor, for Java. */
+        @JvmStatic
+        public fun of(revision: Long, kvs: List<KeyValue>): CacheView = CacheView(Revision(revision), kvs)
+    }
 }
 
 /** What a subscriber of a cache sees. */
@@ -126,7 +132,13 @@ public sealed interface CacheEvent {
     public data class State(val view: CacheView) : CacheEvent
 
     /** The changes since the event before. */
-    public data class Changes(@get:JvmName("getRevision") val revision: Revision, val changes: List<Change>) : CacheEvent
+    public data class Changes(@get:JvmName("getRevision") val revision: Revision, val changes: List<Change>) : CacheEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(revision: Long, changes: List<Change>): Changes = Changes(Revision(revision), changes)
+        }
+    }
 
     public companion object {
         internal fun read(reply: Reply): CacheEvent = with(reply) {

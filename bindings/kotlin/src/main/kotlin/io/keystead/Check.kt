@@ -65,8 +65,14 @@ public class Check private constructor(private val probe: Probe, private val opt
         }
     }
 
+    override fun equals(other: Any?): Boolean = other is Check && fields() == other.fields()
+
+    override fun hashCode(): Int = fields().hashCode()
+
+    private fun fields() = listOf(probe, options)
+
     private sealed interface Probe {
-        class Url(val url: String) : Probe
+        data class Url(val url: String) : Probe
 
         class Function(val passes: suspend () -> Boolean) : Probe
     }

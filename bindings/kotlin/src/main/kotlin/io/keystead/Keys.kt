@@ -7,6 +7,12 @@ public class Keys private constructor(
     internal val prefix: Bytes? = null,
     internal val from: Bytes? = null,
 ) {
+    override fun equals(other: Any?): Boolean = other is Keys && fields() == other.fields()
+
+    override fun hashCode(): Int = fields().hashCode()
+
+    private fun fields() = listOf(key, end, prefix, from)
+
     override fun toString(): String = when {
         prefix != null -> "$prefix*"
         from != null -> "$from.."

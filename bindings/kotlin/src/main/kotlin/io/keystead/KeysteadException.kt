@@ -101,7 +101,7 @@ public enum class ErrorKind(private val number: Long) {
  * [outcome] indicates whether it changed data. [retryable] is true if the same call may be sent again: it could succeed, and it cannot be
  * applied twice. [code] is the gRPC status code, and [endpoint] the member that responded, or empty.
  */
-public open class KeysteadException internal constructor(
+public open class KeysteadException @JvmOverloads constructor(
     public val kind: ErrorKind,
     message: String,
     public val outcome: Outcome = Outcome.NOT_APPLIED,
@@ -110,6 +110,9 @@ public open class KeysteadException internal constructor(
     public val endpoint: String = "",
 ) : RuntimeException(message) {
     internal companion object {
+        /** The default would change with each new constructor, so that other releases could not deserialize the exception. */
+        private const val serialVersionUID = 1685376215506824449L
+
         fun of(
             kind: ErrorKind,
             message: String,
@@ -138,16 +141,30 @@ public class CompareFailedException internal constructor(
     code: Int,
     endpoint: String,
     public val current: KeyValue?,
-) : KeysteadException(ErrorKind.COMPARE_FAILED, message, code = code, endpoint = endpoint)
+) : KeysteadException(ErrorKind.COMPARE_FAILED, message, code = code, endpoint = endpoint) {
+    public constructor(message: String, current: KeyValue?) : this(message, code = 10, endpoint = "", current)
+
+    private companion object Serialization {
+        private const val serialVersionUID = -6698302905687967776L
+    }
+}
 
 /** The lock or leadership is no longer held. The guarded call wrote nothing. */
-public class LockLostException internal constructor(
+public class LockLostException @JvmOverloads constructor(
     message: String,
     outcome: Outcome = Outcome.NOT_APPLIED,
     code: Int = 9,
     endpoint: String = "",
-) : KeysteadException(ErrorKind.LOCK_LOST, message, outcome, code = code, endpoint = endpoint)
+) : KeysteadException(ErrorKind.LOCK_LOST, message, outcome, code = code, endpoint = endpoint) {
+    private companion object Serialization {
+        private const val serialVersionUID = 5416071545459882064L
+    }
+}
 
 /** The lock was not free within the time limit. The caller does not hold it and is no longer in its queue. */
-public class LockTimeoutException internal constructor(message: String, code: Int, endpoint: String) :
-    KeysteadException(ErrorKind.LOCK_TIMEOUT, message, code = code, endpoint = endpoint)
+public class LockTimeoutException @JvmOverloads constructor(message: String, code: Int = 4, endpoint: String = "") :
+    KeysteadException(ErrorKind.LOCK_TIMEOUT, message, code = code, endpoint = endpoint) {
+    private companion object Serialization {
+        private const val serialVersionUID = -2655529076392682985L
+    }
+}

@@ -76,7 +76,13 @@ public data class LockClient(
     @get:JvmName("getLease") val lease: LeaseId,
     val fencingToken: Long,
 ) {
-    internal companion object {
-        fun read(reply: Reply) = LockClient(reply.optional { ClientProcess.read(this) }, reply.bytes(), reply.lease(), reply.long())
+    public companion object {
+        /** The constructor, for Java. */
+        @JvmStatic
+        public fun of(process: ClientProcess?, key: Bytes, lease: Long, fencingToken: Long): LockClient =
+            LockClient(process, key, LeaseId(lease), fencingToken)
+
+        @JvmName("read")
+        internal fun read(reply: Reply) = of(reply.optional { ClientProcess.read(this) }, reply.bytes(), reply.long(), reply.long())
     }
 }

@@ -69,7 +69,13 @@ public data class Hash(
     val hash: Long,
     @get:JvmName("getCompactRevision") val compactRevision: Revision,
     @get:JvmName("getRevision") val revision: Revision,
-)
+) {
+    public companion object {
+        /** The constructor, for Java. */
+        @JvmStatic
+        public fun of(hash: Long, compactRevision: Long, revision: Long): Hash = Hash(hash, Revision(compactRevision), Revision(revision))
+    }
+}
 
 /** What an alarm says. */
 public enum class AlarmKind {

@@ -31,8 +31,14 @@ public data class Header(
     @get:JvmName("getRevision") val revision: Revision,
     val raftTerm: Long,
 ) {
-    internal companion object {
-        fun read(reply: Reply) = Header(reply.long(), reply.long(), reply.revision(), reply.long())
+    public companion object {
+        /** The constructor, for Java. */
+        @JvmStatic
+        public fun of(clusterId: Long, memberId: Long, revision: Long, raftTerm: Long): Header =
+            Header(clusterId, memberId, Revision(revision), raftTerm)
+
+        @JvmName("read")
+        internal fun read(reply: Reply) = Header(reply.long(), reply.long(), reply.revision(), reply.long())
     }
 }
 
@@ -50,17 +56,19 @@ public data class KeyValue(
     val version: Long,
     @get:JvmName("getLease") val lease: LeaseId?,
 ) {
+    /** [lease] as a number, which is how Java sees the lease of a session or a guard. 0 if the key has none. */
+    val leaseId: Long get() = lease?.id ?: 0
+
     internal fun compact() = copy(key = key.compact(), value = value.compact())
 
-    internal companion object {
-        fun read(reply: Reply) = KeyValue(
-            reply.bytes(),
-            reply.bytes(),
-            reply.revision(),
-            reply.revision(),
-            reply.long(),
-            reply.lease().takeIf { it.id != 0L },
-        )
+    public companion object {
+        /** The constructor, for Java. A [leaseId] of 0 is no lease. */
+        @JvmStatic
+        public fun of(key: Bytes, value: Bytes, createRevision: Long, modRevision: Long, version: Long, leaseId: Long): KeyValue =
+            KeyValue(key, value, Revision(createRevision), Revision(modRevision), version, LeaseId(leaseId).takeIf { leaseId != 0L })
+
+        @JvmName("read")
+        internal fun read(reply: Reply) = of(reply.bytes(), reply.bytes(), reply.long(), reply.long(), reply.long(), reply.long())
     }
 }
 

@@ -10,7 +10,13 @@ import io.keystead.internal.Request
  */
 public sealed interface RegistrationState {
     /** It is registered since [revision]. [after] indicates why the session before this one was lost. */
-    public data class Registered(@get:JvmName("getRevision") val revision: Revision, val after: Loss?) : RegistrationState
+    public data class Registered(@get:JvmName("getRevision") val revision: Revision, val after: Loss?) : RegistrationState {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(revision: Long, after: Loss?): Registered = Registered(Revision(revision), after)
+        }
+    }
 
     /** It is not registered. Unless it is [Failing] or [Removed], its session was lost and the client tries again. */
     public open class Lost(public val cause: Loss) : RegistrationState {

@@ -17,6 +17,12 @@ public class Tick private constructor(
         request.duration(offset.toKotlinDuration())
     }
 
+    override fun equals(other: Any?): Boolean = other is Tick && fields() == other.fields()
+
+    override fun hashCode(): Int = fields().hashCode()
+
+    private fun fields() = listOf(scheduled, fired, offset, earlier)
+
     override fun toString(): String = if (scheduled != null) "Tick at $scheduled" else "Tick of ${fired ?: "the clock"}, offset $offset"
 
     public companion object {

@@ -94,16 +94,34 @@ public sealed interface WatchEvent {
         @get:JvmName("getRevision") val revision: Revision,
         val changes: List<Change>,
         val last: Boolean,
-    ) : WatchEvent
+    ) : WatchEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(revision: Long, changes: List<Change>, last: Boolean): Changes = Changes(Revision(revision), changes, last)
+        }
+    }
 
     /** There are no other changes up to this revision. */
-    public data class Progress(@get:JvmName("getRevision") val revision: Revision) : WatchEvent
+    public data class Progress(@get:JvmName("getRevision") val revision: Revision) : WatchEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(revision: Long): Progress = Progress(Revision(revision))
+        }
+    }
 
     /** The watch was interrupted by [error] and is connecting again. What was reported may be outdated until [Resumed]. */
     public data class Disconnected(val error: KeysteadException) : WatchEvent
 
     /** The watch continues after an interruption. Nothing was lost. */
-    public data class Resumed(@get:JvmName("getRevision") val revision: Revision) : WatchEvent
+    public data class Resumed(@get:JvmName("getRevision") val revision: Revision) : WatchEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(revision: Long): Resumed = Resumed(Revision(revision))
+        }
+    }
 
     /** The state at a revision, which replaces everything reported before. Large states come in several pages. */
     public data class Reset(
@@ -112,7 +130,14 @@ public sealed interface WatchEvent {
         val page: Long,
         val kvs: List<KeyValue>,
         val last: Boolean,
-    ) : WatchEvent
+    ) : WatchEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(cause: ResetCause, revision: Long, page: Long, kvs: List<KeyValue>, last: Boolean): Reset =
+                Reset(cause, Revision(revision), page, kvs, last)
+        }
+    }
 
     /** What changed while the history was gone. */
     public data class Diff(
@@ -120,7 +145,14 @@ public sealed interface WatchEvent {
         @get:JvmName("getRevision") val revision: Revision,
         val changes: List<Change>,
         val last: Boolean,
-    ) : WatchEvent
+    ) : WatchEvent {
+        public companion object Factory {
+            /** The constructor, for Java. */
+            @JvmStatic
+            public fun of(cause: ResetCause, revision: Long, changes: List<Change>, last: Boolean): Diff =
+                Diff(cause, Revision(revision), changes, last)
+        }
+    }
 
     public companion object {
         internal fun read(reply: Reply): WatchEvent = with(reply) {

@@ -79,6 +79,9 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
     /** Writes a key. */
     public fun put(key: String, value: String): CompletableFuture<PutResult> = put(Put(key, value))
 
+    /** Writes a key. */
+    public fun put(key: Bytes, value: Bytes): CompletableFuture<PutResult> = put(Put(key, value))
+
     /** Writes a key if [condition] holds. Fails with [io.keystead.CompareFailedException] if it does not. */
     @JvmOverloads
     public fun put(put: Put, condition: Condition = Condition.None): CompletableFuture<PutResult> = future { put.run(client, condition) }

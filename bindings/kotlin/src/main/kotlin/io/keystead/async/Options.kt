@@ -45,8 +45,16 @@ public class ScanOptions internal constructor() {
 
 /** What holds a lock: a session, or the client's shared session, which lasts for 10 seconds after this process has died. */
 public class Owner private constructor(internal val session: io.keystead.Session?, internal val ttl: kotlin.time.Duration?) {
+    override fun equals(other: Any?): Boolean = other is Owner && fields() == other.fields()
+
+    override fun hashCode(): Int = fields().hashCode()
+
+    private fun fields() = listOf(session, ttl)
+
     public companion object {
-        internal val SHARED = Owner(null, null)
+        /** The client's shared session, which is the default. */
+        @JvmField
+        public val SHARED: Owner = Owner(null, null)
 
         /** This session. */
         @JvmStatic

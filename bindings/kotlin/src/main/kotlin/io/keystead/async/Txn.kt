@@ -10,11 +10,18 @@ import io.keystead.LeaseId
 import io.keystead.Operations
 import io.keystead.PutResult
 import io.keystead.RangeOptions
+import io.keystead.internal.Request
 import java.util.function.Consumer
 
-/** An operation of a [Txn]. */
+/** An operation of a [Txn]. Operations are equal if they send the same request. */
 public sealed class Op {
     internal abstract fun addTo(operations: Operations)
+
+    override fun equals(other: Any?): Boolean = other is Op && packed() == other.packed()
+
+    override fun hashCode(): Int = packed().hashCode()
+
+    private fun packed() = Request("").list(Operations().also(::addTo).written) { it(this) }.called()
 }
 
 /** A read of keys in a transaction. The response is a [io.keystead.RangeResult]. */
@@ -102,6 +109,10 @@ public class Txn : Op() {
         /** A key to compare. */
         @JvmStatic
         public fun key(key: String): ComparedKeys = each(Keys.one(key))
+
+        /** A key to compare. */
+        @JvmStatic
+        public fun key(key: Bytes): ComparedKeys = each(Keys.one(key))
 
         /** Keys that must all satisfy a comparison. */
         @JvmStatic

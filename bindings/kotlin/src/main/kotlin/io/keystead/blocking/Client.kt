@@ -76,6 +76,9 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     /** Writes a key. */
     public fun put(key: String, value: String): PutResult = put(Put(key, value))
 
+    /** Writes a key. */
+    public fun put(key: Bytes, value: Bytes): PutResult = put(Put(key, value))
+
     /** Writes a key if [condition] holds. Throws [io.keystead.CompareFailedException] if it does not. */
     @JvmOverloads
     public fun put(put: Put, condition: Condition = Condition.None): PutResult = blocking { put.run(client, condition) }
