@@ -23,7 +23,7 @@ public final class Mistakes {
         client.register("kept/service", new Endpoint("10.0.0.1:80", "null")).get();
         client.resolve("dropped/resolver").get();
         client.job("dropped/job", Duration.ofHours(1)).start().get();
-        client.session().get();
+        client.session().get().put("ephemeral", "v").get();
     }
 
     public static CompletableFuture<?> giveUpOnLock(Client client, String name) throws Exception {

@@ -195,7 +195,7 @@ class JavaTest {
         try (var session = await(client.session(Duration.ofSeconds(5)))) {
             assertEquals(Duration.ofSeconds(5), session.getTtl());
             await(session.put("worker", "here"));
-            assertEquals(session.getLease(), await(client.get("worker")).getLease().getId());
+            assertEquals(session.getLease(), await(client.get("worker")).getLeaseId());
             await(client.lock("x", Owner.session(session)).lock());
             var states = new ArrayBlockingQueue<SessionState>(10);
             session.follow(states::add);

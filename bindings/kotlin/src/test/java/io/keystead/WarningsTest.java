@@ -91,10 +91,10 @@ class WarningsTest {
             assertEquals(Level.WARNING, warning.getLevel());
             assertTrue(warning.getThrown().getStackTrace().length > 0);
         }
-        awaitRecord("a session, which it acquired at host.Mistakes.keepNothing");
         assertEquals(List.of(), logged("\"kept\""));
         while (!client.locks("dropped/").get().isEmpty()) Thread.sleep(10);
         assertEquals(1, client.services("kept/").get().get(0).getHealthy().size());
+        assertEquals(1, client.range(Keys.one("ephemeral")).get().getCount());
     }
 
     @Test

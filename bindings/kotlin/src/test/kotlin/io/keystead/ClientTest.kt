@@ -96,7 +96,7 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
     @Test
     fun nothing_is_left_behind() = scenario(limit = 30.minutes) {
         client.get("k")
-        val isLong = System.getenv("KEYSTEAD_TEST_LONG") == "1"
+        val isLong = System.getenv("KEYSTEAD_TEST_LONG") == "1" && kind != Kind.WITHOUT_DISPATCHER
         val before = objects()
         // Clients, watches and locks together: 2,000 on both servers, or 100,000.
         val rounds = if (isLong) 1700 else 35

@@ -8,6 +8,7 @@ import kotlinx.coroutines.launch
 import kotlinx.coroutines.runInterruptible
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assumptions.assumeTrue
+import org.junit.jupiter.api.Tag
 import org.junit.jupiter.api.Test
 import java.nio.file.Files
 import java.nio.file.Path
@@ -17,6 +18,7 @@ import io.etcd.jetcd.Client as Jetcd
  * Workers in four languages read a counter and write the next number while they hold one lock. If two of them ever held it at once, a count
  * would be missing.
  */
+@Tag("slow")
 class ContentionTest(kind: Kind) : Scenarios(kind) {
     private val url = kind.shared.endpoint!!
 

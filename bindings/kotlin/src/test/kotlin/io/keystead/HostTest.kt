@@ -1,6 +1,8 @@
 package io.keystead
 
 import com.sun.jna.Platform
+import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.async
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Assumptions.assumeTrue
@@ -36,6 +38,21 @@ class HostTest {
     @Test
     fun a_class_loader_is_collected_after_its_last_client_was_closed() {
         assertContains("unloaded", java("-cp", classPath, "host.Container"))
+    }
+
+    @Test
+    fun a_response_that_exceeds_the_heap_fails_only_its_call_or_stream() = scenario {
+        val heapBytes = 12 shl 20
+        val options = arrayOf("-Xmx$heapBytes", "-XX:+UseSerialGC", "-cp", classPath)
+        Server(arguments = listOf("--max-request-bytes=${2 * heapBytes}")).start().use { server ->
+            val output = async(Dispatchers.IO) { java(*options, "host.SmallHeap", server.endpoint!!) }
+            server.client { deadline = LONG }.use { client ->
+                until { client.get("ready") != null }
+                client.put("large/1", "x".repeat(heapBytes))
+                client.put("large/2", "x")
+            }
+            assertContains("all calls ended", output.await())
+        }
     }
 
     @Test

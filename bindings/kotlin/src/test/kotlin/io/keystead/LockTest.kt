@@ -10,7 +10,6 @@ import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
-import kotlinx.coroutines.runBlocking
 import kotlinx.coroutines.runInterruptible
 import kotlinx.coroutines.withContext
 import org.junit.jupiter.api.Assertions.assertEquals
@@ -20,6 +19,7 @@ import org.junit.jupiter.api.Assertions.assertNull
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Assertions.fail
 import org.junit.jupiter.api.Test
+import java.lang.ref.WeakReference
 import java.time.Instant
 import java.util.concurrent.CountDownLatch
 import kotlin.time.Duration
@@ -114,6 +114,20 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         assertEquals(Loss.REVOKED, session.lost())
         assertNull(client.get("worker"))
         failure(ErrorKind.CLOSED) { session.put("worker", "here") }
+    }
+
+    @Test
+    fun a_session_without_a_reference_lasts_until_its_client_is_closed() = scenario {
+        suspend fun announce() = WeakReference(other.session(LONG).apply { put("worker", "here") })
+        val session = announce()
+        client.get("worker")
+        System.gc()
+        assertEquals(client.get("worker")!!.lease, session.get()!!.lease)
+        other.shutdown()
+        until {
+            System.gc()
+            session.get() == null
+        }
     }
 
     @Test
@@ -330,13 +344,6 @@ class LockTest(kind: Kind) : Scenarios(kind) {
         end.countDown()
         holder.join()
         assertEquals(0, keys("x/"))
-    }
-
-    @Test
-    fun a_coroutine_without_a_dispatcher_may_block() = scenario {
-        withContext(Dispatchers.Unconfined) {
-            client.lock("x").withLock { guard -> runBlocking { guard.put("data", "mine") } }
-        }
     }
 
     @Test

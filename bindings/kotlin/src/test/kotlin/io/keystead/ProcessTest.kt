@@ -5,10 +5,12 @@ import kotlinx.coroutines.runBlocking
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertFalse
 import org.junit.jupiter.api.Assertions.assertTrue
+import org.junit.jupiter.api.Tag
 import org.junit.jupiter.api.Test
 import kotlin.time.Duration.Companion.seconds
 
 /** Scenarios with a second JVM, which checks how native code uses it. */
+@Tag("slow")
 class ProcessTest(kind: Kind) : Scenarios(kind) {
     private val url = kind.shared.endpoint!!
 

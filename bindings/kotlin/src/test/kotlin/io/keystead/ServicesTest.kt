@@ -1,6 +1,8 @@
 package io.keystead
 
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.asCoroutineDispatcher
+import kotlinx.coroutines.channels.Channel
 import kotlinx.coroutines.flow.first
 import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
@@ -12,6 +14,7 @@ import org.junit.jupiter.api.Test
 import org.junit.jupiter.api.io.TempDir
 import java.nio.file.Files
 import java.nio.file.Path
+import java.util.concurrent.Executor
 import java.util.concurrent.TimeUnit.MILLISECONDS
 import java.util.concurrent.TimeoutException
 import kotlin.time.Duration.Companion.seconds
@@ -57,6 +60,21 @@ class ServicesTest(kind: Kind) : Scenarios(kind) {
         val writer = launch(Dispatchers.Default) { repeat(10) { write() } }
         while (writer.isActive) assertTrue(cache["k/100"]!!.version <= cache["k/199"]!!.version)
         assertEquals(listOf(1L, 1L, null), listOf("k/100", "k/199", "k/2").map { view[it]?.version })
+    }
+
+    @Test
+    fun a_cache_that_is_cancelled_at_any_step_leaves_nothing_open() = scenario {
+        client.get("k")
+        val before = objects()
+        for (stepsBefore in generateSequence(0) { it + 1 }) {
+            val steps = Channel<Runnable>(Channel.UNLIMITED)
+            val opening = launch(Executor { steps.trySend(it) }.asCoroutineDispatcher()) { client.cache(Keys.all).close() }
+            repeat(stepsBefore) { if (opening.isActive) steps.receive().run() }
+            if (opening.isCompleted) break
+            opening.cancel()
+            while (!opening.isCompleted) steps.receive().run()
+        }
+        until { objects() <= before }
     }
 
     @Test
