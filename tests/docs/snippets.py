@@ -67,8 +67,19 @@ def in_kotlin(bodies: dict[str, str]) -> str:
         code.replace("fun main()", f"fun {name}()") if "fun main()" in code else f"suspend fun {name}() {{\n{code}}}\n"
         for name, code in bodies.items()
     ]
+    functions.append(kotlin_reference())
     calls = "".join(f"client.delete(Keys.all); {name}()\n" for name in bodies)
     return f"val client = Client({SHOWN_ENDPOINT})\n{''.join(functions)}suspend fun main() {{\n{calls}client.close() }}"
+
+
+def kotlin_reference() -> str:
+    """The reference's snippets, which are only compiled. Its whole program is left out, because that needs Ktor."""
+    found = re.findall(r"```kotlin\n(.*?)```", (REPOSITORY / "bindings/kotlin/REFERENCE.md").read_text(), re.DOTALL)
+    assert found, "the reference has no kotlin"
+    return f"""suspend fun reference(
+        address: String, launch: (suspend () -> Unit) -> Unit,
+        planForever: (Leadership) -> Unit, send: (Bytes) -> Boolean,
+    ) {{\n{"".join(code for code in found if "fun main()" not in code)}}}\n"""
 
 
 def in_java(bodies: dict[str, str]) -> str:
