@@ -102,6 +102,10 @@ impl Context {
         };
         let client = Client::lazy(options.clone())
             .map_err(|error| CommandError::from(error).exit(Exit::BadConnection))?;
+        let client = match globals.command_timeout {
+            Some(_) => client,
+            None => client.timing_silence(),
+        };
         Ok(Context {
             client,
             options,

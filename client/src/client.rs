@@ -171,6 +171,24 @@ impl Client {
         }
     }
 
+    /// The same client, whose deadline limits only silence: a response may take as long as its bytes keep arriving.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn timing_silence(self) -> Client {
+        Client {
+            channel: self.channel.timing_silence(),
+            ..self
+        }
+    }
+
+    /// The same client for data of any size. The default deadline then limits only silence; any other one holds.
+    pub(crate) fn for_bulk_reads(&self) -> Client {
+        match self.call.deadline == CallOptions::default().deadline {
+            true => self.clone().timing_silence(),
+            false => self.clone(),
+        }
+    }
+
     /// The options for this client's calls.
     pub fn call_options(&self) -> CallOptions {
         self.call

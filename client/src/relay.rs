@@ -3,11 +3,13 @@
 
 use std::fmt;
 use std::path::Path;
+use std::time::Duration;
 
 use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use keystead_proto::replication::{Batch, ChangesRequest};
+use tokio::time::Instant;
 
 pub use crate::channel::Pacer;
 pub use crate::channel::http1::HttpDialler;
@@ -144,6 +146,11 @@ impl RelayedWatch {
         Ok(response)
     }
 
+    /// When a part of a response last arrived, or `start` if that is later.
+    pub fn silent_since(&self, start: Instant) -> Instant {
+        self.responses.silent_since(start)
+    }
+
     /// Why the server cancelled a watch with this response.
     pub fn cancellation(&self, response: &WatchResponse) -> Error {
         let (code, message) = reason(&response.cancel_reason, response.created);
@@ -170,6 +177,11 @@ impl RelayedChanges {
     /// See [`RelayedWatch::response`].
     pub async fn batch(&mut self) -> Result<Option<Batch>> {
         self.batches.next().await
+    }
+
+    /// Like [`RelayedChanges::batch`], however long the batch takes to arrive. `None` after silence for `limit`.
+    pub async fn batch_within(&mut self, limit: Duration) -> Option<Result<Option<Batch>>> {
+        self.batches.next_within(limit).await
     }
 
     /// The stream's endpoint.

@@ -172,6 +172,10 @@ declare! {
     KeepDeadConnection,
     /// A client whose lease is about to expire waits for the dial timeout of a silent member.
     WaitForSlowDial,
+    /// A client gives up a response that is still arriving.
+    TimeWholeResponses,
+    /// A client gives up every dial at the dial timeout.
+    AbandonSlowDial,
     /// A waiter whose shared session expired fails instead of queueing again.
     FailCutOffWaiter,
     /// The keys of a lost session are left to expire.

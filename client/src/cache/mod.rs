@@ -125,7 +125,7 @@ impl Client {
     ///
     /// # Errors
     /// `PermissionDenied`: the user may not read the keys. `TooLarge`: they exceed 256 MiB. `Unavailable`,
-    /// `DeadlineExceeded`: they could not be loaded within the deadline.
+    /// `DeadlineExceeded`: they could not be loaded within the [deadline](crate::CallOptions::deadline).
     pub async fn cache(&self, keys: KeyRange) -> Result<Cache> {
         self.cache_with(CacheOptions::new(keys)).await
     }
@@ -151,7 +151,7 @@ impl Client {
             read_index: ReadIndex::default(),
             reflector,
         }));
-        cache.with_deadline(cache.0.wait(|_| true)).await?;
+        cache.first_load().await?;
         Ok(cache)
     }
 }
@@ -300,6 +300,26 @@ impl Cache {
         Err(Error::invalid(
             "the keys are outside the range of the cache",
         ))
+    }
+
+    /// Waits for the keys. The default deadline ends that wait only if they have stopped arriving.
+    async fn first_load(&self) -> Result<()> {
+        let loaded = self.with_deadline(self.0.wait(|_| true)).await;
+        if loaded.is_ok() || !self.0.client.for_bulk_reads().channel().times_silence() {
+            return loaded.map(drop);
+        }
+        let contents = self.0.reflector.contents();
+        let mut positions = contents.watch();
+        loop {
+            if contents.read(|_| contents.position().revision > 0)? {
+                return Ok(());
+            }
+            if let Some(error) = contents.interruption() {
+                return Err(error);
+            }
+            // The sender is a field of `contents`, so the channel is open.
+            let _ = positions.changed().await;
+        }
     }
 
     /// Runs `wait` within the client's deadline.

@@ -3,11 +3,16 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 
+use tokio::time::Instant;
+
+use crate::mutex::Mutex;
+
 /// Counters that the calls on a connection share with its driver.
 #[derive(Default)]
 pub(super) struct Activity {
     /// The number of reads from the socket that returned data.
     reads: AtomicU64,
+    partial_frame: Mutex<Option<Instant>>,
     /// Running calls and streams.
     active: AtomicU32,
     /// Running calls with a single response.
@@ -17,8 +22,14 @@ pub(super) struct Activity {
 
 impl Activity {
     /// Records that data was read from the socket.
-    pub(super) fn record_read(&self) {
+    pub(super) fn record_read(&self, ends_inside_frame: bool) {
         self.reads.fetch_add(1, Ordering::Relaxed);
+        *self.partial_frame.lock() = ends_inside_frame.then(Instant::now);
+    }
+
+    /// When data last arrived, if its frame is still incomplete.
+    pub(super) fn partial_frame(&self) -> Option<Instant> {
+        *self.partial_frame.lock()
     }
 
     /// A number that changes whenever data arrives.

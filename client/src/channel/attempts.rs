@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::balancer::Fault;
 use super::classification::Classification;
 use super::connection::{Connection, Head};
+use super::progress::Progress;
 use super::{Channel, Effect, Failure, frame};
 use crate::backoff::ATTEMPTS;
 use crate::error::Outcome;
@@ -21,6 +22,8 @@ pub(super) struct Attempt {
     pub(super) sent: bool,
     /// Counts from 1.
     pub(super) number: u32,
+    /// Set if progress extends the deadline.
+    pub(super) progress: Option<Progress>,
     /// The connection's data counter when the attempt began.
     reads_before: u64,
     failures: u32,
@@ -68,7 +71,7 @@ impl Channel {
             last.number += 1;
             let begin = self.sink.as_ref().map(|_| Instant::now());
             let ended = connection
-                .unary(head, message.clone(), &mut last.sent)
+                .unary(head, message.clone(), &mut last.sent, last.progress.clone())
                 .await
                 .map_err(|failure| self.balancer.routes.interpret(head.path, failure))
                 .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
@@ -110,6 +113,8 @@ impl Channel {
             if !classification.retryable {
                 return Err(failure);
             }
+            // A response that always breaks off must not extend the deadline for ever.
+            last.progress.take_if(|it| it.has_received());
             last.sent = false;
             last.failures += 1;
             last.failure = Some(failure);

@@ -18,6 +18,7 @@ use super::activity::{Activity, Waiting};
 use super::address::Address;
 use super::failure::Failure;
 use super::frame::{self, Deframer};
+use super::progress::Progress;
 
 /// The metadata key for the authentication token. etcd also accepts `authorization`, but its grpc-proxy forwards only
 /// this one.
@@ -130,9 +131,10 @@ impl Connection {
         head: &Head,
         message: Bytes,
         sent: &mut bool,
+        progress: Option<Progress>,
     ) -> Result<Bytes, Failure> {
         let _calling = self.activity.call();
-        let mut stream = self.open(head).await?;
+        let mut stream = self.open(head, progress).await?;
         *sent = true;
         // If the stream has already ended, the response below says why.
         let _ = stream.send.send_data(message, true);
@@ -152,7 +154,11 @@ impl Connection {
     ///
     /// # Errors
     /// [`Failure::Unsent`]: the connection is closing and nothing was sent.
-    pub(super) async fn open(&self, head: &Head) -> Result<RawStream, Failure> {
+    pub(super) async fn open(
+        &self,
+        head: &Head,
+        progress: Option<Progress>,
+    ) -> Result<RawStream, Failure> {
         let mut requests = self.requests.clone();
         let unsent = |error: h2::Error| Failure::Unsent(error.to_string());
         poll_fn(|context| requests.poll_ready(context))
@@ -163,11 +169,15 @@ impl Connection {
         let (response, send) = requests
             .send_request(self.request(head), false)
             .map_err(unsent)?;
+        if let Some(progress) = &progress {
+            progress.use_connection(&self.activity);
+        }
         Ok(RawStream {
             send,
             responses: Responses {
                 state: ResponseState::Waiting(response),
                 deframer: Deframer::default(),
+                progress,
                 _waiting: waiting,
             },
         })
@@ -222,6 +232,7 @@ pub(super) struct RawStream {
 pub(super) struct Responses {
     state: ResponseState,
     deframer: Deframer,
+    progress: Option<Progress>,
     _waiting: Waiting,
 }
 
@@ -265,6 +276,9 @@ impl Responses {
                             // this stream and no others.
                             let _ = body.flow_control().release_capacity(chunk.len());
                             self.deframer.push(chunk);
+                            if let Some(progress) = &self.progress {
+                                progress.record_part();
+                            }
                         }
                         None => {
                             let trailers = poll_fn(|context| body.poll_trailers(context))

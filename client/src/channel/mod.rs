@@ -48,6 +48,7 @@ pub(crate) mod http1;
 pub(crate) mod in_memory;
 mod keepalive;
 mod login;
+mod progress;
 mod routes;
 pub(crate) mod rpc;
 mod socket;
@@ -57,7 +58,7 @@ mod sync;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;
 
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -79,6 +80,7 @@ pub(crate) use failure::Failure;
 pub(crate) use frame::DEMOTED;
 use keepalive::{Keepalive, PingBackoff};
 pub(crate) use login::RENEWALS;
+use progress::Progress;
 pub(crate) use rpc::{Effect, Rpc};
 use srv::Srv;
 use stream::Origin;
@@ -98,6 +100,8 @@ pub(crate) struct Channel {
     balancer: Arc<Balancer>,
     /// Selects the connection for calls with a single response.
     is_for_waiting_thread: bool,
+    /// The deadline of a call counts from its last progress.
+    times_silence: bool,
     /// Set when the client has a user and password.
     auth: Option<Arc<Auth>>,
     /// Another program's token, which is sent in place of the user's and never renewed.
@@ -166,6 +170,7 @@ impl Channel {
         Ok(Channel {
             balancer: Arc::new(balancer),
             is_for_waiting_thread: false,
+            times_silence: false,
             auth: auth.map(Arc::new),
             relayed_token: None,
             member_sync: member_sync.map(Arc::new),
@@ -179,6 +184,18 @@ impl Channel {
             is_for_waiting_thread: true,
             ..self
         }
+    }
+
+    /// The same channel, whose deadlines limit only silence.
+    pub(crate) fn timing_silence(self) -> Channel {
+        Channel {
+            times_silence: true,
+            ..self
+        }
+    }
+
+    pub(crate) fn times_silence(&self) -> bool {
+        self.times_silence
     }
 
     fn driven_by(&self) -> DrivenBy {
@@ -350,14 +367,22 @@ impl Channel {
             token: None,
         };
         let mut login = Attempt::default();
-        let attempts = self.authorized(head, effect, &request, last, &mut login);
-        let failure = match timeout_at(deadline, attempts).await {
-            Ok(Ok(response)) => match accept(response) {
+        let progress = self.times_silence.then(Progress::default);
+        last.progress.clone_from(&progress);
+        let responded = {
+            let attempts = pin!(self.authorized(head, effect, &request, last, &mut login));
+            match &progress {
+                Some(progress) => progress.within(exchange.options.deadline, attempts).await,
+                None => timeout_at(deadline, attempts).await.ok(),
+            }
+        };
+        let failure = match responded {
+            Some(Ok(response)) => match accept(response) {
                 Ok(()) => return Ok(()),
                 Err(failure) => failure,
             },
-            Ok(Err(failure)) => failure,
-            Err(_) => login
+            Some(Err(failure)) => failure,
+            None => login
                 .refusal()
                 .unwrap_or_else(|| self.deadline_passed(last)),
         };
@@ -398,6 +423,7 @@ impl Channel {
         self.start_tasks();
         let deadline = deadline::after(options.deadline);
         let mut login = Attempt::default();
+        let progress = Progress::default();
         let opened = timeout_at(deadline, async {
             let token = self.token(&mut login).await?;
             let head = Head {
@@ -408,7 +434,7 @@ impl Channel {
             let is_keepalive = path == rpc::LEASE_KEEP_ALIVE.path;
             loop {
                 let slot = self.balancer.stream_slot(is_keepalive).await?;
-                match slot.connection.open(&head).await {
+                match slot.connection.open(&head, Some(progress.clone())).await {
                     Ok(stream) => return Ok((stream, slot, token)),
                     // The connection has just closed and nothing was sent, so use another one. The balancer applies the
                     // backoff.
@@ -422,6 +448,7 @@ impl Channel {
         let origin = Origin {
             balancer: self.balancer.clone(),
             slot,
+            progress,
             path,
             token,
         };

@@ -10,6 +10,7 @@ use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::activity::Activity;
+use super::progress::FrameBoundaries;
 use crate::platform::public::RegisteredDescriptor;
 
 /// The transport of a connection.
@@ -28,6 +29,7 @@ pub(super) struct BufferedSocket {
     _registered: RegisteredDescriptor,
     socket: Box<dyn Socket>,
     activity: Arc<Activity>,
+    frames: FrameBoundaries,
     /// Bytes written by h2. The first `sent` of them have reached the socket.
     buffered: Vec<u8>,
     sent: usize,
@@ -43,6 +45,7 @@ impl BufferedSocket {
             _registered: registered,
             socket,
             activity,
+            frames: FrameBoundaries::default(),
             buffered: Vec::new(),
             sent: 0,
         }
@@ -73,7 +76,8 @@ impl AsyncRead for BufferedSocket {
         let before = buffer.filled().len();
         ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
         if buffer.filled().len() > before {
-            self.activity.record_read();
+            let ends_inside_frame = self.frames.advance(&buffer.filled()[before..]);
+            self.activity.record_read(ends_inside_frame);
         }
         Poll::Ready(Ok(()))
     }

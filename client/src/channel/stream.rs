@@ -3,10 +3,12 @@
 
 use std::marker::PhantomData;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use h2::SendStream;
 use prost::Message;
+use tokio::time::Instant;
 
 use super::auth::{Auth, Token};
 use super::balancer::{Balancer, Fault};
@@ -14,6 +16,7 @@ use super::classification::Classification;
 use super::connection::{RawStream, Responses, StreamSlot};
 use super::failure::Failure;
 use super::frame;
+use super::progress::Progress;
 use super::rpc::Effect;
 use crate::error::{Error, Result};
 
@@ -73,9 +76,20 @@ impl<A: Message + Default> Receiver<A> {
             Err(failure) => Err(self.origin.error(failure, self.effect)),
         }
     }
+
+    /// Like [`Receiver::next`], however long the message takes to arrive. `None` after silence for `limit`.
+    pub(crate) async fn next_within(&mut self, limit: Duration) -> Option<Result<Option<A>>> {
+        let progress = self.origin.progress.clone();
+        progress.within(limit, self.next()).await
+    }
 }
 
 impl<A> Receiver<A> {
+    /// When the stream last made progress, or `start` if that is later.
+    pub(crate) fn silent_since(&self, start: Instant) -> Instant {
+        self.origin.progress.silent_since(start)
+    }
+
     /// Converts an error that the server reported inside a stream message. It does not eject the endpoint.
     pub(crate) fn refusal(&self, failure: Failure) -> Error {
         self.origin.refused(failure, self.effect)
@@ -119,6 +133,7 @@ impl<A> Receiver<A> {
 pub(super) struct Origin {
     pub balancer: Arc<Balancer>,
     pub slot: StreamSlot,
+    pub progress: Progress,
     pub path: &'static str,
     /// Set when the client has a user.
     pub token: Option<(Arc<Auth>, Token)>,

@@ -84,7 +84,7 @@ impl Client {
     /// ```
     pub fn scan(&self, scan: Scan) -> Scanner {
         Scanner {
-            client: self.clone(),
+            client: self.for_bulk_reads(),
             scan,
             page: Vec::new().into_iter(),
             more: true,
@@ -206,22 +206,26 @@ impl Scanner {
         };
         let namespace = self.client.keys();
         let limit = self.client.call_options().deadline;
-        match timeout(limit, parts.next()).await {
-            Ok(Ok(Some(part))) => {
+        let part = match self.client.channel().times_silence() {
+            true => parts.next_within(limit).await,
+            false => timeout(limit, parts.next()).await.ok(),
+        };
+        match part {
+            Some(Ok(Some(part))) => {
                 let part = part.range_response.unwrap_or_default();
                 let kvs = RangeResult::new(part, namespace).kvs;
                 Ok((!kvs.is_empty()).then_some(kvs))
             }
-            Ok(Ok(None)) => {
+            Some(Ok(None)) => {
                 self.more = false;
                 Ok(None)
             }
-            Ok(Err(error)) if error.kind == Kind::Unimplemented => {
+            Some(Err(error)) if error.kind == Kind::Unimplemented => {
                 self.source = Source::Pages;
                 Ok(None)
             }
-            Ok(Err(error)) if !error.retryable => Err(error),
-            Ok(Err(_)) | Err(_) => {
+            Some(Err(error)) if !error.retryable => Err(error),
+            Some(Err(_)) | None => {
                 self.source = Source::Page;
                 Ok(None)
             }

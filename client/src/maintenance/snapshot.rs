@@ -9,7 +9,6 @@ use keystead_proto::etcdserverpb::{SnapshotRequest, SnapshotResponse};
 use sha2::{Digest, Sha256};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
 use tonic::Code;
 
 use super::without_leader;
@@ -60,12 +59,12 @@ impl Snapshot {
     /// The next part; `None` after the last one. The last 32 bytes of the snapshot are the SHA-256 of the rest.
     ///
     /// # Errors
-    /// The snapshot was interrupted and must be started again. `DeadlineExceeded`: no part arrived within the deadline
+    /// The snapshot was interrupted and must be started again. `DeadlineExceeded`: no data arrived within the deadline
     /// of a call.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let limit = self.client.call_options().deadline;
-        let part = timeout(limit, self.parts.next()).await;
-        let part = part.unwrap_or_else(|_| {
+        let part = self.parts.next_within(limit).await;
+        let part = part.unwrap_or_else(|| {
             let text = format!("no part of the snapshot within {limit:?}");
             Err(Error::local(
                 Kind::DeadlineExceeded,

@@ -10,6 +10,7 @@
 //! watcher, and `fragments.rs` reassembles revisions. The public handle, which also closes gaps, is in `watcher/`.
 
 pub(crate) mod cancel_reason;
+pub(crate) mod delay;
 pub(crate) mod feed;
 mod fragments;
 #[cfg(test)]

@@ -11,6 +11,7 @@ use crate::error::Result;
 use crate::key_range::KeyRange;
 use crate::kv::scan::{Scan, Scanner};
 use crate::mutex::Mutex;
+use crate::watch::delay::Delay;
 use crate::watch::notice::{Notice, ResetCause};
 
 /// One pass over the state.
@@ -18,6 +19,7 @@ pub(super) struct Resync {
     pub cause: ResetCause,
     scan: Scanner,
     page: u32,
+    delay: Delay,
     /// The next page was requested before, without success.
     pub is_repeating: bool,
     /// How far the comparison with the known keys has come; `None` when the pages are returned as they are.
@@ -36,8 +38,9 @@ impl Resync {
     pub(super) fn new(client: &Client, keys: KeyRange, cause: ResetCause, known: bool) -> Resync {
         Resync {
             cause,
-            scan: client.scan(Scan::new(keys)),
+            scan: client.clone().timing_silence().scan(Scan::new(keys)),
             page: 0,
+            delay: Delay::None,
             is_repeating: false,
             position: known.then_some(Bound::Unbounded),
         }
@@ -49,7 +52,9 @@ impl Resync {
     /// `Compacted`: the revision is gone, so begin a new `Resync`. After any other error, call again for the same page.
     pub(super) async fn next(&mut self, known_keys: Option<&Mutex<KnownKeys>>) -> Result<Page> {
         self.is_repeating = true;
-        let kvs = self.scan.next_batch().await?.unwrap_or_default();
+        let kvs = self.scan.next_batch().await;
+        let kvs = kvs.inspect_err(|error| self.delay.continues(error))?;
+        let kvs = kvs.unwrap_or_default();
         self.is_repeating = false;
         let (cause, revision) = (self.cause, self.scan.revision());
         let last = self.scan.is_done();

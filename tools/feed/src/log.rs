@@ -4,11 +4,10 @@ use keystead_client::relay::{Relay, RelayedChanges};
 use keystead_client::{Code, Error};
 use keystead_proto::internal::{Cursor, Timeline};
 use keystead_proto::replication::{Batch, ChangesRequest};
-use tokio::time::timeout;
 
 use crate::cursor::end;
 use crate::error::{FeedError, GapReason, MAX_TOKEN_RENEWALS};
-use crate::idle_timeout::IdleTimeout;
+use crate::idle_timeout::IDLE_TIMEOUT;
 
 /// Reads the log after a cursor.
 pub(crate) struct Log {
@@ -21,7 +20,6 @@ pub(crate) struct Log {
     stream: Option<RelayedChanges>,
     /// A batch that begins at the cursor and was not returned yet.
     unread: Option<Batch>,
-    idle_timeout: IdleTimeout,
 }
 
 impl Log {
@@ -33,7 +31,6 @@ impl Log {
             revision: None,
             stream: None,
             unread: None,
-            idle_timeout: IdleTimeout::default(),
         }
     }
 
@@ -145,22 +142,19 @@ impl Log {
                     .await?
             }
         };
-        let problem = match timeout(self.idle_timeout.limit(), stream.batch()).await {
-            Ok(Ok(Some(batch))) => {
-                (self.stream, self.idle_timeout) = (Some(stream), IdleTimeout::default());
+        let problem = match stream.batch_within(IDLE_TIMEOUT).await {
+            Some(Ok(Some(batch))) => {
+                self.stream = Some(stream);
                 return Ok(batch);
             }
-            Ok(Err(error)) => {
+            Some(Err(error)) => {
                 if after.is_some() && gap(&error).is_some() {
                     stream.endpoint().eject();
                 }
                 return Err(error);
             }
-            Ok(Ok(None)) => "the member closed the change stream",
-            Err(_) => {
-                self.idle_timeout.exceeded();
-                "the member has stopped sending its changes"
-            }
+            Some(Ok(None)) => "the member closed the change stream",
+            None => "the member has stopped sending its changes",
         };
         stream.endpoint().eject();
         Err(stream.endpoint().unavailable(problem))

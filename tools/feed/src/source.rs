@@ -154,13 +154,13 @@ impl Source {
             .await?)
     }
 
-    /// A member that knows no leader refuses the relay's calls at once.
+    /// A member that knows no leader refuses the relay's calls at once. Their responses may wait behind a large message.
     fn relay(&self) -> Relay {
         let options = CallOptions {
             requires_leader: true,
             ..self.client.call_options()
         };
-        Relay::new(&self.client.with_options(options), None)
+        Relay::new(&self.client.with_options(options).timing_silence(), None)
     }
 
     fn endpoints(&self) -> usize {

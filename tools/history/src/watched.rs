@@ -71,10 +71,10 @@ async fn watch(
         start_revision: *next,
         ..WatchCreateRequest::default()
     })));
-    let (mut heard, mut is_created) = (Instant::now(), false);
+    let (began, mut is_created) = (Instant::now(), false);
     while *next <= last {
         let Ok(response) = timeout(PROGRESS_INTERVAL, stream.response()).await else {
-            if heard.elapsed() > SILENCE_LIMIT {
+            if stream.silent_since(began).elapsed() > SILENCE_LIMIT {
                 return Err(Error::Silent);
             }
             if is_created {
@@ -91,7 +91,7 @@ async fn watch(
         if response.canceled {
             return Err(stream.cancellation(&response).into());
         }
-        (heard, is_created) = (Instant::now(), true);
+        is_created = true;
         if response.events.is_empty() && !response.created {
             *next = (*next).max(response.header.map_or(0, |it| it.revision) + 1);
         }

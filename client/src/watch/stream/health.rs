@@ -13,6 +13,7 @@ use super::watch_stream::{End, WatchStream};
 use crate::channel::{Effect, Failure, rpc};
 use crate::error::{Error, Kind, Result};
 use crate::header::Header;
+use crate::watch::delay::Delay;
 use crate::watch::notice::ResetCause;
 
 impl WatchStream {
@@ -91,14 +92,18 @@ impl WatchStream {
     }
 
     /// Runs the timeouts that are due. Returns when to check again.
-    pub(super) fn check_timeouts(&self, stream: &mut OpenStream) -> Result<Instant, End> {
+    pub(super) fn check_timeouts(&mut self, stream: &mut OpenStream) -> Result<Instant, End> {
         let now = Instant::now();
         let timeouts = self.handle.timeouts;
+        let silent_since = stream.responses.silent_since(stream.last_received);
+        if silent_since > stream.last_received {
+            self.delay.continues("a large message is arriving slowly");
+        }
         if stream.check.is_some() {
             return Ok(now + timeouts.silence);
         }
         if stream.awaits_response() {
-            let due = stream.awaiting_since + self.handle.call.deadline;
+            let due = stream.awaiting_since.max(silent_since) + self.handle.call.deadline;
             if now < due {
                 return Ok(due.min(now + timeouts.silence));
             }
@@ -108,14 +113,14 @@ impl WatchStream {
             return Ok(now + timeouts.silence);
         }
         let Some(asked) = stream.progress_asked else {
-            let due = stream.last_received + timeouts.silence;
+            let due = silent_since + timeouts.silence;
             if now < due {
                 return Ok(due);
             }
             stream.ask_progress();
             return Ok(now + timeouts.progress);
         };
-        let due = asked + timeouts.progress;
+        let due = asked.max(silent_since) + timeouts.progress;
         if now < due {
             return Ok(due);
         }
@@ -138,7 +143,8 @@ impl WatchStream {
         checked: Result<Header>,
     ) -> Option<End> {
         let sent = stream.check.take()?.sent;
-        let silent = stream.progress_asked.take().is_some();
+        let silent =
+            stream.progress_asked.take().is_some() && stream.responses.silent_since(sent) == sent;
         let header = match checked {
             Ok(header) => header,
             Err(error) => {
@@ -158,7 +164,11 @@ impl WatchStream {
             idle |= next.is_none_or(|next| next > header.revision);
         }
         stream.last_received = Instant::now();
-        (!idle).then(|| hung(stream))
+        if !idle {
+            return Some(hung(stream));
+        }
+        self.delay = Delay::None;
+        None
     }
 }
 

@@ -29,7 +29,7 @@ use crate::options::{CallOptions, ConnectOptions};
 /// When a silent stream is checked.
 #[derive(Clone, Copy)]
 pub(super) struct HealthTimeouts {
-    /// After this long without a message the client asks the server for progress.
+    /// After this long without any data the client asks the server for progress.
     pub silence: Duration,
     /// How long the progress request may go unanswered before a linearizable read checks whether the stream hangs.
     pub progress: Duration,

@@ -17,6 +17,7 @@ use crate::error::{Error, Kind};
 use crate::header::Header;
 use crate::telemetry::{WatchChange, WatchEvent};
 use crate::watch::cancel_reason::{is_transient, reason};
+use crate::watch::delay::Delay;
 use crate::watch::feed::Feed;
 use crate::watch::fragments::Reassembler;
 use crate::watch::notice::ResetCause;
@@ -39,6 +40,7 @@ pub(super) struct WatchStream {
     pacer: Pacer,
     /// Why there is no stream at the moment.
     failure: Option<Error>,
+    pub(super) delay: Delay,
     /// The cluster id that all members must report; 0 until a member has responded.
     pub(super) cluster: u64,
     /// The highest Raft term seen in that cluster.
@@ -98,6 +100,7 @@ impl WatchStream {
             queue: VecDeque::new(),
             not_before: None,
             failure: None,
+            delay: Delay::None,
             cluster: 0,
             term: 0,
             term_member: 0,
@@ -295,6 +298,7 @@ impl WatchStream {
         if self.failure.is_none() {
             self.report(WatchEvent::Disconnected, &error.message);
         }
+        self.delay.continues(&error);
         self.failure = Some(error);
         self.not_before = self.pacer.failed();
     }
@@ -376,6 +380,7 @@ impl WatchStream {
         if response.created {
             return self.created(stream, response, header);
         }
+        self.delay = Delay::None;
         if response.watch_id == NO_WATCH {
             let when = asked.unwrap_or(stream.last_received);
             self.progress(stream, header.revision, when);

@@ -22,7 +22,6 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::error::{FeedError, GapReason};
-use crate::idle_timeout::IdleTimeout;
 use backlog::Backlog;
 use digest::Digest;
 use leases::Leases;
@@ -54,7 +53,8 @@ pub(crate) struct History {
     /// Whether a refresh was requested and its poll is not delivered yet.
     is_refreshing: bool,
     session: Option<Session>,
-    idle_timeout: IdleTimeout,
+    /// How often the watch has fallen silent since the last batch.
+    stalls: u32,
 }
 
 impl History {
@@ -68,7 +68,7 @@ impl History {
             compacted: 0,
             is_refreshing: false,
             session: None,
-            idle_timeout: IdleTimeout::default(),
+            stalls: 0,
         }
     }
 
@@ -112,7 +112,7 @@ impl History {
             return Err(self.explain(session, error).await);
         }
         let batch = self.batch(&mut session).await?;
-        (self.session, self.idle_timeout) = (Some(session), IdleTimeout::default());
+        (self.session, self.stalls) = (Some(session), 0);
         Ok(batch)
     }
 
@@ -142,19 +142,19 @@ impl History {
             if session.has_poll() || queued_bytes >= BATCH_BYTES || is_gathered {
                 return Ok(());
             }
-            let (due, stalled_at) = match &session.polling {
-                Polling::Due(due) => (Some(*due), None),
-                Polling::Running(_) => (None, None),
-                Polling::Done(_, silent) => (None, Some(*silent + self.idle_timeout.limit())),
+            let due = match session.polling {
+                Polling::Due(due) => Some(due),
+                Polling::Running(_) | Polling::Done(..) => None,
             };
+            let stalled_at = session.stalled_at();
             tokio::select! {
                 biased;
                 received = session.receive() => received?,
                 Ok(()) = refresh.changed() => refresh.mark_changed(),
                 () = until(gathered_at) => {}
                 () = until(due) => {}
-                () = until(stalled_at) => {
-                    self.idle_timeout.exceeded();
+                () = until(stalled_at) => if session.stalled_at() <= stalled_at {
+                    self.stalls += 1;
                     return Err(session.eject_endpoint("the member has stopped sending its events"));
                 }
             }
@@ -182,9 +182,7 @@ impl History {
         let revision = self.cursor.position as i64;
         let is_suspect = match &error {
             FeedError::NeedsSnapshot(GapReason::Restored) => true,
-            _ => {
-                self.idle_timeout.was_exceeded_twice() && !session.revisions.has_received(revision)
-            }
+            _ => self.stalls >= 2 && !session.revisions.has_received(revision),
         };
         if !is_suspect {
             return error;

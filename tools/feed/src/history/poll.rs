@@ -19,7 +19,7 @@ use super::digest::{self, Digest};
 use super::leases::Listing;
 use crate::call::read;
 use crate::error::{FeedError, GapReason};
-use crate::idle_timeout::IdleTimeout;
+use crate::idle_timeout::IDLE_TIMEOUT;
 
 /// How many TTLs are read at the same time.
 const CONCURRENT_READS: usize = 32;
@@ -139,7 +139,7 @@ pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>,
         start_revision: 1,
         ..WatchCreateRequest::default()
     }));
-    while let Ok(response) = timeout(IdleTimeout::default().limit(), watch.response()).await
+    while let Ok(response) = timeout(IDLE_TIMEOUT, watch.response()).await
         && let Some(response) = response?
     {
         if response.compact_revision > 0 {

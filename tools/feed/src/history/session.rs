@@ -15,6 +15,7 @@ use super::digest::Digest;
 use super::poll::{self, Poll, Polled};
 use super::revisions::Revisions;
 use crate::error::{FeedError, GapReason};
+use crate::idle_timeout::IDLE_TIMEOUT;
 use crate::task::Task;
 
 /// The time from the start of one poll to the start of the next. Each costs etcd a log entry.
@@ -36,7 +37,7 @@ pub(super) struct Session {
 pub(super) enum Polling {
     Due(Instant),
     Running(Task<Result<Polled, FeedError>>),
-    /// The result waits for the watch, which has been silent since this time.
+    /// The result has been waiting for the watch since this time.
     Done(Polled, Instant),
 }
 
@@ -115,10 +116,15 @@ impl Session {
         let revision = response.header.unwrap_or_default().revision;
         let revision = revision.max(last.map_or(0, |kv| kv.mod_revision));
         self.head = self.head.max(revision);
-        if let Polling::Done(_, silent_since) = &mut self.polling {
-            *silent_since = Instant::now();
-        }
         Ok(())
+    }
+
+    /// When the watch counts as stalled, unless more data arrives. `None` if no poll waits for it.
+    pub(super) fn stalled_at(&self) -> Option<Instant> {
+        match self.polling {
+            Polling::Done(_, since) => Some(self.watch.silent_since(since) + IDLE_TIMEOUT),
+            Polling::Due(_) | Polling::Running(_) => None,
+        }
     }
 
     /// How many revisions the watch has not sent yet.

@@ -1,0 +1,117 @@
+//! Tells a slow response from a silent one, for the time limits of streams and scans.
+//!
+//! A call makes progress when a part of its own response arrives, and while its connection is receiving a frame. That
+//! frame is its own or ahead of its own. Whole frames of other calls do not count: a proxy may serve those while this
+//! call hangs.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{Instant, timeout_at};
+
+use super::activity::Activity;
+use crate::deadline::capped;
+use crate::mutex::Mutex;
+
+/// When a call last made progress. Clones share it.
+#[derive(Clone, Default)]
+pub(super) struct Progress(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    connection: Option<Arc<Activity>>,
+    received: Option<Instant>,
+}
+
+impl Progress {
+    pub(super) fn use_connection(&self, activity: &Arc<Activity>) {
+        self.0.lock().connection = Some(activity.clone());
+    }
+
+    pub(super) fn record_part(&self) {
+        self.0.lock().received = Some(Instant::now());
+    }
+
+    pub(super) fn has_received(&self) -> bool {
+        self.0.lock().received.is_some()
+    }
+
+    /// The time of the last progress, or `start` if that is later.
+    pub(super) fn silent_since(&self, start: Instant) -> Instant {
+        if failpoint!(TimeWholeResponses) {
+            return start;
+        }
+        let state = self.0.lock();
+        let partial = state.connection.as_ref().and_then(|it| it.partial_frame());
+        state.received.max(partial).unwrap_or(start).max(start)
+    }
+
+    /// Runs `call` until it has made no progress for `limit`.
+    pub(super) async fn within<F: Future>(&self, limit: Duration, call: F) -> Option<F::Output> {
+        let (mut call, mut since) = (pin!(call), Instant::now());
+        loop {
+            if let Ok(output) = timeout_at(since + capped(limit), &mut call).await {
+                return Some(output);
+            }
+            since = Some(self.silent_since(since)).filter(|latest| *latest > since)?;
+        }
+    }
+}
+
+/// Follows the boundaries of HTTP/2 frames in the received bytes, because h2 reports only whole frames.
+#[derive(Default)]
+pub(super) struct FrameBoundaries {
+    /// How much of the current frame has arrived.
+    received: usize,
+    payload_bytes: usize,
+}
+
+impl FrameBoundaries {
+    /// A frame's header begins with the length of its payload.
+    const LENGTH_BYTES: usize = 3;
+    const HEADER_BYTES: usize = 9;
+
+    /// Takes the next bytes. Returns whether they end inside a frame.
+    pub(super) fn advance(&mut self, mut bytes: &[u8]) -> bool {
+        while let Some(&first) = bytes.first() {
+            let taken = if self.received < Self::LENGTH_BYTES {
+                self.payload_bytes = self.payload_bytes << 8 | usize::from(first);
+                1
+            } else {
+                self.missing().min(bytes.len())
+            };
+            (self.received, bytes) = (self.received + taken, &bytes[taken..]);
+            if self.missing() == 0 {
+                *self = Self::default();
+            }
+        }
+        self.received > 0
+    }
+
+    fn missing(&self) -> usize {
+        Self::HEADER_BYTES + self.payload_bytes - self.received
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frame_boundaries_are_found_however_the_bytes_are_split() {
+        let (mut bytes, mut ends) = (Vec::new(), Vec::new());
+        for length in [0_u32, 8, 300, 0, 70_000, 1] {
+            bytes.extend(&length.to_be_bytes()[1..]);
+            bytes.resize(bytes.len() + 6 + length as usize, 0xff);
+            ends.push(bytes.len());
+        }
+        for size in [1, 2, 9, 26, 4096, bytes.len()] {
+            let (mut frames, mut offset) = (FrameBoundaries::default(), 0);
+            for part in bytes.chunks(size) {
+                offset += part.len();
+                assert_eq!(frames.advance(part), !ends.contains(&offset));
+            }
+        }
+    }
+}
