@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt as _};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -45,7 +45,7 @@ impl<T: Clone + Send + Sync + 'static> LastGood<T> {
         name: &str,
         lookup: impl Future<Output = io::Result<T>> + Send + 'static,
     ) -> io::Result<T> {
-        let Lookup { began, mut result } = self.start(name, lookup.boxed());
+        let Lookup { began, mut result } = self.start(name, Box::pin(lookup));
         if result.borrow().is_some() {
             timeout_at(began + FRESH_WAIT, result.changed()).await.ok();
         }
@@ -56,7 +56,11 @@ impl<T: Clone + Send + Sync + 'static> LastGood<T> {
         }
     }
 
-    fn start(&self, name: &str, lookup: BoxFuture<'static, io::Result<T>>) -> Lookup<T> {
+    fn start(
+        &self,
+        name: &str,
+        lookup: Pin<Box<dyn Future<Output = io::Result<T>> + Send>>,
+    ) -> Lookup<T> {
         let mut lookups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let previous = match lookups.get(name) {
             Some(running) if running.result.has_changed().is_ok() => return running.clone(),
