@@ -15,6 +15,12 @@ pub(crate) const ATTEMPTS: Backoff = Backoff {
     max: Duration::from_secs(2),
 };
 
+/// Between dials to an address that has accepted the earlier ones, and has not responded yet.
+pub(crate) const REDIALS: Backoff = Backoff {
+    min: Duration::from_secs(1),
+    max: Duration::from_secs(16),
+};
+
 /// Between attempts that the server refuses until an operator intervenes. Each may cost it a password check.
 pub(crate) const REFUSALS: Backoff = Backoff {
     min: Duration::from_millis(250),

@@ -34,7 +34,7 @@ pub struct ConnectOptions {
     /// `unix:///path`. `srv://domain` stands for the DNS SRV records `_etcd-client-ssl._tcp.domain` (https) and
     /// `_etcd-client._tcp.domain` (http). `srv://domain/name` stands for `_etcd-client-ssl-name` and
     /// `_etcd-client-name` there, like `--discovery-srv` and `--discovery-srv-name` of etcdctl. All names are resolved
-    /// again for every new connection.
+    /// again for every new connection; if DNS fails or is slow, their last addresses are used.
     pub endpoints: Vec<String>,
     /// The DNS servers for `srv://` endpoints; empty for those of the system.
     pub nameservers: Vec<SocketAddr>,
@@ -53,7 +53,9 @@ pub struct ConnectOptions {
     pub namespace: Bytes,
     /// The default options for calls.
     pub call: CallOptions,
-    /// How long an endpoint may take to accept a connection and send its first data.
+    /// How long an endpoint may take to accept a connection and send its first data, before it counts as unreachable.
+    /// With the default of two seconds, the slow attempt continues for a minute alongside later ones. Any other timeout
+    /// ends it.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub dial_timeout: Duration,
     /// The minimum time between pings on a connection that is in use but silent. etcd closes connections that ping more
@@ -73,6 +75,10 @@ pub struct ConnectOptions {
     #[cfg_attr(feature = "serde", serde(skip))]
     pub telemetry: Option<TelemetrySink>,
 }
+
+const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a dial runs on after the default timeout. A throttled member may need that for the handshakes of all clients.
+const SLOW_DIAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// The endpoint of a member that runs on this machine with its default flags.
 const LOCAL_MEMBER: &str = "http://127.0.0.1:2379";
@@ -99,7 +105,7 @@ impl ConnectOptions {
             credentials: None,
             namespace: Bytes::new(),
             call: CallOptions::default(),
-            dial_timeout: Duration::from_secs(2),
+            dial_timeout: DIAL_TIMEOUT,
             // With the timeout and the driver's tick this stays below ten seconds, the limit for detecting a dead
             // connection.
             keepalive_interval: Duration::from_secs(6),
@@ -107,6 +113,14 @@ impl ConnectOptions {
             wait_for_server: true,
             program: program(),
             telemetry: None,
+        }
+    }
+
+    /// When a dial is given up.
+    pub(crate) fn dial_limit(&self) -> Duration {
+        match self.dial_timeout {
+            DIAL_TIMEOUT if !failpoint!(AbandonSlowDial) => SLOW_DIAL_LIMIT,
+            explicit => explicit,
         }
     }
 

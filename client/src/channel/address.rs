@@ -1,6 +1,7 @@
 //! Parses endpoints as users write them: host and port, or a socket file.
 
 use std::fmt;
+use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 
 use http::Uri;
@@ -18,6 +19,8 @@ pub(crate) struct Address {
     pub(super) target: Target,
     /// The `:authority` header of requests.
     pub(super) authority: Authority,
+    /// One address of the host, once its name has been looked up.
+    pub(super) resolved: Option<SocketAddr>,
 }
 
 /// How to connect to the member.
@@ -71,6 +74,7 @@ impl Address {
                 name: name.to_owned(),
                 target: Target::Unix(path.into()),
                 authority: Authority::from_static("localhost"),
+                resolved: None,
             });
         }
         let (scheme, rest) = name.split_once("://").unwrap_or(("http", name));
@@ -96,7 +100,30 @@ impl Address {
                 encrypted,
             },
             authority: authority.clone(),
+            resolved: None,
         })
+    }
+
+    /// The host and the port, if the host is a name.
+    pub(super) fn host_name(&self) -> Option<(String, u16)> {
+        match &self.target {
+            Target::Tcp { host, port, .. } if host.parse::<IpAddr>().is_err() => {
+                Some((host.clone(), *port))
+            }
+            Target::Tcp { .. } | Target::Unix(_) => None,
+        }
+    }
+
+    /// The same endpoint, at this address of its host.
+    pub(super) fn at(&self, resolved: SocketAddr) -> Address {
+        Address {
+            resolved: Some(resolved),
+            ..self.clone()
+        }
+    }
+
+    pub(super) fn is_same_endpoint(&self, other: &Address) -> bool {
+        self.name == other.name
     }
 
     /// The `:scheme` header of requests.

@@ -1,16 +1,13 @@
-//! Establishes one connection: name lookup, TCP or Unix socket, TLS, HTTP/2 handshake, and the first data from the
-//! server. The balancer calls it and decides about retries.
+//! Establishes one connection to one address: TCP or Unix socket, TLS, HTTP/2 handshake, and the first data from the
+//! server. The balancer chooses the address, and decides about time limits and retries.
 
 use std::future::poll_fn;
 use std::io;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::task::Poll;
-use std::time::Duration;
 
 use http::HeaderValue;
-use tokio::net::{TcpStream, lookup_host};
-use tokio::time::timeout;
+use tokio::net::TcpStream;
 
 use super::activity::Activity;
 use super::address::{Address, Target};
@@ -19,7 +16,7 @@ use super::keepalive::{Driver, Keepalive, PingBackoff};
 use super::socket::{BufferedSocket, Socket};
 use super::tls::Encryption;
 use crate::platform::{self, public::RegisteredDescriptor};
-use crate::telemetry::{self, ConnectionEvent, Sink};
+use crate::telemetry::Sink;
 
 /// HTTP/2 window of a stream: the most unread data that a stream may hold.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
@@ -47,18 +44,8 @@ impl Dialled {
     }
 }
 
-/// Why there is no connection.
-pub(super) struct DialError {
-    /// The message for the user.
-    pub text: String,
-    /// Nothing listens there.
-    pub refused: bool,
-}
-
 /// The options for new connections.
 pub(super) struct Dialler {
-    /// The time limit for one connection.
-    pub limit: Duration,
     pub keepalive: Keepalive,
     pub ping_backoff: PingBackoff,
     pub encryption: Encryption,
@@ -67,39 +54,20 @@ pub(super) struct Dialler {
 }
 
 impl Dialler {
-    /// Connects to `address` within the time limit and spawns the task that drives the connection.
-    ///
-    /// # Errors
-    /// See [`DialError`].
-    pub(super) async fn dial(&self, address: &Address) -> Result<Connection, DialError> {
-        let limit = self.limit;
-        let (text, refused) = match timeout(limit, self.connect(address)).await {
-            Ok(Ok(connection)) => return Ok(connection),
-            Ok(Err(error)) => (
-                format!("connect to {address}: {error}"),
-                // A socket file that does not exist.
-                matches!(
-                    error.kind(),
-                    io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound
-                ),
-            ),
-            Err(_) => (
-                format!("connect to {address}: no response within {limit:?}"),
-                false,
-            ),
-        };
-        let failed = ConnectionEvent::DialFailed;
-        telemetry::connection(&self.sink, address.name(), failed, &text);
-        Err(DialError { text, refused })
-    }
-
-    async fn connect(&self, address: &Address) -> io::Result<Connection> {
+    /// Connects to `address` and spawns the task that drives the connection. Calls `accepted` before the handshakes.
+    pub(super) async fn dial(
+        &self,
+        address: &Address,
+        accepted: impl FnOnce(),
+    ) -> io::Result<Connection> {
         #[cfg(all(test, unix))]
-        if let Some(socket) = super::in_memory::connect(address.name()) {
-            let dialled = Dialled::new(socket?, RegisteredDescriptor::new(&-1));
+        if let Some((network, resolved)) = super::in_memory::network().zip(address.resolved) {
+            let socket = network.connect(address.name(), resolved).await?;
+            accepted();
+            let dialled = Dialled::new(socket, RegisteredDescriptor::new(&-1));
             return self.handshake(dialled, address).await;
         }
-        let dialled = open_socket(&address.target, &self.encryption).await?;
+        let dialled = open_socket(address, &self.encryption, accepted).await?;
         self.handshake(dialled, address).await
     }
 
@@ -116,11 +84,16 @@ impl Dialler {
     }
 }
 
-/// Connects a socket, and encrypts it if the target says so.
-pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io::Result<Dialled> {
-    match target {
+/// Connects a socket, calls `accepted`, and encrypts the socket if the endpoint says so.
+pub(super) async fn open_socket(
+    address: &Address,
+    encryption: &Encryption,
+    accepted: impl FnOnce(),
+) -> io::Result<Dialled> {
+    match &address.target {
         Target::Unix(path) => {
             let socket = platform::connect_unix(path).await?;
+            accepted();
             let registered = RegisteredDescriptor::new(&socket);
             Ok(Dialled::new(socket, registered))
         }
@@ -129,8 +102,12 @@ pub(super) async fn open_socket(target: &Target, encryption: &Encryption) -> io:
             port,
             encrypted,
         } => {
-            let resolved = lookup_host((host.as_str(), *port)).await?;
-            let socket = connect_first(shuffled(resolved.collect())).await?;
+            let socket = match address.resolved {
+                Some(resolved) => TcpStream::connect(resolved).await?,
+                None => TcpStream::connect((host.as_str(), *port)).await?,
+            };
+            socket.set_nodelay(true)?;
+            accepted();
             let descriptor = platform::descriptor(&socket);
             // Only after the handshake, because a failed one closes the socket.
             let register = || RegisteredDescriptor::new(&descriptor);
@@ -197,58 +174,5 @@ fn not_a_client_port(error: h2::Error) -> io::Error {
         )
     } else {
         io::Error::other(error)
-    }
-}
-
-/// The addresses of a name in random order, because each may be another member. The family that the resolver prefers
-/// stays first.
-fn shuffled(mut addresses: Vec<SocketAddr>) -> impl Iterator<Item = SocketAddr> {
-    let prefers_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
-    fastrand::shuffle(&mut addresses);
-    addresses.sort_by_key(|address| address.is_ipv4() != prefers_ipv4);
-    addresses.into_iter()
-}
-
-/// Tries the addresses of a name in order, because some may be unreachable.
-async fn connect_first(addresses: impl Iterator<Item = SocketAddr>) -> io::Result<TcpStream> {
-    /// Time limit for an address that is followed by another, so that one dead address does not use up the whole limit.
-    const ATTEMPT_LIMIT: Duration = Duration::from_millis(700);
-    let mut addresses = addresses.peekable();
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the name has no address");
-    while let Some(address) = addresses.next() {
-        let attempt = TcpStream::connect(address);
-        let connected = if addresses.peek().is_some() {
-            timeout(ATTEMPT_LIMIT, attempt)
-                .await
-                .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
-        } else {
-            attempt.await
-        };
-        match connected {
-            Ok(stream) => {
-                stream.set_nodelay(true)?;
-                return Ok(stream);
-            }
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::collections::HashSet;
-
-    use super::*;
-
-    #[test]
-    fn each_address_of_the_preferred_family_is_sometimes_tried_first() {
-        let addresses =
-            ["127.0.0.1:1", "[::1]:1", "127.0.0.2:1"].map(|it| it.parse().expect("it is valid"));
-        let firsts = (0..100).filter_map(|_| shuffled(addresses.to_vec()).next());
-        assert_eq!(
-            HashSet::from_iter(firsts),
-            HashSet::from([addresses[0], addresses[2]])
-        );
     }
 }

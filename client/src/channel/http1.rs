@@ -3,9 +3,11 @@
 use std::io;
 
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::lookup_host;
 
 use super::address::Address;
 use super::dial::open_socket;
+use super::race::first_of;
 use super::tls::Encryption;
 use crate::error::Result;
 use crate::options::{Pem, Tls};
@@ -35,12 +37,24 @@ impl HttpDialler {
         self.address.authority.as_str()
     }
 
-    /// Connects, without a time limit.
+    /// Connects to the fastest address of the endpoint, without a time limit.
     ///
     /// # Errors
     /// The endpoint cannot be reached, or the TLS handshake failed.
     pub async fn dial(&self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
-        let dialled = open_socket(&self.address.target, &self.encryption).await?;
-        Ok(dialled.socket)
+        let addresses = match self.address.host_name() {
+            Some(host) => Vec::from_iter(lookup_host(host).await?.map(|it| self.address.at(it))),
+            None => vec![self.address.clone()],
+        };
+        let dial = |address| Box::pin(open_socket(address, &self.encryption, || ()));
+        let mut dials = Vec::from_iter(addresses.iter().map(dial));
+        let mut failure = io::ErrorKind::AddrNotAvailable.into();
+        while !dials.is_empty() {
+            match first_of(&mut dials).await {
+                Ok(dialled) => return Ok(dialled.socket),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
     }
 }

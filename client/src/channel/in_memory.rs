@@ -2,21 +2,47 @@
 
 use std::cell::RefCell;
 use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
 use tokio::io::DuplexStream;
 
-type Connect = Box<dyn Fn(&str) -> io::Result<DuplexStream>>;
+use super::Boxed;
 
-thread_local! {
-    static CONNECT: RefCell<Option<Connect>> = const { RefCell::new(None) };
+/// What a client uses instead of DNS and sockets.
+pub(crate) trait Network: Send + Sync {
+    fn look_up(&self) -> Boxed<'_, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async { Ok(vec![SocketAddr::from(([192, 0, 2, 1], 0))]) })
+    }
+
+    fn connect<'a>(
+        &'a self,
+        endpoint: &'a str,
+        address: SocketAddr,
+    ) -> Boxed<'a, io::Result<DuplexStream>>;
 }
 
-/// Makes the clients on this thread call `connect` with an endpoint instead of dialling it.
-pub(crate) fn install(connect: impl Fn(&str) -> io::Result<DuplexStream> + 'static) {
-    CONNECT.set(Some(Box::new(connect)));
+/// A network that connects to an endpoint at once.
+impl<F: Fn(&str) -> io::Result<DuplexStream> + Send + Sync> Network for F {
+    fn connect<'a>(
+        &'a self,
+        endpoint: &'a str,
+        _: SocketAddr,
+    ) -> Boxed<'a, io::Result<DuplexStream>> {
+        Box::pin(async move { self(endpoint) })
+    }
+}
+
+thread_local! {
+    static NETWORK: RefCell<Option<Arc<dyn Network>>> = const { RefCell::new(None) };
+}
+
+/// Makes the clients on this thread use `network` for endpoints with a host name.
+pub(crate) fn install(network: impl Network + 'static) {
+    NETWORK.set(Some(Arc::new(network)));
 }
 
 /// `None` if this thread uses the real network.
-pub(super) fn connect(endpoint: &str) -> Option<io::Result<DuplexStream>> {
-    CONNECT.with_borrow(|connect| connect.as_ref().map(|connect| connect(endpoint)))
+pub(super) fn network() -> Option<Arc<dyn Network>> {
+    NETWORK.with_borrow(Clone::clone)
 }

@@ -21,7 +21,10 @@
 //! | situation | rule | in `balancer/` |
 //! |---|---|---|
 //! | An endpoint fails. | Try the others in random order, known standbys last. Pause only after a full round. | `policy` |
-//! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; after 250 ms if a member was silent. | `connecting` |
+//! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
+//! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart. | `dials` |
+//! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
+//! | DNS is slow or fails. | Use the last good addresses. | `resolving` |
 //! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
 //! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
 //!
@@ -49,6 +52,7 @@ pub(crate) mod in_memory;
 mod keepalive;
 mod login;
 mod progress;
+mod race;
 mod routes;
 pub(crate) mod rpc;
 mod socket;
@@ -136,6 +140,8 @@ impl Channel {
             services: Vec::new(),
             nameservers: options.nameservers.clone(),
             wait_for_server: options.wait_for_server,
+            dial_timeout: deadline::capped(options.dial_timeout),
+            dial_limit: deadline::capped(options.dial_limit()),
         };
         for name in &options.endpoints {
             match Srv::parse(name)? {
@@ -156,7 +162,6 @@ impl Channel {
             timeout: options.keepalive_timeout,
         };
         let dialler = Dialler {
-            limit: options.dial_timeout,
             keepalive,
             ping_backoff: PingBackoff::default(),
             encryption: Encryption::new(options.tls.clone(), pem, "h2")?,

@@ -18,7 +18,7 @@ use crate::options::ConnectOptions;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Srv {
     /// The endpoint as the user wrote it.
-    name: String,
+    pub name: String,
     domain: String,
     /// Distinguishes several clusters in one domain. It is appended to the service name after a dash.
     suffix: String,
@@ -30,7 +30,7 @@ pub(super) struct Srv {
 ///
 /// # Errors
 /// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint, or did not respond
-/// within the dial timeout.
+/// in time.
 pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for name in &options.endpoints {
@@ -38,7 +38,7 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
             found.push(name.clone());
             continue;
         };
-        let asked = service.look_up(&options.nameservers, options.dial_timeout);
+        let asked = service.look_up(&options.nameservers, options.dial_limit());
         let addresses = asked
             .await
             .map_err(|message| Error::new(Failure::Unreachable(message), Effect::Read, ""))?;

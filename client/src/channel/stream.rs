@@ -123,6 +123,11 @@ impl<A> Receiver<A> {
         }
     }
 
+    /// Undoes [`Receiver::eject_endpoint`] for a stream of a background task, which saves the member a handshake.
+    pub(crate) fn reinstate_endpoint(&self) {
+        self.origin.balancer.reinstate(&self.origin.slot.connection);
+    }
+
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for it.
     pub(crate) fn skip_endpoint(&self) {
         self.origin.eject(Fault::Refused);

@@ -2,11 +2,14 @@
 //!
 //! A late response may mean a dead member or only a slow one. So the late stream stays open while its renewals are sent
 //! again on a new connection, and the first stream that confirms all of its renewals is kept.
+//!
+//! A hedge costs a busy member a handshake, which makes more renewals late. So "late" adapts to the last response time.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until};
@@ -42,6 +45,8 @@ struct Stream {
     receiver: Receiver<LeaseKeepAliveResponse>,
     /// A lease has at most one unconfirmed renewal on a stream, so a response always belongs to it.
     pending: HashMap<i64, PendingRenewal>,
+    /// How long the last confirmed renewal took.
+    response_time: Duration,
 }
 
 /// A renewal that was sent.
@@ -87,6 +92,7 @@ impl Link {
                 sender,
                 receiver,
                 pending: HashMap::new(),
+                response_time: Duration::ZERO,
             })
         }));
     }
@@ -110,10 +116,11 @@ impl Link {
         if stream.pending.contains_key(&id) {
             return;
         }
+        let expected = (2 * stream.response_time).min(remaining * 2 / 3);
         let renewal = PendingRenewal {
             sent: now,
             revision: lease.revision(),
-            late_from: now.after(attempt_budget(remaining)),
+            late_from: now.after(attempt_budget(remaining).max(expected)),
         };
         stream.pending.insert(id, renewal);
         stream.sender.send(&LeaseKeepAliveRequest { id });
@@ -175,6 +182,7 @@ impl Link {
     fn poll_late(&mut self, context: &mut Context<'_>) -> Poll<Event> {
         for index in (0..self.late.len()).rev() {
             if self.late[index].pending.is_empty() {
+                self.late[index].receiver.reinstate_endpoint();
                 self.current = Current::Open(Box::new(self.late.swap_remove(index)));
                 self.late.clear();
                 return Poll::Ready(Event::Opened);
@@ -197,6 +205,7 @@ impl Stream {
                 end => return Poll::Ready(Event::Ended(end.err())),
             };
             if let Some(renewal) = self.pending.remove(&response.id) {
+                self.response_time = renewal.sent.until(BootInstant::now());
                 return Poll::Ready(Event::Response(response, renewal));
             }
         }

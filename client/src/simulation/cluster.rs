@@ -64,7 +64,7 @@ impl Cluster {
             ends: Mutex::new((Instant::now(), Instant::now())),
         }));
         let network = (shared.clone(), links.clone());
-        in_memory::install(move |endpoint| {
+        in_memory::install(move |endpoint: &str| {
             let host = (0..HOSTS).find(|host| endpoint.contains(&format!("host{host}")));
             let host = host.expect("an endpoint of `Cluster::client`");
             connect(&network.0, &network.1[host], host)

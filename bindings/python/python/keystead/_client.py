@@ -67,7 +67,7 @@ class Client(ClientMethods, Blocking):
         "unix:///path" or "srv://domain"; by default "http://127.0.0.1:2379". `ca`, `cert` and `key` are paths of PEM
         files, which are read again for every new connection. `namespace` is prepended to every key. `deadline` (10 s)
         limits a call, including its retries. `requires_leader` (true) makes members without a leader refuse calls.
-        `dial_timeout` (2 s) limits the connection attempt to one endpoint. `sync_interval` is how often the client
+        `dial_timeout` (2 s) is how long an endpoint may take to connect. `sync_interval` is how often the client
         reads new endpoints from the members. `profile` is a directory with endpoints and certificates, which supplies
         the options that are not given here. Without it and with `from_env=True`, KEYSTEAD_PROFILE and the environment
         variables of etcdctl, such as ETCDCTL_ENDPOINTS, supply them.

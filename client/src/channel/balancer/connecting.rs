@@ -1,176 +1,205 @@
-//! Makes the dials that the policy asks for, until one succeeds, and resolves the configured SRV names before each.
+//! Makes the dials that the policy asks for, until one succeeds.
+//!
+//! Each address gets a *turn*, which lasts until its dial fails or is slow. A slow dial runs on during later turns.
 
-use std::future::poll_fn;
-use std::task::Poll;
+use std::io;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Balancer;
-use super::policy::{HEDGE_DELAY, Next};
+use super::dials::{Dials, Ended};
+use super::policy::{HEDGE_DELAY, Next, Unreachable};
 use super::pool::DrivenBy;
-use crate::channel::Boxed;
 use crate::channel::address::Address;
-use crate::channel::dial::DialError;
 use crate::channel::failure::Failure;
-
-/// How far the dial of one endpoint got.
-enum Dial<'a> {
-    Connected,
-    Failed,
-    /// It is still running, and a lease cannot wait for it. The future returns whether it has connected.
-    Slow(Boxed<'a, bool>),
-}
+use crate::telemetry::{self, ConnectionEvent};
 
 impl Balancer {
-    /// Dials until there is one more connection, or no call waits for one.
+    /// Dials until there is one more connection. While no call waits, it starts no dial, but completes the running
+    /// ones: otherwise, calls with a short deadline would never reach a slow member.
     pub(super) async fn connect(
-        &self,
+        self: &Arc<Self>,
         driven_by: DrivenBy,
         is_awaited: &(dyn Fn() -> bool + Sync),
     ) {
-        // One is added per `HEDGE_DELAY` at most, and each ends within the dial timeout.
-        let mut slow = Vec::new();
-        while is_awaited() && !self.is_closed() {
-            let dial = tokio::select! {
-                biased;
-                () = first_success(&mut slow) => Dial::Connected,
-                dial = self.dial_next(driven_by) => dial,
-            };
-            match dial {
-                Dial::Connected => return,
-                Dial::Failed => {}
-                Dial::Slow(dial) => slow.push(dial),
+        let mut dials = Dials::default();
+        let dialling = async {
+            while !self.is_closed() {
+                let has_connected = if is_awaited() {
+                    self.take_turn(&mut dials, driven_by).await
+                } else if dials.is_empty() || Arc::strong_count(self) == 1 {
+                    // The only reference of a dropped client is that of this task.
+                    return;
+                } else {
+                    matches!(
+                        dials.run_until(Instant::now() + HEDGE_DELAY).await,
+                        Some(Ended::Connected)
+                    )
+                };
+                if has_connected {
+                    return self.prefetch_hosts();
+                }
             }
+        };
+        tokio::select! {
+            biased;
+            () = self.reinstated.notified(), if Some(driven_by) == self.background() => {}
+            () = dialling => {}
         }
     }
 
-    async fn dial_next(&self, driven_by: DrivenBy) -> Dial<'_> {
-        self.resolve_services().await;
-        let Some(address) = self.next_address().await else {
-            return Dial::Failed;
+    /// Gives the next address its turn. Returns whether any dial has connected.
+    async fn take_turn<'a>(&'a self, dials: &mut Dials<'a>, driven_by: DrivenBy) -> bool {
+        let address = match dials.run_during(self.next_address()).await {
+            Some(Some(address)) => address,
+            Some(None) => return false,
+            None => return true,
         };
+
+        // A lease overrides the backoff, unless a restart explains the slowness.
+        let has_restarted = self.state.lock().policy.has_refused(&address);
+        if dials.is_due(&address, has_restarted)
+            || (!has_restarted && self.lease_budget().is_some())
+        {
+            dials.start(address.clone(), |is_accepted| {
+                Box::pin(self.dial(address.clone(), driven_by, is_accepted))
+            });
+        }
+
         let began = Instant::now();
-        let mut dial: Boxed<'_, bool> = Box::pin(self.dial(address.clone(), driven_by));
-        let unconnected = loop {
-            match timeout(HEDGE_DELAY, &mut dial).await {
-                Ok(true) => return Dial::Connected,
-                Ok(false) => break Dial::Failed,
-                Err(_) if self.is_overdue(began) => break Dial::Slow(dial),
-                Err(_) => {}
+        let deadline = began + self.configured.dial_timeout;
+        // A pause counts from a failure. A hedge has already waited.
+        let pause_from = loop {
+            match dials
+                .run_until(deadline.min(Instant::now() + HEDGE_DELAY))
+                .await
+            {
+                Some(Ended::Connected) => return true,
+                Some(Ended::Failed(failed)) if failed == address => break Instant::now(),
+                Some(Ended::Failed(_)) => {}
+                None if Instant::now() >= deadline => {
+                    // A caller of `first_connection` may have come after the dial reported its timeout.
+                    self.changed.notify_waiters();
+                    break deadline;
+                }
+                None if self.lease_budget().is_some_and(|it| began.elapsed() >= it) => break began,
+                None if dials.was_accepted_by(&address) => {}
+                None if self.state.lock().policy.has_alternative(&address) => break began,
+                None => {}
             }
         };
-        self.state.lock().policy.failed(&address, began);
-        unconnected
+        self.state.lock().policy.dial_failed(&address, pause_from);
+        false
     }
 
-    /// Waits for the end of a pause. `None` if there are no endpoints.
+    /// Waits for the end of a pause, and looks the next endpoint up. `None` if that gives no address in time.
     async fn next_address(&self) -> Option<Address> {
-        loop {
+        self.resolve_services().await;
+        let endpoint = loop {
             let now = Instant::now();
             let next = self.state.lock().policy.next(now);
             match next {
-                Next::Dial(address) => return Some(address),
+                Next::Dial(endpoint) => break endpoint,
                 // A lease may shorten the pause meanwhile.
                 Next::WaitUntil(end) => sleep_until(end.min(now + HEDGE_DELAY)).await,
                 Next::Resolve => return None,
             }
-        }
+        };
+
+        let began = Instant::now();
+        let turn = self.configured.dial_timeout;
+        let turn = self.lease_budget().map_or(turn, |budget| budget.min(turn));
+        let pause_from = match timeout(turn, self.resolve_host(&endpoint)).await {
+            Ok(Ok(address)) => return Some(address),
+            Ok(Err(error)) => {
+                self.record_failure(&endpoint, Unreachable::NoRoute, &error);
+                Instant::now()
+            }
+            // The lookup runs on, so the endpoint is not unreachable yet.
+            Err(_) => {
+                let text = format!("connect to {endpoint}: no response from DNS");
+                self.state.lock().last_failure = Some(Failure::Unreachable(text));
+                began
+            }
+        };
+        self.state.lock().policy.failed(&endpoint, pause_from);
+        None
     }
 
-    /// Whether a lease cannot wait for this dial any longer. It waits for none while there is a main connection.
-    fn is_overdue(&self, began: Instant) -> bool {
+    /// How long a lease can wait for one attempt. It waits for none while there is a main connection.
+    fn lease_budget(&self) -> Option<Duration> {
         let state = self.state.lock();
-        let budget = state.policy.budget(Instant::now());
-        budget.is_some_and(|budget| state.met_silence || began.elapsed() >= budget)
-            && self
-                .background()
-                .is_some_and(|it| state.pool.main(it).is_none())
-            && !failpoint!(WaitForSlowDial)
+        let waits = state.pool.main(self.background()?).is_none() && !failpoint!(WaitForSlowDial);
+        let budget = state.policy.budget(Instant::now()).filter(|_| waits)?;
+        Some(if state.met_silence {
+            budget / 2
+        } else {
+            budget
+        })
     }
 
     /// Dials and records the result. Returns whether it has connected.
-    async fn dial(&self, address: Address, driven_by: DrivenBy) -> bool {
-        match self.dialler.dial(&address).await {
-            Ok(connection) => {
-                tracing::debug!(endpoint = %address, "connected");
-                let mut state = self.state.lock();
-                (state.last_failure, state.refusals, state.refusing) = (None, None, None);
-                // If the endpoint was removed in the meantime, the waiting calls start another dial.
-                if state.policy.contains(&address) && !state.closed {
-                    state.policy.connected(&address);
-                    state.pool.add(connection, driven_by);
-                }
-                true
-            }
-            Err(DialError { text, refused }) => {
-                tracing::debug!(%text, "could not connect");
-                let mut state = self.state.lock();
-                state.refusals = state
-                    .refusals
-                    .map(|before| if refused { before + 1 } else { 0 });
-                state.policy.mark_unreachable(&address);
-                state.last_failure = Some(Failure::Unreachable(text));
-                drop(state);
-                self.changed.notify_waiters();
-                false
-            }
-        }
-    }
-
-    /// Resolves the configured SRV names; the result replaces the previous one. Endpoints from the member list are
-    /// kept, and DNS is asked only after all of them have failed.
-    async fn resolve_services(&self) {
-        let from_member_list = {
-            let mut state = self.state.lock();
-            let needs_other_cluster = std::mem::take(&mut state.needs_other_cluster);
-            if state.from_member_list && !state.policy.all_unreachable() && !needs_other_cluster {
-                return;
-            }
-            state.from_member_list
+    async fn dial(
+        &self,
+        address: Address,
+        driven_by: DrivenBy,
+        is_accepted: Arc<AtomicBool>,
+    ) -> bool {
+        let fail = |error: io::Error| {
+            let cause = match error.kind() {
+                _ if is_accepted.load(Ordering::Relaxed) => Unreachable::Handshake,
+                // The second is a socket file that does not exist.
+                io::ErrorKind::ConnectionRefused | io::ErrorKind::NotFound => Unreachable::Refused,
+                _ => Unreachable::NoRoute,
+            };
+            self.record_failure(&address, cause, &error);
         };
-        if self.configured.services.is_empty() && !from_member_list {
-            return;
-        }
-        let mut found = self.configured.addresses.clone();
-        let mut failure = None;
-        for service in &self.configured.services {
-            // The other half of the time limit is left for connecting.
-            let limit = self.dialler.limit / 2;
-            match service.look_up(&self.configured.nameservers, limit).await {
-                Ok(addresses) => found.extend(addresses),
-                Err(text) => {
-                    tracing::debug!(%text, "an SRV lookup failed");
-                    failure = Some(text);
-                }
-            }
-        }
-        let mut state = self.state.lock();
-        if from_member_list {
-            found.splice(0..0, state.policy.addresses().cloned());
-        }
-        if from_member_list || failure.is_none() {
-            state.replace(found);
-        }
-        if state.policy.addresses().len() == 0 {
-            state.policy.end_round(Instant::now());
-            state.last_failure = failure.map(Failure::Unreachable);
-            drop(state);
-            self.changed.notify_waiters();
-        }
-    }
-}
+        let mut dial = pin!(
+            self.dialler
+                .dial(&address, || is_accepted.store(true, Ordering::Relaxed))
+        );
 
-/// Waits until one of the dials has connected, and removes those that fail.
-async fn first_success(dials: &mut Vec<Boxed<'_, bool>>) {
-    poll_fn(|context| {
-        for index in (0..dials.len()).rev() {
-            match dials[index].as_mut().poll(context) {
-                Poll::Ready(true) => return Poll::Ready(()),
-                Poll::Ready(false) => drop(dials.swap_remove(index)),
-                Poll::Pending => {}
-            }
+        let limit = self.configured.dial_timeout;
+        let mut dialled = timeout(limit, &mut dial).await;
+        if dialled.is_err() {
+            fail(io::Error::other(format!("no response within {limit:?}")));
+            dialled = timeout(self.configured.dial_limit - limit, dial).await;
         }
-        Poll::Pending
-    })
-    .await
+        let Ok(Ok(connection)) = dialled.map(|it| it.map_err(fail)) else {
+            return false;
+        };
+
+        tracing::debug!(endpoint = %address, "connected");
+        self.state.lock().add(Arc::new(connection), driven_by);
+        true
+    }
+
+    fn record_failure(&self, address: &Address, cause: Unreachable, error: &io::Error) {
+        let text = format!("connect to {address}: {error}");
+        tracing::debug!(%text, address = ?address.resolved, "could not connect");
+        telemetry::connection(
+            &self.dialler.sink,
+            address.name(),
+            ConnectionEvent::DialFailed,
+            &text,
+        );
+
+        let mut state = self.state.lock();
+        state.refusals = state.refusals.map(|before| {
+            if cause == Unreachable::Refused {
+                before + 1
+            } else {
+                0
+            }
+        });
+        if state.policy.mark_unreachable(address, cause) {
+            state.last_failure = Some(Failure::Unreachable(text));
+        }
+        drop(state);
+        self.changed.notify_waiters();
+    }
 }

@@ -4,16 +4,19 @@
 //! keep no backoff of their own. A fault *ejects* the endpoint: new calls get a new connection, and running ones continue
 //! on theirs. That helps with a single endpoint too, because one address may lead to several members.
 //!
-//! `policy.rs` chooses the next dial, `connecting.rs` makes it, and `pool.rs` shares the connections.
+//! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials, `dials.rs` limits the
+//! running dials, and `pool.rs` shares the connections.
 //!
 //! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
 //! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
 //! are tried again too.
 
 mod connecting;
+mod dials;
 mod pacer;
 mod policy;
 mod pool;
+mod resolving;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +33,7 @@ use self::policy::Policy;
 pub(crate) use self::policy::attempt_budget;
 pub(crate) use self::pool::DrivenBy;
 use self::pool::Pool;
+use self::resolving::Lookups;
 use super::address::Address;
 use super::connection::{Connection, StreamSlot};
 use super::dial::Dialler;
@@ -64,6 +68,9 @@ pub(super) struct Balancer {
     state: Mutex<State>,
     /// Notified when a connection was made or an attempt to connect failed.
     changed: Notify,
+    /// Notified when the background tasks no longer need their running dials.
+    reinstated: Notify,
+    lookups: Arc<Lookups>,
     dialler: Dialler,
     configured: Configured,
     pub(super) routes: Routes,
@@ -78,6 +85,10 @@ pub(super) struct Configured {
     pub nameservers: Vec<SocketAddr>,
     /// Calls wait for the first connection even if every endpoint refuses it.
     pub wait_for_server: bool,
+    /// When a dial counts as failed.
+    pub dial_timeout: Duration,
+    /// When it is given up, which is no earlier.
+    pub dial_limit: Duration,
 }
 
 #[derive(Default)]
@@ -86,6 +97,8 @@ struct State {
     pool: Pool,
     /// The last ejected connection, if its member still responded.
     refusing: Option<(DrivenBy, Arc<Connection>)>,
+    /// The last ejected connection, until another one is made.
+    unreplaced: Weak<Connection>,
     ejections: u64,
     /// The last ejection was for silence, so a slow attempt has probably reached that member again. After a restart,
     /// slowness rather means that all clients are reconnecting, and more attempts would add to that load.
@@ -112,6 +125,8 @@ impl Balancer {
         Balancer {
             state: Mutex::new(state),
             changed: Notify::new(),
+            reinstated: Notify::new(),
+            lookups: Arc::default(),
             tasks,
             dialler,
             configured,
@@ -145,7 +160,7 @@ impl Balancer {
             .await
     }
 
-    async fn connection_of_waiting_thread(&self) -> Result<Arc<Connection>, Failure> {
+    async fn connection_of_waiting_thread(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
         // The connection was not driven since the last call. During the first yield the runtime learns whether data has
         // arrived, and during the second one the connection reads it. So a connection that has ended is not used.
         yield_now().await;
@@ -212,6 +227,18 @@ impl Balancer {
         }
     }
 
+    /// Takes back an ejected connection of the background tasks that was only slow, unless it has been replaced.
+    pub(super) fn reinstate(&self, connection: &Arc<Connection>) {
+        let mut state = self.state.lock();
+        if let Some(driven_by) = self.background()
+            && state.unreplaced.as_ptr() == Arc::as_ptr(connection)
+        {
+            state.add(connection.clone(), driven_by);
+            drop(state);
+            self.reinstated.notify_waiters();
+        }
+    }
+
     /// A lease is lost unless it is renewed within `remaining`.
     pub(super) fn need_within(&self, remaining: Duration) {
         self.state
@@ -240,13 +267,15 @@ impl Balancer {
         if !addresses.is_empty() {
             state.from_member_list = true;
             state.replace(addresses);
+            drop(state);
+            self.prefetch_hosts();
         }
     }
 
     /// The current endpoints, as text.
     pub(super) fn names(&self) -> Vec<String> {
         let state = self.state.lock();
-        state.policy.addresses().map(Address::to_string).collect()
+        state.policy.names().map(str::to_owned).collect()
     }
 
     /// Stops using a connection that is closing.
@@ -254,14 +283,14 @@ impl Balancer {
         self.state.lock().drop_connection(connection);
     }
 
-    /// Whether `connection` is the main one of its runtime. Once it is not, it never will be again.
+    /// Whether `connection` is the main one of its runtime. Once it has been replaced, it never will be again.
     pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
         self.state.lock().pool.driver_of_main(connection).is_some()
     }
 
     /// The number of endpoints.
     pub(super) fn endpoints(&self) -> usize {
-        self.state.lock().policy.addresses().len()
+        self.state.lock().policy.names().count()
     }
 
     /// Refuses all later calls. Open streams continue.
@@ -328,6 +357,16 @@ impl State {
         Ok(())
     }
 
+    /// If the endpoint was removed in the meantime, the waiting calls start another dial.
+    fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
+        (self.last_failure, self.refusals, self.refusing) = (None, None, None);
+        self.unreplaced = Weak::new();
+        if self.policy.contains(connection.address()) && !self.closed {
+            self.policy.connected(connection.address());
+            self.pool.add(connection, driven_by);
+        }
+    }
+
     fn main(&self, driven_by: DrivenBy) -> Result<Option<Arc<Connection>>, Failure> {
         Ok(self.pool.main(driven_by).cloned())
     }
@@ -384,6 +423,7 @@ impl State {
         let driven_by = driven_by.filter(|it| responds && *it != DrivenBy::WaitingThread);
         self.refusing = driven_by.map(|it| (it, connection.clone()));
         self.pool = Pool::default();
+        self.unreplaced = Arc::downgrade(connection);
         self.ejections += 1;
         self.met_silence = fault == Fault::Silent;
         true

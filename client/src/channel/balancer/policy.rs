@@ -3,7 +3,10 @@
 //! The client stays with one endpoint until that fails. It then tries the others in random order, each once: a *round*.
 //! Only a complete round is followed by a pause, which doubles with each round. A lease that waits for its renewal
 //! shortens the pauses to fit its remaining time.
+//!
+//! Once a host name has been looked up, each of its addresses is an endpoint here, because each may be another member.
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -23,9 +26,12 @@ pub(crate) fn attempt_budget(remaining: Duration) -> Duration {
 /// The endpoints, and what is known about each.
 #[derive(Default)]
 pub(super) struct Policy {
+    /// The addresses of one name are adjacent.
     endpoints: Vec<Endpoint>,
     /// The endpoint that is in use or being dialled.
     current: Option<Address>,
+    /// The address family to try first: the resolver's choice, then the one that has worked or has not just failed.
+    prefers_ipv4: Option<bool>,
     /// Counts all failures.
     failures: u64,
     /// Complete rounds since an endpoint last worked.
@@ -42,10 +48,34 @@ struct Endpoint {
     /// The number of its last failure since an endpoint worked. Later rounds thus repeat the order of the first, and
     /// callers can rely on N attempts in a row to reach N endpoints.
     last_failure: Option<u64>,
-    /// A dial has failed since the client last connected to any endpoint.
-    unreachable: bool,
+    /// Why its last dial failed, since the client last connected to any endpoint.
+    unreachable: Option<Unreachable>,
+    /// Nothing listened there at some time since then.
+    has_refused: bool,
     /// It has refused a call that only a primary serves.
     not_primary: bool,
+}
+
+impl Endpoint {
+    fn new(address: Address) -> Endpoint {
+        Endpoint {
+            address,
+            tried: false,
+            last_failure: None,
+            unreachable: None,
+            has_refused: false,
+            not_primary: false,
+        }
+    }
+}
+
+/// Why a dial failed, ordered by how far it got.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Unreachable {
+    NoRoute,
+    /// Nothing listens there.
+    Refused,
+    Handshake,
 }
 
 /// What to do for a connection.
@@ -65,19 +95,53 @@ impl Policy {
             if self.contains(&address) {
                 continue;
             }
-            let known = before.iter().position(|known| known.address == address);
-            self.endpoints.push(match known {
-                Some(index) => before.swap_remove(index),
-                None => Endpoint {
-                    address,
-                    tried: false,
-                    last_failure: None,
-                    unreachable: false,
-                    not_primary: false,
-                },
-            });
+            let known = before.extract_if(.., |it| it.address.is_same_endpoint(&address));
+            self.endpoints.extend(known);
+            if !self.contains(&address) {
+                self.endpoints.push(Endpoint::new(address));
+            }
         }
         self.current = self.current.take().filter(|it| self.contains(it));
+    }
+
+    /// Replaces the addresses of `endpoint`, and chooses one of them. `None` if it has none, or was removed.
+    pub(super) fn resolved(&mut self, endpoint: &Address, found: &[SocketAddr]) -> Option<Address> {
+        self.prefers_ipv4.get_or_insert(found.first()?.is_ipv4());
+        let first = self
+            .addresses()
+            .position(|it| it.is_same_endpoint(endpoint))?;
+        let is_gone = |it: &mut Endpoint| {
+            it.address.is_same_endpoint(endpoint)
+                && it.address.resolved.is_none_or(|it| !found.contains(&it))
+        };
+        let mut gone = Vec::from_iter(self.endpoints.extract_if(.., is_gone));
+        for address in found.iter().map(|it| endpoint.at(*it)) {
+            if !self.addresses().any(|known| *known == address) {
+                // It inherits the failures of the one that it replaces, so that rounds end however often DNS changes.
+                let added = match gone.pop() {
+                    Some(replaced) => Endpoint {
+                        address,
+                        ..replaced
+                    },
+                    None => Endpoint::new(address),
+                };
+                self.endpoints.insert(first, added);
+            }
+        }
+
+        if self.addresses().any(|known| known == endpoint) {
+            return Some(endpoint.clone());
+        }
+        self.current = self.best(self.with_name_of(endpoint));
+        self.current.clone()
+    }
+
+    /// The endpoints as the user wrote them.
+    pub(super) fn names(&self) -> impl Iterator<Item = &str> {
+        let names = self
+            .endpoints
+            .chunk_by(|a, b| a.address.is_same_endpoint(&b.address));
+        names.map(|it| it[0].address.name())
     }
 
     pub(super) fn addresses(&self) -> impl ExactSizeIterator<Item = &Address> {
@@ -85,7 +149,7 @@ impl Policy {
     }
 
     pub(super) fn contains(&self, address: &Address) -> bool {
-        self.addresses().any(|known| known == address)
+        self.with_name_of(address).next().is_some()
     }
 
     /// Chooses the endpoint to dial. The choice holds until that endpoint fails.
@@ -94,20 +158,49 @@ impl Policy {
             return Next::WaitUntil(until);
         }
         if self.current.is_none() {
-            let best = self
-                .endpoints
-                .iter()
-                .min_by_key(|it| (it.last_failure, it.not_primary, fastrand::u32(..)));
-            self.current = best.map(|endpoint| endpoint.address.clone());
+            self.current = self.best(self.endpoints.iter());
         }
         self.current.clone().map_or(Next::Resolve, Next::Dial)
+    }
+
+    fn best<'a>(&self, candidates: impl Iterator<Item = &'a Endpoint>) -> Option<Address> {
+        let best = candidates.min_by_key(|it| {
+            // Another address of a name that has failed a call probably leads to the same member.
+            let reached = self
+                .with_name_of(&it.address)
+                .filter(|it| it.unreachable.is_none());
+            let name_failure = reached.filter_map(|it| it.last_failure).max();
+            let is_other_family =
+                is_ipv4(&it.address).is_some_and(|it| Some(it) != self.prefers_ipv4);
+            (
+                it.last_failure,
+                name_failure,
+                it.not_primary,
+                is_other_family,
+                fastrand::u32(..),
+            )
+        });
+        best.map(|endpoint| endpoint.address.clone())
+    }
+
+    /// Whether the name of `address` has another address that is untried in this round.
+    pub(super) fn has_alternative(&self, address: &Address) -> bool {
+        self.with_name_of(address)
+            .any(|it| !it.tried && it.address != *address)
+    }
+
+    pub(super) fn has_refused(&self, address: &Address) -> bool {
+        self.endpoints
+            .iter()
+            .any(|it| it.has_refused && it.address == *address)
     }
 
     /// A dial has succeeded, even if the policy had already moved on.
     pub(super) fn connected(&mut self, address: &Address) {
         (self.current, self.paused_until) = (Some(address.clone()), None);
+        self.prefers_ipv4 = is_ipv4(address).or(self.prefers_ipv4);
         for endpoint in &mut self.endpoints {
-            endpoint.unreachable = false;
+            (endpoint.unreachable, endpoint.has_refused) = (None, false);
         }
     }
 
@@ -125,12 +218,24 @@ impl Policy {
         self.update(address, |endpoint| endpoint.not_primary = true);
     }
 
-    pub(super) fn mark_unreachable(&mut self, address: &Address) {
-        self.update(address, |endpoint| endpoint.unreachable = true);
+    /// Returns whether the failure explains the endpoint's, because no other address of its name has got further.
+    pub(super) fn mark_unreachable(&mut self, address: &Address, cause: Unreachable) -> bool {
+        self.update(address, |endpoint| {
+            endpoint.unreachable = Some(cause);
+            endpoint.has_refused |= cause == Unreachable::Refused;
+        });
+        self.with_name_of(address)
+            .all(|it| it.unreachable <= Some(cause))
     }
 
     pub(super) fn all_unreachable(&self) -> bool {
-        self.endpoints.iter().all(|endpoint| endpoint.unreachable)
+        self.endpoints.iter().all(|it| it.unreachable.is_some())
+    }
+
+    /// Like [`Policy::failed`], and the other address family comes next.
+    pub(super) fn dial_failed(&mut self, address: &Address, since: Instant) {
+        self.prefers_ipv4 = is_ipv4(address).map(|it| !it).or(self.prefers_ipv4);
+        self.failed(address, since);
     }
 
     /// Moves on from `address` if that is the current endpoint. A pause counts from `since`.
@@ -185,11 +290,21 @@ impl Policy {
         self.needed_by?.checked_duration_since(now)
     }
 
+    fn with_name_of(&self, address: &Address) -> impl Iterator<Item = &Endpoint> {
+        self.endpoints
+            .iter()
+            .filter(|it| it.address.is_same_endpoint(address))
+    }
+
     fn update(&mut self, address: &Address, change: impl FnOnce(&mut Endpoint)) {
         if let Some(endpoint) = self.endpoints.iter_mut().find(|it| it.address == *address) {
             change(endpoint);
         }
     }
+}
+
+fn is_ipv4(address: &Address) -> Option<bool> {
+    address.resolved.map(|it| it.is_ipv4())
 }
 
 #[cfg(test)]
@@ -214,7 +329,7 @@ mod tests {
         loop {
             match policy.next(now) {
                 Next::Dial(address) => {
-                    policy.failed(&address, now);
+                    policy.dial_failed(&address, now);
                     dialled.push(address);
                 }
                 Next::WaitUntil(end) => return (dialled, end),
@@ -250,6 +365,38 @@ mod tests {
         });
         let others = [1, 2].map(|number| address(number).to_string());
         assert_eq!(HashSet::from_iter(chosen), HashSet::from(others));
+    }
+
+    fn dual_stack() -> [SocketAddr; 4] {
+        ["[::1]:1", "[::2]:1", "10.0.0.1:1", "10.0.0.2:1"]
+            .map(|it| it.parse().expect("it is valid"))
+    }
+
+    #[test]
+    fn the_addresses_of_a_name_are_tried_in_random_order_with_alternating_families() {
+        let firsts = (0..100).filter_map(|_| {
+            let mut policy = policy(1);
+            policy.resolved(&address(0), &dual_stack());
+            let (dialled, _) = fail_round(&mut policy, Instant::now());
+            assert!(
+                dialled
+                    .iter()
+                    .filter_map(is_ipv4)
+                    .eq([false, true, false, true])
+            );
+            assert_eq!(policy.names().count(), 1);
+            dialled[0].resolved
+        });
+        assert_eq!(firsts.collect::<HashSet<_>>().len(), 2);
+    }
+
+    #[test]
+    fn a_refusal_at_one_address_does_not_hide_the_handshake_error_at_another() {
+        let mut policy = policy(1);
+        policy.resolved(&address(0), &dual_stack());
+        let [ipv6, .., ipv4] = dual_stack().map(|it| address(0).at(it));
+        assert!(policy.mark_unreachable(&ipv4, Unreachable::Handshake));
+        assert!(!policy.mark_unreachable(&ipv6, Unreachable::Refused));
     }
 
     #[test]

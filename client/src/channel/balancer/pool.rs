@@ -42,13 +42,13 @@ pub(super) struct Pool {
 
 impl Pool {
     /// Adds a connection, and removes those to other endpoints.
-    pub(super) fn add(&mut self, connection: Connection, driven_by: DrivenBy) {
-        self.retain(|it| it.address() == connection.address());
+    pub(super) fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
+        self.retain(|it| it.address().is_same_endpoint(connection.address()));
         let list = match self.main(driven_by) {
             Some(_) => &mut self.overflow,
             None => &mut self.main,
         };
-        list.push((driven_by, Arc::new(connection)));
+        list.push((driven_by, connection));
     }
 
     pub(super) fn retain(&mut self, keep: impl Fn(&Arc<Connection>) -> bool) {

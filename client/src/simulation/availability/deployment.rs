@@ -7,6 +7,7 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tonic::Code;
 
+use super::costs::Costs;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
 use crate::{Client, ConnectOptions, Credentials};
@@ -60,6 +61,7 @@ pub(super) struct Deployment {
     pub login: Login,
     pub round_trip: Duration,
     pub shared: Arc<Shared>,
+    pub costs: Arc<Costs>,
     pub state: watch::Sender<State>,
 }
 
@@ -76,7 +78,13 @@ pub(super) struct State {
     pub tokens: Vec<Vec<usize>>,
     /// How many of the next logins get no response.
     pub lost_logins: usize,
+    /// How long a lookup takes; `None` if it fails.
+    pub lookup_time: Option<Duration>,
+    /// Names also have IPv6 addresses, whose packets are dropped.
+    pub has_broken_ipv6: bool,
     pub dials: usize,
+    /// The dials that were not refused.
+    pub accepted: usize,
 }
 
 impl Deployment {
@@ -130,7 +138,10 @@ impl State {
             accepts_connections: true,
             tokens: Vec::new(),
             lost_logins: 0,
+            lookup_time: Some(Duration::ZERO),
+            has_broken_ipv6: false,
             dials: 0,
+            accepted: 0,
         }
     }
 

@@ -4,9 +4,11 @@
 //! - They keep their locks, leaderships and registrations, and waiters keep their places.
 //! - Their watches, caches and resolvers become current again.
 
+mod costs;
 mod deployment;
 mod events;
 mod network;
+mod overload;
 
 use std::time::Duration;
 
@@ -127,6 +129,44 @@ fn clients_behind_a_grpc_proxy_outlast_every_event() {
 #[test]
 fn clients_of_two_sites_outlast_every_event() {
     outlast_every_event(Topology::TwoSites);
+}
+
+#[test]
+fn clients_outlast_a_rolling_upgrade_while_dns_is_slow_or_down() {
+    fastrand::seed(0);
+    for topology in [Topology::MemberList, Topology::ChangingName] {
+        for lookup_time in [Some(secs(5)), Some(secs(30)), None] {
+            in_virtual_time(async {
+                let deployment = network::deploy(topology, Login::Certificate, WAN);
+                let guard = deployment
+                    .client()
+                    .lock("x")
+                    .lock()
+                    .await
+                    .expect("it is free");
+                sleep(secs(2)).await;
+                deployment.change(|state| state.lookup_time = lookup_time);
+                Event::RollingUpgrade.happen(&deployment).await;
+                assert!(guard.held(), "{topology:?}, {lookup_time:?}");
+            });
+        }
+    }
+}
+
+#[test]
+fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
+    for topology in [Topology::MemberList, Topology::ChangingName] {
+        for (lookup_time, limit) in [(secs(0), secs(1)), (secs(5), secs(9))] {
+            in_virtual_time(async {
+                let deployment = network::deploy(topology, Login::Certificate, WAN);
+                deployment.change(|state| {
+                    (state.lookup_time, state.has_broken_ipv6) = (Some(lookup_time), true)
+                });
+                let client = deployment.client().with_deadline(limit);
+                client.ready().await.expect("IPv4 works");
+            });
+        }
+    }
 }
 
 #[test]

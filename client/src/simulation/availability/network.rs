@@ -1,7 +1,9 @@
 //! Routes connections and calls to the members of a deployment, delays them, and applies the state of each member.
 
 use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::AuthenticateResponse;
@@ -9,11 +11,14 @@ use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
 };
 use tokio::sync::{mpsc, watch};
+use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Code;
 
+use super::costs::{HANDSHAKE_UNITS, LOGIN_UNITS, Resource};
 use super::deployment::{Deployment, Health, Login, Proxy, SITE_SIZE, State, Topology};
-use crate::channel::in_memory;
+use crate::channel::Boxed;
+use crate::channel::in_memory::{self, Network};
 use crate::simulation::cluster::{Cluster, Faults};
 use crate::simulation::grpc::{self, Rpc, framed};
 use crate::simulation::server;
@@ -30,29 +35,66 @@ pub(super) fn deploy(topology: Topology, login: Login, round_trip: Duration) -> 
         login,
         round_trip,
         shared: cluster.shared.clone(),
+        costs: Arc::default(),
         state: watch::Sender::new(State::healthy()),
     };
     tokio::spawn(async move { cluster.pass(Duration::MAX).await });
-    let network = deployment.clone();
-    in_memory::install(move |endpoint| network.connect(endpoint));
+    in_memory::install(deployment.clone());
     deployment
 }
 
+/// Where a name has an address for each member, the port stands for the member.
+impl Network for Deployment {
+    fn look_up(&self) -> Boxed<'_, io::Result<Vec<SocketAddr>>> {
+        Box::pin(async {
+            let time = self.state.borrow().lookup_time;
+            sleep(time.ok_or(io::ErrorKind::TimedOut)?).await;
+            let state = self.state.borrow();
+            let members = match self.topology {
+                Topology::ChangingName => &state.listed[..],
+                _ => &[0],
+            };
+            let ipv6 = state
+                .has_broken_ipv6
+                .then_some(IpAddr::V6(Ipv6Addr::LOCALHOST));
+            let hosts = ipv6.into_iter().chain([IpAddr::from([192, 0, 2, 1])]);
+            Ok(hosts
+                .flat_map(|host| {
+                    members
+                        .iter()
+                        .map(move |it| SocketAddr::new(host, *it as u16))
+                })
+                .collect())
+        })
+    }
+
+    fn connect<'a>(
+        &'a self,
+        endpoint: &'a str,
+        address: SocketAddr,
+    ) -> Boxed<'a, io::Result<DuplexStream>> {
+        Box::pin(async move {
+            if address.is_ipv6() {
+                return std::future::pending().await;
+            }
+            let socket = self.accept(endpoint, address);
+            self.state.send_if_modified(|state| {
+                state.dials += 1;
+                state.accepted += usize::from(socket.is_ok());
+                false
+            });
+            socket
+        })
+    }
+}
+
 impl Deployment {
-    fn connect(&self, endpoint: &str) -> io::Result<DuplexStream> {
-        self.state.send_if_modified(|state| {
-            state.dials += 1;
-            false
-        });
+    fn accept(&self, endpoint: &str, address: SocketAddr) -> io::Result<DuplexStream> {
         let state = self.state.borrow();
-        let listed = state.listed.iter().copied();
         let member = match self.topology {
             Topology::MemberList | Topology::TwoSites => endpoint[..1].parse().ok(),
-            Topology::OneAddress => fastrand::choice(listed),
-            // A dial goes on to the name's next address after a refusal.
-            Topology::ChangingName => fastrand::choice(Vec::from_iter(
-                listed.filter(|&it| state.health[it] != Health::Down),
-            )),
+            Topology::OneAddress => fastrand::choice(&state.listed).copied(),
+            Topology::ChangingName => Some(address.port().into()),
             Topology::GrpcProxy => None,
         };
         let is_down = match member {
@@ -62,11 +104,15 @@ impl Deployment {
         if is_down || state.proxy == Proxy::Down || !state.accepts_connections {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let (client, server) = delayed_pipe(self.round_trip / 2);
+        let (client, server, upstream) = pipe(
+            self.round_trip / 2,
+            self.costs.cpu(member),
+            &self.costs.link,
+        );
         let this = self.clone();
         tokio::spawn(async move {
             tokio::select! {
-                _ = this.run_on(member, this.serve(member, server)) => {}
+                _ = this.run_on(member, this.serve(member, server, upstream)) => {}
                 () = this.until(|state| state.proxy == Proxy::Down) => {}
             }
         });
@@ -93,9 +139,26 @@ impl Deployment {
         }
     }
 
-    async fn serve(&self, member: Option<usize>, socket: DuplexStream) -> Option<()> {
+    async fn serve(
+        &self,
+        member: Option<usize>,
+        socket: DuplexStream,
+        upstream: Forwarding,
+    ) -> Option<()> {
         let handshakes = if self.login == Login::None { 1 } else { 2 };
         sleep(self.round_trip * handshakes + self.round_trip / 2).await;
+        if self.login != Login::None {
+            let _turn = self.costs.handshakes[member.unwrap_or(2 * SITE_SIZE)]
+                .lock()
+                .await;
+            if upstream.is_finished() {
+                return None;
+            }
+            // In steps, between which the member serves its connections.
+            for _ in 0..HANDSHAKE_UNITS {
+                self.costs.cpu(member).consume(1).await;
+            }
+        }
         let max_streams = self.state.borrow().max_streams;
         grpc::serve(socket, max_streams, |rpc| self.route(member, rpc)).await
     }
@@ -137,6 +200,7 @@ impl Deployment {
             return std::future::pending().await;
         }
         sleep(PASSWORD_CHECK).await;
+        self.costs.cpu(Some(member)).consume(LOGIN_UNITS).await;
         let token = self.state.borrow().tokens.len().to_string();
         let first = member - member % SITE_SIZE;
         self.change(|state| state.tokens.push(Vec::from_iter(first..first + SITE_SIZE)));
@@ -147,29 +211,41 @@ impl Deployment {
     }
 }
 
-/// A connection on which data takes `delay` in each direction.
-fn delayed_pipe(delay: Duration) -> (DuplexStream, DuplexStream) {
-    let (client, near) = duplex(PIPE_BYTES);
-    if delay.is_zero() {
-        return (client, near);
-    }
-    let (far, server) = duplex(PIPE_BYTES);
+/// The task of one direction of a connection. It ends when its sender has left.
+type Forwarding = JoinHandle<io::Result<()>>;
+
+/// A connection on which data takes `delay` in each direction. Returns its ends, and the direction towards the server.
+fn pipe(
+    delay: Duration,
+    cpu: &Resource,
+    link: &Resource,
+) -> (DuplexStream, DuplexStream, Forwarding) {
+    let ((client, near), (far, server)) = (duplex(PIPE_BYTES), duplex(PIPE_BYTES));
     let (near, far) = (split(near), split(far));
-    tokio::spawn(forward(near.0, far.1, delay));
-    tokio::spawn(forward(far.0, near.1, delay));
-    (client, server)
+    let upstream = tokio::spawn(forward(near.0, far.1, delay, cpu.clone(), |_| 1));
+    tokio::spawn(forward(far.0, near.1, delay, link.clone(), |bytes| bytes));
+    (client, server, upstream)
 }
 
+/// `units` says how much of `resource` a packet of so many bytes needs.
 async fn forward(
     mut from: ReadHalf<DuplexStream>,
     mut to: WriteHalf<DuplexStream>,
     delay: Duration,
+    resource: Resource,
+    units: fn(u32) -> u32,
 ) -> io::Result<()> {
     let (sent, mut in_flight) = mpsc::unbounded_channel();
     tokio::spawn(async move {
         let mut buffer = [0; 4096];
         while let Ok(length @ 1..) = from.read(&mut buffer).await {
-            let _ = sent.send((Instant::now() + delay, buffer[..length].to_vec()));
+            resource.consume(units(length as u32)).await;
+            if sent
+                .send((Instant::now() + delay, buffer[..length].to_vec()))
+                .is_err()
+            {
+                return;
+            }
         }
     });
     while let Some((arrival, data)) = in_flight.recv().await {

@@ -1,0 +1,158 @@
+//! Checks that a load which the cluster carried before an event is carried again after it.
+//!
+//! Invariants, for clients with default settings:
+//! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded dials and bytes.
+//! - Data arrives over a link of any speed, and is sent once.
+
+use std::time::Duration;
+
+use futures::future::join_all;
+use tokio::time::{Instant, sleep};
+
+use super::deployment::{Deployment, Health, Login, Topology};
+use super::events::Event;
+use super::{WAN, network};
+use crate::simulation::{SETTLE, in_virtual_time, millis, secs};
+use crate::{Endpoint, KeyRange, Kind, Notice, Scan, Watch};
+
+const CLIENTS: usize = 30;
+const MAX_DIALS_PER_CLIENT: usize = 40;
+const MAX_BYTES_PER_CLIENT: usize = 10_000;
+
+/// Returns the dials per client that reached a member.
+async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Output = ()>) -> usize {
+    let start = async |number| {
+        sleep(millis(6000)).await;
+        let client = deployment.client();
+        let registration = client
+            .register("own", Endpoint::new(format!("host{number}:1")))
+            .await;
+        let cache = client.cache(KeyRange::prefix("api/")).await;
+        (
+            registration.expect("it is healthy"),
+            cache.expect("it is healthy"),
+        )
+    };
+    let applications = join_all((0..CLIENTS).map(start)).await;
+
+    // The CPU becomes so slow that the load of a calm period uses `percent` of it.
+    let (costs, period) = (&deployment.costs, secs(12));
+    sleep(secs(2)).await;
+    costs.cpus[0].take_count();
+    sleep(period).await;
+    let time = period * percent / 100 / costs.cpus[0].take_count();
+    costs.cpus.iter().for_each(|it| it.set_time_per_unit(time));
+    costs.link.take_count();
+    deployment.change(|state| state.accepted = 0);
+
+    event.await;
+    deployment.shared.write(|store| store.set("api/key", ""));
+    let (ended, dials) = (Instant::now(), || deployment.state.borrow().accepted);
+    loop {
+        let before = dials();
+        sleep(period).await;
+        let keys = deployment.shared.store.borrow().keys.len();
+        let are_current = applications
+            .iter()
+            .all(|(_, cache)| cache.is_empty().is_ok_and(|it| !it));
+        if keys == CLIENTS + 1 && are_current && dials() == before {
+            break;
+        }
+        assert!(
+            ended.elapsed() < 5 * SETTLE,
+            "{keys} keys after {} dials",
+            dials()
+        );
+    }
+
+    let (dials, bytes) = (
+        dials() / CLIENTS,
+        costs.link.take_count() as usize / CLIENTS,
+    );
+    println!(
+        "calm after {:?}, with {dials} dials and {bytes} bytes each",
+        ended.elapsed() - period
+    );
+    assert!(dials <= MAX_DIALS_PER_CLIENT && bytes <= MAX_BYTES_PER_CLIENT);
+    dials
+}
+
+#[test]
+fn a_busy_cluster_recovers_from_every_event() {
+    use Topology::*;
+    let all = [
+        (MemberList, Login::Certificate),
+        (OneAddress, Login::Password),
+        (ChangingName, Login::Password),
+        (GrpcProxy, Login::Certificate),
+        (TwoSites, Login::Certificate),
+    ];
+    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
+    fastrand::seed(0);
+    for &(topology, login) in &all[..if is_long { all.len() } else { 1 }] {
+        for event in Event::ALL.into_iter().filter(|it| it.applies_to(topology)) {
+            println!("{topology:?}, {login:?}, {event:?}");
+            in_virtual_time(async {
+                let deployment = network::deploy(topology, login, WAN);
+                recover(&deployment, 80, event.happen(&deployment)).await;
+            });
+        }
+    }
+}
+
+#[test]
+fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
+    fastrand::seed(0);
+    for (health, percent, max_dials) in [
+        (Health::Down, 50, 2),
+        (Health::Down, 80, 5),
+        (Health::Silent, 80, 5),
+    ] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+            deployment.change(|state| state.listed = vec![0]);
+            let event = async {
+                deployment.set_health(0, health);
+                sleep(secs(3)).await;
+                deployment.set_health(0, Health::Up);
+            };
+            assert!(recover(&deployment, percent, event).await <= max_dials);
+        });
+    }
+}
+
+#[test]
+fn a_large_value_reaches_watches_caches_and_scans_once_over_any_link() {
+    const BYTES: usize = 1_000_000;
+    for micros_per_byte in [1, 10, 100] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::MemberList, Login::None, WAN);
+            let (link, keys) = (&deployment.costs.link, || KeyRange::prefix("api/"));
+            link.set_time_per_unit(Duration::from_micros(micros_per_byte));
+            let watcher = deployment
+                .client()
+                .watch(Watch::new(keys()))
+                .await
+                .expect("it is healthy");
+            deployment
+                .shared
+                .write(|store| store.set("api/key", "v".repeat(BYTES)));
+
+            let client = deployment.client();
+            let mut scanner = client.scan(Scan::new(keys()));
+            let (notice, cache, scanned) =
+                tokio::join!(watcher.next(), client.cache(keys()), scanner.next());
+            assert!(
+                matches!(notice, Ok(Some(Notice::Events { .. }))),
+                "{notice:?}"
+            );
+            assert!(!cache.and_then(|it| it.is_empty()).expect("it is loaded"));
+            assert!(scanned.expect("it arrives").is_some());
+            assert!((link.take_count() as usize) < 3 * BYTES + BYTES / 10);
+
+            let hasty = client.with_deadline(Duration::from_millis(500));
+            let scanned = hasty.scan(Scan::new(keys())).next().await;
+            assert!(scanned.is_err_and(|it| it.kind == Kind::DeadlineExceeded));
+        });
+    }
+}
