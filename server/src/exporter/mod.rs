@@ -4,6 +4,7 @@
 mod backlog;
 mod certificates;
 mod disks;
+mod handshakes;
 mod lease;
 mod memory;
 mod network;
@@ -33,6 +34,7 @@ pub(crate) fn render(member: &LocalMember) -> String {
     store::collect(member, &calls, &mut families);
     lease::collect(member.metrics.lessor.metrics(), &mut families);
     network::collect(member, &mut families);
+    handshakes::collect(&member.handshake_queue, &mut families);
     certificates::collect(
         &member.certificates.in_use(),
         &member.certificates.reloads(),

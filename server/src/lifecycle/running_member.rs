@@ -262,6 +262,7 @@ impl RunningMember {
         let (stop, stopping) = watch::channel(false);
         let member = Arc::new(LocalMember {
             passwords: Passwords::new(config.bcrypt_cost),
+            handshake_queue: Arc::default(),
             certificates,
             awaits_source: AtomicBool::new(config.replicator.is_some()),
             interruptions,
@@ -491,6 +492,7 @@ fn start_shards(
         count: hub_queues.len(),
         limits,
         tls,
+        handshake_queue: member.handshake_queue.clone(),
         connections: open_files::connection_limit(hub_queues.len())?,
         handler: move |shard: usize| {
             let (hub_queue, metrics) = (hub_queues[shard].clone(), &member.metrics.shards[shard]);

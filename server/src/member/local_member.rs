@@ -25,6 +25,7 @@ use crate::budget::Budget;
 use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::metrics::Metrics;
+use crate::net::HandshakeQueue;
 use crate::net::grpc::Metadata;
 use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
@@ -70,6 +71,8 @@ pub struct LocalMember {
     pub(crate) traces: Option<Traces>,
     /// Checks the passwords of clients that ask for a token.
     pub(crate) passwords: Passwords,
+    /// The clients that wait for a TLS handshake.
+    pub(crate) handshake_queue: Arc<HandshakeQueue>,
     /// The certificates in use.
     pub(crate) certificates: Certificates,
     /// Whether the member has caught up with the cluster at least once since it started.

@@ -12,7 +12,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
 
 use super::listener::{Bound, Listener};
-use super::{Traffic, rejection, thread};
+use super::{HandshakeQueue, Traffic, rejection, thread};
 use crate::config::Encryption;
 use crate::threads::task::boxed;
 
@@ -33,6 +33,7 @@ pub(super) fn start(
     ports: Vec<(Bound, Traffic)>,
     shards: Vec<Connections>,
     tls: Option<Arc<Handshakes>>,
+    queue: Arc<HandshakeQueue>,
     connections: usize,
     stopping: watch::Receiver<bool>,
 ) -> io::Result<JoinHandle<()>> {
@@ -42,7 +43,7 @@ pub(super) fn start(
         warned: None,
     };
     thread::spawn("acceptor".to_owned(), move |runtime| {
-        runtime.block_on(accept_all(ports, shards, tls, permits, stopping));
+        runtime.block_on(accept_all(ports, shards, tls, queue, permits, stopping));
     })
 }
 
@@ -50,6 +51,7 @@ async fn accept_all(
     ports: Vec<(Bound, Traffic)>,
     shards: Vec<Connections>,
     tls: Option<Arc<Handshakes>>,
+    queue: Arc<HandshakeQueue>,
     permits: Permits,
     mut stopping: watch::Receiver<bool>,
 ) {
@@ -62,6 +64,7 @@ async fn accept_all(
         let tls = tls.clone().filter(|_| encryption != Encryption::Off);
         let tls = tls.map(|handshakes| TlsPort {
             handshakes,
+            queue: (traffic != Traffic::Metrics).then(|| queue.clone()),
             may_be_plain: encryption == Encryption::Either,
             traffic,
         });
@@ -149,6 +152,8 @@ impl Permits {
 #[derive(Clone)]
 struct TlsPort {
     handshakes: Arc<Handshakes>,
+    /// None on the metrics port: probes and scrapes must work during an overload.
+    queue: Option<Arc<HandshakeQueue>>,
     may_be_plain: bool,
     traffic: Traffic,
 }
@@ -158,7 +163,12 @@ impl TlsPort {
     /// etcd's text.
     async fn handshake(self, socket: Socket, shard: Connections, permit: OwnedSemaphorePermit) {
         let remote = socket.remote_address();
-        match self.handshakes.accept(socket, self.may_be_plain).await {
+        let turn = self.queue.map(HandshakeQueue::turn);
+        match self
+            .handshakes
+            .accept_in_turn(socket, self.may_be_plain, turn)
+            .await
+        {
             // This fails only if the shard has stopped.
             Ok(accepted) => drop(shard.send((accepted, self.traffic, permit))),
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => {

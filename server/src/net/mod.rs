@@ -13,6 +13,7 @@ mod deframer;
 mod frames;
 pub mod grpc;
 mod gzip;
+mod handshake_queue;
 mod http1;
 mod http2;
 mod http_request;
@@ -46,6 +47,7 @@ use crate::budget::Budget;
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
+pub use handshake_queue::HandshakeQueue;
 pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
 pub use loopback::{Loopback, Received, Requests, Responses};

@@ -12,8 +12,8 @@ use tokio::task::JoinSet;
 
 use super::acceptor::{self, NewConnection};
 use super::listener::Bound;
-use super::{ConnectionLimits, Handler, Traffic, connection, thread};
-use crate::threads::task::boxed;
+use super::{ConnectionLimits, Handler, HandshakeQueue, Traffic, connection, thread};
+use crate::threads::task::{boxed, spawn_local};
 
 /// The running shards and the acceptor.
 pub struct Shards {
@@ -28,6 +28,8 @@ pub struct StartShards<F> {
     pub limits: ConnectionLimits,
     /// Performs the TLS handshakes of encrypted addresses.
     pub tls: Option<Arc<Handshakes>>,
+    /// The clients that wait for those handshakes.
+    pub handshake_queue: Arc<HandshakeQueue>,
     /// The maximum number of open connections. Further ones wait in the listen backlog until one closes.
     pub connections: usize,
     /// Creates the handler of the shard with this number.
@@ -55,8 +57,10 @@ where
             senders.push(sender);
             let (limits, handler, stopping) =
                 (self.limits.clone(), handler.clone(), self.stopping.clone());
+            let handshake_queue = self.handshake_queue.clone();
             threads.push(thread::spawn(format!("shard-{index}"), move |runtime| {
                 runtime.block_on(async move {
+                    spawn_local(handshake_queue.grant_turns());
                     serve(accepted, limits, Rc::new(handler(index)), stopping).await
                 });
             })?);
@@ -65,6 +69,7 @@ where
             ports,
             senders,
             self.tls,
+            self.handshake_queue,
             self.connections,
             self.stopping,
         )?);

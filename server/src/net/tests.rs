@@ -144,6 +144,7 @@ impl Port {
             count: 1,
             limits,
             tls: None,
+            handshake_queue: Arc::default(),
             connections: CONNECTIONS,
             handler: move |_| Echo {
                 pages: counted.clone(),

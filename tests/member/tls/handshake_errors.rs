@@ -1,12 +1,13 @@
-//! The log says in words why a handshake failed.
+//! The log says in words why a handshake failed, and a client that leaves or stalls costs the others nothing.
 
 use keystead_tests::{Kind, eventually};
-use tokio::io::AsyncWriteExt as _;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 use tokio_rustls::rustls::crypto::aws_lc_rs::{cipher_suite, default_provider};
 use tokio_rustls::rustls::{ClientConfig, ClientConnection, RootCertStore, SupportedCipherSuite};
 
-use super::{Secured, start};
+use super::{Secured, TIMEOUT, start};
 
 /// The first message of a client that has only this cipher suite, and the TLS version of the suite.
 fn client_hello(suite: SupportedCipherSuite) -> Vec<u8> {
@@ -58,5 +59,36 @@ async fn failed_handshakes_are_logged_in_words() {
             .expect("a connection");
         socket.write_all(&sent).await.expect("the socket has room");
         eventually(cause, async || server.log().contains(cause).then_some(())).await;
+    }
+}
+
+#[tokio::test]
+async fn only_clients_that_are_still_there_get_a_handshake() {
+    let secured = Secured::new();
+    let server = start(
+        Kind::Keystead,
+        &secured.flags(),
+        &secured.authority.ca,
+        None,
+    )
+    .await;
+    let mut server = server.expect("only etcd may be missing");
+    let hello = client_hello(cipher_suite::TLS13_AES_128_GCM_SHA256);
+    server.pause();
+    let mut clients = Vec::new();
+    // Those that stay are more than the turns, and never complete their handshakes.
+    for has_left in [true, false].repeat(50) {
+        let socket = TcpStream::connect(server.address()).await;
+        let mut socket = socket.expect("the backlog has room");
+        socket.write_all(&hello).await.expect("the socket has room");
+        if has_left {
+            socket.shutdown().await.expect("it is connected");
+        }
+        clients.push((socket, has_left));
+    }
+    server.resume();
+    for (socket, has_left) in &mut clients {
+        let response = timeout(TIMEOUT, socket.read_u8()).await;
+        assert_eq!(response.expect("it has a turn").is_err(), *has_left);
     }
 }

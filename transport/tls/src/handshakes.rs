@@ -2,23 +2,26 @@
 //! thousand clients that connect at once would delay all other connections of a shard, or the
 //! heartbeats between members.
 
+use std::future::poll_fn;
 use std::io;
 use std::net::{SocketAddr, TcpStream as StdTcpStream};
 use std::os::unix::net::UnixStream as StdUnixStream;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::net::{RecvFlags, recv};
-use tokio::io::Interest;
+use tokio::io::{Interest, Ready};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::runtime::{Builder, Runtime};
+use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::JoinSet;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_util::either::Either;
 
 use crate::acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
 
-/// How long a handshake may take, as in etcd.
+/// How long a client may take for its part of a handshake, as in etcd. The wait for a [`Turn`] does not count.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of every TLS connection. No unencrypted request begins with it.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -34,6 +37,9 @@ pub enum Socket {
 
 /// A socket that is registered with a runtime.
 pub type RegisteredSocket = Either<TcpStream, UnixStream>;
+
+/// Completes when the server may compute a handshake, or with None if it never may.
+pub type Turn = Pin<Box<dyn Future<Output = Option<OwnedSemaphorePermit>> + Send>>;
 
 /// An accepted connection whose handshake is complete.
 pub struct AcceptedSocket {
@@ -86,7 +92,21 @@ impl Handshakes {
     /// The client did not complete the handshake in time, has closed the connection, is not trusted
     /// or does not speak TLS.
     pub async fn accept(&self, socket: Socket, may_be_plain: bool) -> io::Result<AcceptedSocket> {
-        match self.spawn(socket, may_be_plain).join_next().await {
+        self.accept_in_turn(socket, may_be_plain, None).await
+    }
+
+    /// Like [`Handshakes::accept`], but waits for `turn` once the client has sent its first bytes. The permit is held
+    /// only while the response to those is computed, so a slow client delays no other.
+    ///
+    /// # Errors
+    /// Also [`io::ErrorKind::UnexpectedEof`] as soon as the client leaves before its turn.
+    pub async fn accept_in_turn(
+        &self,
+        socket: Socket,
+        may_be_plain: bool,
+        turn: Option<Turn>,
+    ) -> io::Result<AcceptedSocket> {
+        match self.spawn(socket, may_be_plain, turn).join_next().await {
             Some(accepted) => accepted.map_err(io::Error::other)?,
             None => Err(io::ErrorKind::NotConnected.into()),
         }
@@ -94,12 +114,15 @@ impl Handshakes {
 
     /// Starts a handshake. Dropping the returned set cancels it. If this function were `async`, every calling crate
     /// would compile the task.
-    fn spawn(&self, socket: Socket, may_be_plain: bool) -> JoinSet<io::Result<AcceptedSocket>> {
+    fn spawn(
+        &self,
+        socket: Socket,
+        may_be_plain: bool,
+        turn: Option<Turn>,
+    ) -> JoinSet<io::Result<AcceptedSocket>> {
         let acceptor = self.acceptor.clone();
-        let handshake = async move {
-            let accepted = handshake(&acceptor, socket.register()?, may_be_plain);
-            timeout(HANDSHAKE_TIMEOUT, accepted).await?
-        };
+        let handshake =
+            async move { handshake(&acceptor, socket.register()?, may_be_plain, turn).await };
         let mut task = JoinSet::new();
         if let Some(runtime) = &self.runtime {
             task.spawn_on(handshake, runtime.handle());
@@ -119,21 +142,76 @@ impl Drop for Handshakes {
 
 async fn handshake(
     acceptor: &Acceptor,
-    socket: RegisteredSocket,
+    mut socket: RegisteredSocket,
     may_be_plain: bool,
+    turn: Option<Turn>,
 ) -> io::Result<AcceptedSocket> {
-    if may_be_plain && peek_first_byte(&socket).await? != HANDSHAKE_RECORD {
+    let began = Instant::now();
+    let first_byte = timeout(HANDSHAKE_TIMEOUT, peek_first_byte(&socket)).await??;
+    let time_left = HANDSHAKE_TIMEOUT.saturating_sub(began.elapsed());
+    if may_be_plain && first_byte != HANDSHAKE_RECORD {
         return Ok(AcceptedSocket::plain(Socket::from_registered(socket)?));
     }
     let address = match &socket {
         Either::Left(socket) => Some(socket.peer_addr()?.ip()),
         Either::Right(_) => None,
     };
-    let (socket, session) = acceptor.accept(socket, address).await?;
+
+    let mut permit = None;
+    if let Some(turn) = turn {
+        let granted;
+        (socket, granted) = await_turn(socket, turn).await?;
+        permit = Some(granted);
+    }
+
+    let mut accepting = pin!(acceptor.accept(socket, address));
+    // The first poll computes the key exchange and the signature, and then waits for the client.
+    let accepting = poll_fn(|context| {
+        let _computing = permit.take();
+        accepting.as_mut().poll(context)
+    });
+    let (socket, session) = timeout(time_left, accepting).await??;
     Ok(AcceptedSocket {
         socket: Socket::from_registered(socket)?,
         session: Some(Box::new(session)),
     })
+}
+
+/// Waits for the turn of a client that has sent bytes, and fails if the client leaves.
+async fn await_turn(
+    socket: RegisteredSocket,
+    turn: Turn,
+) -> io::Result<(RegisteredSocket, OwnedSemaphorePermit)> {
+    let permit = tokio::select! {
+        biased;
+        permit = turn => permit,
+        () = closed(&socket) => None,
+    };
+    let permit = permit.ok_or(io::ErrorKind::UnexpectedEof)?;
+    // A new registration restores the readiness that `closed` has cleared, and shows the socket's current state.
+    let socket = Socket::from_registered(socket)?.register()?;
+    match readiness(&socket).await?.is_read_closed() {
+        true => Err(io::ErrorKind::UnexpectedEof.into()),
+        false => Ok((socket, permit)),
+    }
+}
+
+/// Waits until the client has closed the connection, without reading its bytes. Clears the socket's readiness.
+async fn closed(socket: &RegisteredSocket) {
+    while readiness(socket).await.is_ok_and(|it| !it.is_read_closed()) {
+        let would_block = || Err::<(), _>(io::ErrorKind::WouldBlock.into());
+        let _cleared = match socket {
+            Either::Left(socket) => socket.try_io(Interest::READABLE, would_block),
+            Either::Right(socket) => socket.try_io(Interest::READABLE, would_block),
+        };
+    }
+}
+
+async fn readiness(socket: &RegisteredSocket) -> io::Result<Ready> {
+    match socket {
+        Either::Left(socket) => socket.ready(Interest::READABLE).await,
+        Either::Right(socket) => socket.ready(Interest::READABLE).await,
+    }
 }
 
 /// Returns the first byte that the client sends, without removing it from the socket.

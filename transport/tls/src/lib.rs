@@ -69,7 +69,7 @@ pub use files::KeyPair;
 #[cfg(feature = "client")]
 pub use handshake_error::is_plain_text;
 #[cfg(all(unix, feature = "server"))]
-pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket};
+pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket, Turn};
 #[cfg(feature = "client")]
 pub use holder::{CaKind, CaName, Holder};
 #[cfg(feature = "client")]
