@@ -1,10 +1,12 @@
 //! Hashes and verifies passwords with bcrypt. Each operation deliberately takes tens of
 //! milliseconds of CPU time, so only a few run at a time, on threads of their own. Many logins at
 //! once must not slow down the other calls.
+//!
+//! Users take turns, so that the clients with one outdated password do not keep all others from logging in.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
-use std::thread;
+use std::{iter, thread};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -34,9 +36,17 @@ pub(crate) struct Passwords {
 }
 
 struct Queue {
-    waiting: VecDeque<Job>,
+    /// In the order of their turns. None is empty.
+    lanes: VecDeque<Lane>,
     /// How many more workers may start.
     free_workers: usize,
+}
+
+/// The waiting jobs of one user.
+struct Lane {
+    /// The user's stored hash; empty for new passwords.
+    hash: Vec<u8>,
+    jobs: VecDeque<Job>,
 }
 
 struct Job {
@@ -52,8 +62,6 @@ pub(crate) enum PasswordError {
     TooLong,
     /// Too many other operations are waiting.
     Busy,
-    /// The member is stopping.
-    Stopped,
 }
 
 impl Passwords {
@@ -63,7 +71,7 @@ impl Passwords {
         Self {
             cost,
             queue: Arc::new(Mutex::new(Queue {
-                waiting: VecDeque::new(),
+                lanes: VecDeque::new(),
                 free_workers: cores.div_ceil(2),
             })),
             verified: Arc::new(VerifiedPasswords::new()),
@@ -76,7 +84,7 @@ impl Passwords {
             return Err(PasswordError::TooLong);
         }
         let cost = self.cost;
-        let hashed = self.run(move || bcrypt::hash_with_result(password, cost));
+        let hashed = self.run(Vec::new(), move || bcrypt::hash_with_result(password, cost));
         let parts = hashed
             .await?
             .expect("the cost is one of bcrypt's, and the system has random numbers");
@@ -93,7 +101,7 @@ impl Passwords {
         hash: Vec<u8>,
     ) -> Result<bool, PasswordError> {
         let verified = self.verified.clone();
-        self.run(move || {
+        self.run(hash.clone(), move || {
             let hash = str::from_utf8(&hash).unwrap_or_default();
             let compare = || bcrypt::verify(&password, hash).unwrap_or(false);
             verified.verify(&password, hash, compare)
@@ -106,32 +114,72 @@ impl Passwords {
     /// that cancelled calls cannot start any number of threads.
     async fn run<T: Send + 'static>(
         &self,
+        hash: Vec<u8>,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, PasswordError> {
         let (result, finished) = oneshot::channel();
         let caller = Arc::new(());
-        self.enqueue(Job {
-            caller: Arc::downgrade(&caller),
-            work: Box::new(move || drop(result.send(work()))),
-        })?;
-        finished.await.map_err(|_| PasswordError::Stopped)
+        self.enqueue(
+            hash,
+            Job {
+                caller: Arc::downgrade(&caller),
+                work: Box::new(move || drop(result.send(work()))),
+            },
+        );
+        finished.await.map_err(|_| PasswordError::Busy)
     }
 
-    fn enqueue(&self, job: Job) -> Result<(), PasswordError> {
+    fn enqueue(&self, hash: Vec<u8>, job: Job) {
         let mut queue = self.queue.lock();
-        if queue.waiting.len() >= MAX_WAITING {
-            queue.waiting.retain(|job| job.caller.strong_count() > 0);
-        }
-        if queue.waiting.len() >= MAX_WAITING {
-            return Err(PasswordError::Busy);
-        }
-        queue.waiting.push_back(job);
+        queue.push(hash, job);
         if queue.free_workers > 0 {
             queue.free_workers -= 1;
             let queue = self.queue.clone();
             spawn_blocking(move || drain(&queue));
         }
-        Ok(())
+    }
+}
+
+impl Queue {
+    /// Adds a job. A full queue drops the newest job of the user who has the most.
+    fn push(&mut self, hash: Vec<u8>, job: Job) {
+        match self.lanes.iter_mut().find(|lane| lane.hash == hash) {
+            Some(lane) => lane.jobs.push_back(job),
+            None => self.lanes.push_back(Lane {
+                hash,
+                jobs: [job].into(),
+            }),
+        }
+        if self.waiting() > MAX_WAITING {
+            for lane in &mut self.lanes {
+                lane.jobs.retain(|job| job.caller.strong_count() > 0);
+            }
+        }
+        if self.waiting() > MAX_WAITING
+            && let Some(longest) = self.lanes.iter_mut().max_by_key(|lane| lane.jobs.len())
+        {
+            longest.jobs.pop_back();
+        }
+        self.lanes.retain(|lane| !lane.jobs.is_empty());
+    }
+
+    /// Takes the next user's oldest job that was not cancelled.
+    fn pop(&mut self) -> Option<Job> {
+        loop {
+            let mut lane = self.lanes.pop_front()?;
+            let job =
+                iter::from_fn(|| lane.jobs.pop_front()).find(|job| job.caller.strong_count() > 0);
+            if !lane.jobs.is_empty() {
+                self.lanes.push_back(lane);
+            }
+            if job.is_some() {
+                return job;
+            }
+        }
+    }
+
+    fn waiting(&self) -> usize {
+        self.lanes.iter().map(|lane| lane.jobs.len()).sum()
     }
 }
 
@@ -140,14 +188,12 @@ impl Passwords {
 fn drain(queue: &Mutex<Queue>) {
     loop {
         let mut queue = queue.lock();
-        let Some(job) = queue.waiting.pop_front() else {
+        let Some(job) = queue.pop() else {
             queue.free_workers += 1;
             return;
         };
         drop(queue);
-        if job.caller.strong_count() > 0 {
-            (job.work)();
-        }
+        (job.work)();
     }
 }
 
@@ -165,7 +211,7 @@ mod tests {
         let passwords = Passwords::new(MIN_BCRYPT_COST);
         passwords.queue.lock().free_workers = 1;
         let ((begin, begun), (end, ended)) = (mpsc::channel(), mpsc::channel());
-        let call = waiting(passwords.run(move || (begin.send(()), ended.recv())));
+        let call = waiting(passwords.run(Vec::new(), move || (begin.send(()), ended.recv())));
         begun.recv().expect("the work begins");
         drop(call);
         (passwords, end)
@@ -210,7 +256,8 @@ mod tests {
     #[tokio::test]
     async fn a_login_is_refused_when_too_many_wait() {
         let (passwords, end) = occupied();
-        let others = Vec::from_iter((0..MAX_WAITING).map(|_| waiting(passwords.run(|| ()))));
+        let others =
+            Vec::from_iter((0..MAX_WAITING).map(|_| waiting(passwords.run(Vec::new(), || ()))));
         let refused = passwords.hash("secret".to_owned()).await;
         assert_eq!(refused, Err(PasswordError::Busy));
         drop(others);
@@ -220,12 +267,29 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_user_who_fills_the_queue_delays_another_by_one_comparison() {
+        let (passwords, end) = occupied();
+        let (report, ran) = mpsc::channel();
+        let log_in = |user: &'static str| {
+            let report = report.clone();
+            waiting(passwords.run(user.into(), move || report.send(user)))
+        };
+        let mut outdated = Vec::from_iter((0..MAX_WAITING).map(|_| log_in("web")));
+        let other = log_in("billing");
+        drop(end);
+        assert_eq!(other.await, Ok(Ok(())));
+        assert_eq!(Vec::from_iter(ran.iter().take(2)), ["web", "billing"]);
+        let newest = outdated.pop().expect("there are some");
+        assert_eq!(newest.await, Err(PasswordError::Busy));
+    }
+
+    #[tokio::test]
     async fn a_remembered_password_waits_behind_a_cancelled_guess() {
         let (passwords, end) = occupied();
         // bcrypt would reject this hash.
         passwords.verified.verify("secret", "hash", || true);
         let login = waiting(passwords.verify("secret".to_owned(), b"hash".to_vec()));
-        assert_eq!(passwords.queue.lock().waiting.len(), 1);
+        assert_eq!(passwords.queue.lock().waiting(), 1);
         drop(end);
         assert_eq!(login.await, Ok(true));
     }
@@ -236,7 +300,7 @@ mod tests {
         let (report, ran) = mpsc::channel();
         let [cancelled, _unpolled] = ["cancelled", "unpolled"].map(|name| {
             let report = report.clone();
-            waiting(passwords.run(move || report.send(name)))
+            waiting(passwords.run(Vec::new(), move || report.send(name)))
         });
         drop((cancelled, end));
         assert_eq!(ran.recv_timeout(Duration::from_secs(60)), Ok("unpolled"));

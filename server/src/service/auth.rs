@@ -346,7 +346,6 @@ fn password_status(error: PasswordError) -> GrpcStatus {
     match error {
         PasswordError::TooLong => GrpcStatus::PASSWORD_TOO_LONG,
         PasswordError::Busy => Refusal::TooManyRequests.into(),
-        PasswordError::Stopped => Refusal::Stopped.into(),
     }
 }
 
