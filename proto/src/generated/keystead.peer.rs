@@ -498,14 +498,14 @@ pub struct Forward {
     pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
 /// The content of an Ask's `request`: operations that only the leader can do.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderRequest {
-    #[prost(oneof = "leader_request::What", tags = "1, 2, 3")]
+    #[prost(oneof = "leader_request::What", tags = "1, 2, 3, 4")]
     pub what: ::core::option::Option<leader_request::What>,
 }
 /// Nested message and enum types in `LeaderRequest`.
 pub mod leader_request {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum What {
         /// Renews this lease.
         #[prost(int64, tag = "1")]
@@ -516,7 +516,30 @@ pub mod leader_request {
         /// Changes the membership.
         #[prost(message, tag = "3")]
         Change(super::MemberChange),
+        /// Reports the sender's tokens, and asks for the leader's.
+        #[prost(message, tag = "4")]
+        Tokens(super::TokenList),
     }
+}
+/// The simple tokens that a member accepts. It is also stored in the file TOKENS.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct TokenList {
+    /// The revision of users and roles at which they are valid.
+    #[prost(uint64, tag = "1")]
+    pub auth_revision: u64,
+    #[prost(message, repeated, tag = "2")]
+    pub tokens: ::prost::alloc::vec::Vec<ListedToken>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ListedToken {
+    /// The SHA-256 of the token.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub digest: ::prost::bytes::Bytes,
+    #[prost(string, tag = "2")]
+    pub user: ::prost::alloc::string::String,
+    /// The time until it expires, unless it is used.
+    #[prost(uint64, tag = "3")]
+    pub remaining_ms: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberChange {
@@ -546,14 +569,14 @@ pub struct MemberUrls {
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// The content of an Answer's `response`.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderAnswer {
-    #[prost(oneof = "leader_answer::What", tags = "1, 2, 3, 4")]
+    #[prost(oneof = "leader_answer::What", tags = "1, 2, 3, 4, 5")]
     pub what: ::core::option::Option<leader_answer::What>,
 }
 /// Nested message and enum types in `LeaderAnswer`.
 pub mod leader_answer {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum What {
         /// The lease's TTL in seconds; 0 if the lease does not exist.
         #[prost(int64, tag = "1")]
@@ -566,6 +589,8 @@ pub mod leader_answer {
         /// The request failed. The change was not made, or its outcome is unknown.
         #[prost(message, tag = "4")]
         Refused(super::Status),
+        #[prost(message, tag = "5")]
+        Tokens(super::TokenList),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

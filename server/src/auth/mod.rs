@@ -3,7 +3,8 @@
 //!
 //! 1. `net/call.rs` takes the token from the call's metadata, if authentication is enabled.
 //! 2. `caller.rs` maps it to a user. Every member builds the table of simple tokens from the log (`simple.rs`), so
-//!    a call waits for the entry that created its token. JWTs are verified by `jwt.rs`.
+//!    a call waits for the entry that created its token. Tokens outlive restarts and failovers
+//!    (`server/src/lifecycle/token_upkeep.rs`). JWTs are verified by `jwt.rs`.
 //! 3. A write's record carries the user and the auth revision, so every member makes the same decision during apply
 //!    (`state/src/auth`). A read is authorized by the member that serves it, and repeated if users or roles changed in the
 //!    meantime.
@@ -40,5 +41,6 @@ pub use jwt::Jwt;
 pub use keys::KeyError;
 pub use password::{DEFAULT_BCRYPT_COST, MAX_BCRYPT_COST, MIN_BCRYPT_COST};
 pub(crate) use password::{PasswordError, Passwords};
+pub(crate) use simple::SimpleTokens;
 pub use tokens::TokenKind;
 pub(crate) use tokens::{NoToken, Tokens};

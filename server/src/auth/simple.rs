@@ -1,28 +1,53 @@
 //! etcd's simple tokens: sixteen random letters and the log position of the login that created
 //! them.
 //!
-//! Every member learns a token when it applies the login. It forgets the token when it has not been
-//! used for the TTL. As in etcd, each member measures that with its own clock.
+//! Every member learns a token when it applies the login, and keeps only its digest. It forgets the token when it has not
+//! been used for the TTL, by its own clock.
+//!
+//! A [`TokenList`] carries tokens to other members and over a restart. It is merged only at the auth revision at which it
+//! was made. Every revocation changes that revision, so a list cannot bring a revoked token back.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use aws_lc_rs::rand::{SecureRandom, SystemRandom};
+use bytes::Bytes;
+use keystead_proto::peer::{ListedToken, TokenList};
+use keystead_state::AuthChange;
 use parking_lot::RwLock;
+use sha2::{Digest as _, Sha256};
 
 /// How many random letters a token has.
 const LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// About 15 MB. Repeated logins are cheap, so the TTL alone would allow millions of tokens.
 const MAX_TOKENS: usize = 100_000;
+/// About 500 KB, which a member may write once a second.
+const MAX_LISTED: usize = 10_000;
 
 /// The tokens that this member knows. Any thread may use it.
 pub(crate) struct SimpleTokens {
     ttl: Duration,
     begin: Instant,
-    tokens: RwLock<HashMap<Box<str>, Token>>,
+    table: RwLock<Table>,
+    /// A restart would lose tokens.
+    is_unsaved: AtomicBool,
+    /// A snapshot has skipped logins.
+    has_gap: AtomicBool,
+}
+
+type Digest = [u8; 32];
+
+#[derive(Default)]
+struct Table {
+    tokens: HashMap<Digest, Token>,
+    /// The tokens that were revoked up to this revision are gone.
+    auth_revision: u64,
+    /// A list whose revision this member has yet to reach, and when it arrived.
+    early: Option<(TokenList, u64)>,
 }
 
 struct Token {
@@ -36,7 +61,9 @@ impl SimpleTokens {
         Self {
             ttl,
             begin: Instant::now(),
-            tokens: RwLock::default(),
+            table: RwLock::default(),
+            is_unsaved: AtomicBool::new(false),
+            has_gap: AtomicBool::new(false),
         }
     }
 
@@ -57,26 +84,42 @@ impl SimpleTokens {
         letters
     }
 
-    /// Registers a token for a user. A full table first drops its least recently used half.
-    pub(crate) fn assign(&self, token: &str, user: &str) {
-        let token_of = Token {
-            user: user.into(),
-            end_ms: AtomicU64::new(self.end_ms()),
-        };
-        let mut tokens = self.tokens.write();
-        if tokens.len() >= MAX_TOKENS {
-            let end_ms = |token: &Token| token.end_ms.load(Ordering::Relaxed);
-            let mut ends_ms = Vec::from_iter(tokens.values().map(end_ms));
-            let median_ms = *ends_ms.select_nth_unstable(MAX_TOKENS / 2).1;
-            tokens.retain(|_, token| end_ms(token) > median_ms);
+    /// Notes the changes of an applied entry, and the auth revision after it.
+    pub(crate) fn follow(&self, changes: &[AuthChange], auth_revision: u64) {
+        if changes.is_empty() && self.table.read().auth_revision == auth_revision {
+            return;
         }
-        tokens.insert(token.into(), token_of);
+        let mut table = self.table.write();
+        for change in changes {
+            match change {
+                AuthChange::TokenAssigned { user, token } => {
+                    table.extend(digest(token), user, self.end_ms())
+                }
+                AuthChange::TokensRevoked { user } => {
+                    table.tokens.retain(|_, token| *token.user != **user)
+                }
+                AuthChange::Disabled => table.tokens.clear(),
+                AuthChange::Enabled | AuthChange::Replaced => {}
+            }
+        }
+        table.reach(auth_revision);
+        self.is_unsaved.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that a snapshot has replaced the state. If users or roles have changed, any token may be revoked.
+    pub(crate) fn restored(&self, auth_revision: u64) {
+        let mut table = self.table.write();
+        if table.auth_revision != auth_revision {
+            table.tokens.clear();
+        }
+        table.reach(auth_revision);
+        self.has_gap.store(true, Ordering::Relaxed);
     }
 
     /// Returns the user of a token and renews the token for a whole TTL.
     pub(crate) fn user_of(&self, token: &str) -> Option<Arc<str>> {
-        let tokens = self.tokens.read();
-        let found = tokens.get(token)?;
+        let table = self.table.read();
+        let found = table.tokens.get(&digest(token))?;
         if found.end_ms.load(Ordering::Relaxed) <= self.now_ms() {
             return None;
         }
@@ -84,22 +127,60 @@ impl SimpleTokens {
         Some(found.user.clone())
     }
 
-    /// Removes all tokens of a user.
-    pub(crate) fn revoke(&self, user: &str) {
-        self.tokens.write().retain(|_, token| *token.user != *user);
+    /// Lists the valid tokens, or the most recently used if there are too many.
+    pub(crate) fn list(&self) -> TokenList {
+        let (table, now_ms) = (self.table.read(), self.now_ms());
+        let remaining_ms =
+            |token: &Token| token.end_ms.load(Ordering::Relaxed).saturating_sub(now_ms);
+        let all = table.tokens.iter().map(|it| (remaining_ms(it.1), it));
+        let mut valid = Vec::from_iter(all.filter(|it| it.0 > 0));
+        if valid.len() > MAX_LISTED {
+            valid.select_nth_unstable_by_key(MAX_LISTED, |it| Reverse(it.0));
+            valid.truncate(MAX_LISTED);
+        }
+        let tokens = valid
+            .into_iter()
+            .map(|(remaining_ms, (digest, token))| ListedToken {
+                digest: Bytes::copy_from_slice(digest),
+                user: token.user.to_string(),
+                remaining_ms,
+            });
+        TokenList {
+            auth_revision: table.auth_revision,
+            tokens: tokens.collect(),
+        }
     }
 
-    /// Removes all tokens.
-    pub(crate) fn clear(&self) {
-        self.tokens.write().clear();
+    /// Adds or extends the tokens of a list that was made `age` ago, once this member is at its auth revision.
+    pub(crate) fn merge(&self, mut list: TokenList, age: Duration) {
+        for token in &mut list.tokens {
+            let remaining = Duration::from_millis(token.remaining_ms).min(self.ttl);
+            token.remaining_ms = remaining.saturating_sub(age).as_millis() as u64;
+        }
+        self.table.write().merge(list, self.now_ms());
+        self.is_unsaved.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the list has changed since the last call, other than by the use of tokens.
+    pub(crate) fn take_unsaved(&self) -> bool {
+        self.is_unsaved.swap(false, Ordering::Relaxed)
+    }
+
+    /// Whether this member has skipped log entries since the last call.
+    pub(crate) fn take_gap(&self) -> bool {
+        self.has_gap.swap(false, Ordering::Relaxed)
+    }
+
+    pub(crate) fn ttl(&self) -> Duration {
+        self.ttl
     }
 
     /// Removes the tokens that have expired.
     pub(crate) fn sweep(&self) {
         let now_ms = self.now_ms();
         let ended = |token: &Token| token.end_ms.load(Ordering::Relaxed) <= now_ms;
-        if self.tokens.read().values().any(ended) {
-            self.tokens.write().retain(|_, token| !ended(token));
+        if self.table.read().tokens.values().any(ended) {
+            self.table.write().tokens.retain(|_, token| !ended(token));
         }
     }
 
@@ -120,9 +201,127 @@ impl SimpleTokens {
     }
 }
 
+impl Table {
+    /// Makes a token valid until `end_ms` at least. A full table first drops its least recently used half.
+    fn extend(&mut self, digest: Digest, user: &str, end_ms: u64) {
+        if self.tokens.len() >= MAX_TOKENS {
+            let end_ms = |token: &Token| token.end_ms.load(Ordering::Relaxed);
+            let mut ends_ms = Vec::from_iter(self.tokens.values().map(end_ms));
+            let median_ms = *ends_ms.select_nth_unstable(MAX_TOKENS / 2).1;
+            self.tokens.retain(|_, token| end_ms(token) > median_ms);
+        }
+        let token = self.tokens.entry(digest).or_insert_with(|| Token {
+            user: user.into(),
+            end_ms: AtomicU64::new(0),
+        });
+        token.end_ms.fetch_max(end_ms, Ordering::Relaxed);
+    }
+
+    fn reach(&mut self, auth_revision: u64) {
+        self.auth_revision = auth_revision;
+        if let Some((list, arrived_ms)) = self.early.take() {
+            self.merge(list, arrived_ms);
+        }
+    }
+
+    fn merge(&mut self, list: TokenList, arrived_ms: u64) {
+        if list.auth_revision > self.auth_revision {
+            self.early = Some((list, arrived_ms));
+        } else if list.auth_revision == self.auth_revision {
+            for token in list.tokens {
+                if let Ok(digest) = Digest::try_from(&*token.digest) {
+                    self.extend(
+                        digest,
+                        &token.user,
+                        arrived_ms.saturating_add(token.remaining_ms),
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// A token has 91 random bits, so a fast hash without a salt is enough.
+fn digest(token: &str) -> Digest {
+    Sha256::digest(token).into()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const TTL: Duration = Duration::from_secs(60);
+
+    impl SimpleTokens {
+        fn assign(&self, token: &str, user: &str) {
+            let (user, token) = (user.to_owned(), token.to_owned());
+            self.follow(&[AuthChange::TokenAssigned { user, token }], 1);
+        }
+
+        fn revoke(&self, user: &str) {
+            let user = user.to_owned();
+            self.follow(&[AuthChange::TokensRevoked { user }], 2);
+        }
+    }
+
+    fn with_token() -> SimpleTokens {
+        let tokens = SimpleTokens::new(TTL);
+        tokens.assign("a.1", "alice");
+        tokens
+    }
+
+    #[test]
+    fn a_list_does_not_bring_a_revoked_token_back() {
+        let tokens = with_token();
+        let list = tokens.list();
+        tokens.revoke("alice");
+        tokens.merge(list, Duration::ZERO);
+        assert_eq!(tokens.user_of("a.1"), None);
+    }
+
+    #[test]
+    fn a_list_counts_only_at_its_own_revision_and_within_the_ttl() {
+        for (reached, age, is_valid) in [
+            (1, Duration::ZERO, true),
+            (2, Duration::ZERO, false),
+            (1, TTL, false),
+        ] {
+            let tokens = SimpleTokens::new(TTL);
+            tokens.merge(with_token().list(), age);
+            assert_eq!(tokens.user_of("a.1"), None);
+            tokens.follow(&[], reached);
+            assert_eq!(
+                tokens.user_of("a.1").is_some(),
+                is_valid,
+                "{reached} {age:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn an_exchange_passes_on_a_use_but_is_none_itself() {
+        for is_used in [true, false] {
+            let mut members = [with_token(), with_token()];
+            for _ in 0..3 {
+                members.iter_mut().for_each(|it| it.begin -= TTL / 2);
+                if is_used {
+                    members[0].user_of("a.1");
+                }
+                members[0].merge(members[1].list(), Duration::ZERO);
+                members[1].merge(members[0].list(), Duration::ZERO);
+            }
+            assert_eq!(members[1].user_of("a.1").is_some(), is_used);
+        }
+    }
+
+    #[test]
+    fn tokens_outlive_a_snapshot_only_if_users_and_roles_are_unchanged() {
+        let tokens = with_token();
+        tokens.restored(1);
+        assert!(tokens.user_of("a.1").is_some());
+        tokens.restored(2);
+        assert_eq!(tokens.user_of("a.1"), None);
+    }
 
     #[test]
     fn tokens_use_all_letters_and_are_never_repeated() {
@@ -153,7 +352,7 @@ mod tests {
         tokens.revoke("alice");
         assert_eq!((tokens.user_of("a.1"), tokens.user_of("c.3")), (None, None));
         assert_eq!(tokens.user_of("b.2").as_deref(), Some("bob"));
-        tokens.clear();
+        tokens.follow(&[AuthChange::Disabled], 3);
         assert_eq!(tokens.user_of("b.2"), None);
     }
 
@@ -174,10 +373,10 @@ mod tests {
         assert!(tokens.user_of("kept.1").is_some());
         assert_eq!(tokens.user_of("left.2"), None);
         tokens.sweep();
-        assert_eq!(tokens.tokens.read().len(), 1);
+        assert_eq!(tokens.table.read().tokens.len(), 1);
         later(&mut tokens, 80);
         tokens.sweep();
-        assert_eq!(tokens.tokens.read().len(), 0);
+        assert_eq!(tokens.table.read().tokens.len(), 0);
     }
 
     #[test]
@@ -188,8 +387,11 @@ mod tests {
         }
         tokens.begin -= Duration::from_secs(1);
         assert!(tokens.user_of("a.0").is_some());
+        let listed = tokens.list().tokens;
+        assert_eq!(listed.len(), MAX_LISTED);
+        assert!(listed.iter().any(|it| *it.digest == digest("a.0")));
         tokens.assign("b.0", "bob");
-        assert!(tokens.tokens.read().len() <= MAX_TOKENS / 2);
+        assert!(tokens.table.read().tokens.len() <= MAX_TOKENS / 2);
         let known = ["a.0", "a.1", "b.0"].map(|token| tokens.user_of(token).is_some());
         assert_eq!(known, [true, false, true]);
     }

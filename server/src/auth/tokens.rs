@@ -4,8 +4,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_state::AuthChange;
-
 use super::caller::Caller;
 use super::jwt::{Jwt, VerifyOnly};
 use super::simple::SimpleTokens;
@@ -26,7 +24,7 @@ pub enum TokenKind {
 
 /// The tokens of one member.
 pub(crate) enum Tokens {
-    Simple(SimpleTokens),
+    Simple(Arc<SimpleTokens>),
     Jwt(Arc<Jwt>),
     None,
 }
@@ -43,7 +41,7 @@ pub(crate) enum NoToken {
 impl Tokens {
     pub(crate) fn new(kind: &TokenKind) -> Self {
         match kind {
-            TokenKind::Simple { ttl } => Self::Simple(SimpleTokens::new(*ttl)),
+            TokenKind::Simple { ttl } => Self::Simple(Arc::new(SimpleTokens::new(*ttl))),
             TokenKind::Jwt(jwt) => Self::Jwt(jwt.clone()),
             TokenKind::None => Self::None,
         }
@@ -98,30 +96,11 @@ impl Tokens {
         }
     }
 
-    /// Notes a change that an applied entry has made.
-    pub(crate) fn follow(&self, change: &AuthChange) {
-        let Self::Simple(tokens) = self else {
-            return;
-        };
-        match change {
-            AuthChange::TokenAssigned { user, token } => tokens.assign(token, user),
-            AuthChange::TokensRevoked { user } => tokens.revoke(user),
-            AuthChange::Disabled => tokens.clear(),
-            AuthChange::Enabled | AuthChange::Replaced => {}
-        }
-    }
-
-    /// Removes all simple tokens, after the state was replaced by a snapshot.
-    pub(crate) fn forget(&self) {
-        if let Self::Simple(tokens) = self {
-            tokens.clear();
-        }
-    }
-
-    /// Removes expired tokens to free their memory. Must be called regularly.
-    pub(crate) fn sweep(&self) {
-        if let Self::Simple(tokens) = self {
-            tokens.sweep();
+    /// The table of simple tokens. The other kinds have no state.
+    pub(crate) fn simple(&self) -> Option<&Arc<SimpleTokens>> {
+        match self {
+            Self::Simple(tokens) => Some(tokens),
+            Self::Jwt(_) | Self::None => None,
         }
     }
 }

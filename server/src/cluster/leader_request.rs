@@ -1,5 +1,6 @@
 //! Requests that only the leader can serve: lease renewals, remaining lease times and membership
-//! changes. A member that does not lead forwards them for its clients.
+//! changes. A member that does not lead forwards them for its clients. It also exchanges its auth tokens
+//! with the leader.
 //!
 //! This file encodes and handles the requests. Consensus carries them as plain bytes.
 
@@ -9,14 +10,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{
-    self, LeaderAnswer, LeaderRequest, LeaseRemaining, MemberUrls, Members, Status, leader_answer,
-    leader_request, member_change,
+    self, LeaderAnswer, LeaderRequest, LeaseRemaining, MemberUrls, Members, Status, TokenList,
+    leader_answer, leader_request, member_change,
 };
 use keystead_raft::{Consensus, MemberChange};
 use keystead_state::Refusal;
 use prost::Message;
 
 use super::change_queue::{ChangeQueue, Changed};
+use crate::auth::Tokens;
 use crate::error::{Code, GrpcStatus};
 use crate::lease::{Lessor, Remaining, Renewal};
 
@@ -25,13 +27,20 @@ use crate::lease::{Lessor, Remaining, Renewal};
 pub(crate) async fn respond(
     lessor: Arc<Lessor>,
     changes: ChangeQueue,
+    tokens: Arc<Tokens>,
     request: Bytes,
 ) -> Option<Bytes> {
-    let what = LeaderRequest::decode(request.clone()).ok()?.what?;
-    let leader_request::What::Change(change) = what else {
-        return respond_about_leases(lessor, request).await;
-    };
-    let what = Some(encode_result(changes.submit(read_change(change)?).await));
+    let what = Some(match LeaderRequest::decode(request.clone()).ok()?.what? {
+        leader_request::What::Change(change) => {
+            encode_result(changes.submit(read_change(change)?).await)
+        }
+        leader_request::What::Tokens(list) => {
+            let tokens = tokens.simple()?;
+            tokens.merge(list, Duration::ZERO);
+            leader_answer::What::Tokens(tokens.list())
+        }
+        _ => return respond_about_leases(lessor, request).await,
+    });
     Some(LeaderAnswer { what }.encode_to_vec().into())
 }
 
@@ -43,7 +52,7 @@ pub async fn respond_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option
             Renewal::Gone => leader_answer::What::Renewed(0),
             Renewal::NotLeading => return None,
         },
-        leader_request::What::Change(_) => return None,
+        leader_request::What::Change(_) | leader_request::What::Tokens(_) => return None,
         leader_request::What::Remaining(_) if !lessor.is_leading() => return None,
         leader_request::What::Remaining(id) => {
             let remaining = lessor.remaining(id);
@@ -150,6 +159,18 @@ pub(crate) async fn remaining(
             granted_secs: it.granted_secs,
         })),
         _ => Err(Refusal::NoLeader),
+    }
+}
+
+/// Sends this member's tokens to the leader. Returns the leader's, or None if it did not respond.
+pub(crate) async fn exchange_tokens(
+    consensus: &Consensus,
+    own: TokenList,
+    timeout: Duration,
+) -> Option<TokenList> {
+    match ask(consensus, leader_request::What::Tokens(own), timeout).await {
+        Ok(leader_answer::What::Tokens(list)) => Some(list),
+        _ => None,
     }
 }
 

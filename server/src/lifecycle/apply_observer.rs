@@ -2,7 +2,8 @@
 //! leases and tokens, and changes of leadership and role to the lessor. It must not block, because consensus
 //! waits for it.
 
-use std::sync::Arc;
+use std::path::PathBuf;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::AlarmType;
@@ -15,6 +16,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::peer_port::PeerPort;
+use super::token_upkeep;
 use crate::auth::{DeletedUsers, Tokens};
 use crate::cluster::change_queue::ChangeQueue;
 use crate::cluster::leader_request;
@@ -28,6 +30,9 @@ pub(crate) struct ApplyObserver {
     pub(crate) headers: Arc<Headers>,
     pub(crate) lessor: Arc<Lessor>,
     pub(crate) tokens: Arc<Tokens>,
+    pub(crate) data_dir: PathBuf,
+    /// Set as soon as the stored state is open, before the log is replayed.
+    pub(crate) opened: OnceLock<Reader>,
     pub(crate) deleted_users: DeletedUsers,
     pub(crate) peer_port: PeerPort,
     pub(crate) revocations: Revocations,
@@ -56,6 +61,12 @@ impl ApplyObserver {
         let auth = self.reader.lock().as_ref().map(Reader::auth);
         if auth.is_some_and(|auth| auth.enabled() && !auth.has_user(user)) {
             self.deleted_users.deleted(user);
+        }
+    }
+
+    fn follow_tokens(&self, changes: &[AuthChange]) {
+        if let (Some(tokens), Some(reader)) = (self.tokens.simple(), self.opened.get()) {
+            tokens.follow(changes, reader.auth().revision());
         }
     }
 
@@ -88,13 +99,18 @@ impl Observer for ApplyObserver {
     fn opened(&self, reader: &Reader) {
         let tracker = RevocationTracker::new(reader.clone(), self.revocations.clone());
         *self.revocation_tracker.lock() = Some(tracker);
+        self.opened.get_or_init(|| reader.clone());
+        self.follow_tokens(&[]);
+        if let Some(tokens) = self.tokens.simple() {
+            token_upkeep::load(tokens, &self.data_dir);
+        }
     }
 
     fn applied(&self, _: EntryId, applied: &Applied) {
         self.follow_revocations();
         self.lessor.applied(&applied.lease_changes);
+        self.follow_tokens(&applied.auth_changes);
         for change in &applied.auth_changes {
-            self.tokens.follow(change);
             match change {
                 AuthChange::Enabled => self.peer_port.authentication_is_on(),
                 // The clients open their watches again, and their permissions are checked then.
@@ -117,7 +133,9 @@ impl Observer for ApplyObserver {
     fn restored(&self, reader: &Reader) {
         self.follow_revocations();
         self.lessor.replace(reader.leases());
-        self.tokens.forget();
+        if let Some(tokens) = self.tokens.simple() {
+            tokens.restored(reader.auth().revision());
+        }
         self.deleted_users.replaced();
         if reader.auth_enabled() {
             self.peer_port.authentication_is_on();
@@ -133,7 +151,8 @@ impl Observer for ApplyObserver {
 
     fn respond_to_request(&self, request: Bytes) -> ResponseFuture {
         let (lessor, changes) = (self.lessor.clone(), self.changes.clone());
-        Box::pin(leader_request::respond(lessor, changes, request))
+        let tokens = self.tokens.clone();
+        Box::pin(leader_request::respond(lessor, changes, tokens, request))
     }
 
     fn leader_changed(&self, leading: bool, term: u64) {

@@ -8,3 +8,4 @@ mod peer_port;
 pub(crate) mod peer_tls;
 pub(crate) mod restore_guard;
 pub(crate) mod running_member;
+mod token_upkeep;

@@ -4,8 +4,8 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
@@ -22,12 +22,11 @@ use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
 
 use super::apply_observer::ApplyObserver;
 use super::data_owner::{self, record_removal, stored_identity};
 use super::peer_port::PeerPort;
-use super::{memory, open_files, peer_tls};
+use super::{memory, open_files, peer_tls, token_upkeep};
 use crate::auth::{DeletedUsers, Passwords, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
@@ -60,8 +59,6 @@ use crate::{auto_disarm, compactor, corruption, history_warning};
 const DRAIN: Duration = Duration::from_secs(2);
 /// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
-/// How often to remove expired tokens.
-const SWEEP: Duration = Duration::from_secs(1);
 /// The protocols that clients can choose over TLS, the preferred one first.
 const CLIENT_PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
 
@@ -226,6 +223,8 @@ impl RunningMember {
         let tokens = Arc::new(Tokens::new(&config.tokens));
         let observer = Arc::new(ApplyObserver {
             tokens: tokens.clone(),
+            data_dir: data_dir.clone(),
+            opened: OnceLock::new(),
             deleted_users: DeletedUsers::new(),
             peer_port: PeerPort::of(&config),
             revocations: revocations.clone(),
@@ -435,6 +434,7 @@ fn start_background(
     let mut stopping = member.stopping.clone();
     let revocations = lease::Revocations::new(member.consensus.clone());
     let checkpoints = Checkpoints::new(member.consensus.clone());
+    let checked = member.clone();
     let tasks = [
         auth::confirmation::run(member.clone()).boxed(),
         lease_clock.tick().boxed(),
@@ -443,7 +443,7 @@ fn start_background(
         lag::monitor(member.clone()).boxed(),
         lease::checkpoint(lessor, checkpoints).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
-        sweep(member.tokens.clone()).boxed(),
+        token_upkeep::run(member.clone()).boxed(),
         auto_promotion::run(member.clone()).boxed(),
         member.certificates.clone().warn_in_time().boxed(),
         compactor::run(member.clone()).boxed(),
@@ -451,24 +451,19 @@ fn start_background(
         history_warning::run(member.clone()).boxed(),
         member.load.clone().run().boxed(),
         memory::trim().boxed(),
-        async move { corruption::run(&member).await }.boxed(),
+        async move { corruption::run(&checked).await }.boxed(),
     ];
     let run = async move {
         let _aborted_on_drop = JoinSet::from_iter(tasks);
         let _stopped = stopping.wait_for(|stop| *stop).await;
     };
     let thread = thread::Builder::new().name("background".into());
-    thread.spawn(move || runtime.block_on(run))
-}
-
-/// Removes expired tokens from time to time.
-async fn sweep(tokens: Arc<Tokens>) {
-    let mut sweeps = tokio::time::interval(SWEEP);
-    sweeps.set_missed_tick_behavior(MissedTickBehavior::Delay);
-    loop {
-        sweeps.tick().await;
-        tokens.sweep();
-    }
+    thread.spawn(move || {
+        runtime.block_on(run);
+        // This waits for a save that is in progress.
+        drop(runtime);
+        token_upkeep::save(&member);
+    })
 }
 
 fn start_shards(

@@ -1,5 +1,7 @@
 //! Auth tokens: when they expire, what signed tokens contain, and how each member treats the tokens of the others.
 
+use std::fs;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use futures::stream::{self, StreamExt};
@@ -7,7 +9,9 @@ use keystead_proto::authpb::permission::Type;
 use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::*;
-use keystead_tests::{Cluster, Kind, Server, Session, Unary, keep_alive_as, on_both_with, oracle};
+use keystead_tests::{
+    Cluster, Kind, Server, Session, Unary, eventually, keep_alive_as, on_both_with, oracle,
+};
 use tonic::transport::Channel;
 use tonic::{Code, Status};
 
@@ -214,6 +218,60 @@ async fn signed_tokens_of_etcd_and_keystead_are_interchangeable() {
             .send_as(s.channel(), Some(&new_token))
             .await
             .expect("permitted now");
+    }
+}
+
+/// Not on etcd, which keeps tokens only in memory.
+#[tokio::test]
+async fn a_token_outlives_restarts_until_its_password_changes() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &CHEAP).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let channel = cluster.channel(0);
+    for name in ["root", "alice"] {
+        let added = user_add(name, "pw").send(channel.clone()).await;
+        added.expect("the user is new");
+        let granted = user_grant(name, "root").send(channel.clone()).await;
+        granted.expect("the user exists");
+    }
+    let enabled = AuthEnableRequest {}.send(channel.clone()).await;
+    enabled.expect("the user root exists");
+    let token = async |name| {
+        let given = login(name, "pw").send(channel.clone()).await;
+        given.expect("the password is right").token
+    };
+    let (root, alice) = (token("root").await, token("alice").await);
+    let read = async |cluster: &Cluster, member, token: &str, expected| {
+        eventually(&format!("{expected:?} from member {member}"), async || {
+            let read = get("k").send_as(cluster.channel(member), Some(token)).await;
+            let code = read.map_or_else(|status| status.code(), |_| Code::Ok);
+            assert!(code != Code::Ok || expected == Code::Ok, "a revoked token");
+            (code == expected).then_some(())
+        })
+        .await;
+    };
+
+    // Member 2 misses the change, so its file still has alice's token.
+    read(&cluster, 2, &alice, Code::Ok).await;
+    cluster.member(2).terminate();
+    eventually("the new password", async || {
+        let changed = change_password("alice", "other").send_as(channel.clone(), Some(&root));
+        changed.await.ok()
+    })
+    .await;
+    read(&cluster, 1, &root, Code::Ok).await;
+    cluster.member(1).terminate();
+    cluster.member(0).terminate();
+
+    // Member 1 can get root's token only from another member.
+    let file = Path::new(cluster.member(1).flag("--data-dir")).join("member/TOKENS");
+    let saved = fs::read(&file).expect("the tokens were saved");
+    assert!(!String::from_utf8_lossy(&saved).contains(&root));
+    fs::remove_file(file).expect("it exists");
+
+    (0..3).for_each(|member| cluster.member(member).launch());
+    for member in [2, 1, 0] {
+        read(&cluster, member, &alice, Code::Unauthenticated).await;
+        read(&cluster, member, &root, Code::Ok).await;
     }
 }
 

@@ -51,9 +51,14 @@ fn make_level_by_level(path: &Path) -> io::Result<bool> {
 }
 
 /// Writes the file `name` in `subdir` atomically and durably: the synced file `draft` is renamed.
-pub(super) fn replace(subdir: &Path, draft: &str, name: &str, text: &str) -> io::Result<()> {
+pub(super) fn replace(
+    subdir: &Path,
+    draft: &str,
+    name: &str,
+    content: impl AsRef<[u8]>,
+) -> io::Result<()> {
     let draft = Draft::kept_at(&subdir.join(draft), &subdir.join(name), PRIVATE)?;
-    draft.file().write_all(text.as_bytes())?;
+    draft.file().write_all(content.as_ref())?;
     draft.sync()?.commit()
 }
 

@@ -6,6 +6,7 @@
 //!   LOCK            locked by the running member (flock)
 //!   FORMAT          which format, which cluster and which member; written once
 //!   INCARNATION     which life of that cluster; see `incarnation`
+//!   TOKENS          digests of the valid simple tokens; see `token_file`
 //!   BALLAST         reserved disk space; see `ballast`
 //!   INSTALLING      marker for the installation of a snapshot; see `install_marker`
 //!   RESTORING/      the store while it is restored; see `restored`
@@ -34,6 +35,7 @@ mod restored;
 mod set_aside;
 #[cfg(test)]
 mod tests;
+pub mod token_file;
 
 use std::fs::File;
 use std::path::{Path, PathBuf};
@@ -49,7 +51,7 @@ pub use restored::RestoredDir;
 pub use set_aside::{has_set_aside, set_aside};
 
 use layout::Layout;
-use names::{DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, WAL};
+use names::{DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL};
 
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
@@ -110,7 +112,7 @@ impl DataDir {
             return Err(DataDirError::InUse(path.to_owned()));
         }
         if layout == Layout::Empty {
-            for name in [INCARNATION, FORCED, DIVERGED, DAMAGED, REMOVED] {
+            for name in [INCARNATION, TOKENS, FORCED, DIVERGED, DAMAGED, REMOVED] {
                 files::remove(&subdir.join(name))
                     .map_err(fail("remove a file of an earlier member"))?;
             }

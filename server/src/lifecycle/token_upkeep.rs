@@ -1,0 +1,104 @@
+//! Keeps a simple token that is in use valid on every member and through restarts. Otherwise all password clients would
+//! log in at once after a fault, and their leases would expire while they wait for bcrypt.
+//!
+//! Each member saves its list of token digests in its data directory, and each follower exchanges it with the leader. The
+//! lists are not replicated state, so they are in no snapshot or backup. When one is lost, clients only log in again.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use keystead_proto::peer::TokenList;
+use keystead_storage::data_dir::token_file;
+use prost::Message as _;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+
+use crate::auth::SimpleTokens;
+use crate::cluster::leader_request;
+use crate::member::local_member::LocalMember;
+
+/// How often to look for work. A crash may lose the logins of this time.
+const TICK: Duration = Duration::from_secs(1);
+/// A use takes two exchanges to reach another follower. The rest of the TTL is for failed exchanges and for downtime.
+const ROUNDS_PER_TTL: u32 = 5;
+
+/// Adds the tokens that the member has saved before its start.
+pub(super) fn load(tokens: &SimpleTokens, data_dir: &Path) {
+    if let Some((list, age)) = token_file::read(data_dir, SystemTime::now())
+        && let Ok(list) = TokenList::decode(&*list)
+    {
+        tokens.merge(list, age);
+    }
+}
+
+/// Saves the member's tokens, and blocks meanwhile.
+pub(super) fn save(member: &LocalMember) {
+    let list = member.tokens.simple().map(|tokens| tokens.list());
+    // Without tokens, those of an earlier file have expired or are from an earlier auth revision.
+    if let Some(list) = list.filter(|list| !list.tokens.is_empty())
+        && let Err(error) = token_file::write(
+            &member.config.data_dir,
+            &list.encode_to_vec(),
+            SystemTime::now(),
+        )
+    {
+        tracing::warn!(%error, "could not save the auth tokens; clients may have to log in again after a restart");
+    }
+}
+
+/// Expires, saves and exchanges tokens until it is dropped.
+pub(super) async fn run(member: Arc<LocalMember>) {
+    if let Some(tokens) = member.tokens.simple() {
+        tokio::join!(keep_saved(&member, tokens), keep_shared(&member, tokens));
+    }
+}
+
+async fn keep_saved(member: &Arc<LocalMember>, tokens: &SimpleTokens) {
+    let mut saved = Instant::now();
+    loop {
+        sleep(TICK).await;
+        tokens.sweep();
+        let is_due = tokens.take_unsaved() || saved.elapsed() >= tokens.ttl() / ROUNDS_PER_TTL;
+        if is_due && member.reader.auth_enabled() {
+            // Leases expire on this thread, so it must not wait for a disk.
+            let member = member.clone();
+            spawn_blocking(move || save(&member)).await.ok();
+            saved = Instant::now();
+        }
+    }
+}
+
+async fn keep_shared(member: &LocalMember, tokens: &SimpleTokens) {
+    let interval = tokens.ttl() / ROUNDS_PER_TTL;
+    let mut backoff = TICK;
+    loop {
+        // A leader of an earlier release refuses every exchange.
+        let pause;
+        (pause, backoff) = match exchange(member, tokens).await {
+            true => (interval, TICK),
+            false => (backoff, backoff.saturating_mul(2).min(interval)),
+        };
+        let exchanged = Instant::now();
+        sleep(TICK).await;
+        while !tokens.take_gap() && exchanged.elapsed() < pause {
+            sleep(TICK).await;
+        }
+    }
+}
+
+/// Returns false if the exchange should be repeated soon.
+async fn exchange(member: &LocalMember, tokens: &SimpleTokens) -> bool {
+    if !member.reader.auth_enabled() || member.consensus.leads() {
+        return true;
+    }
+    let (own, timeout) = (tokens.list(), member.config.request_timeout());
+    let auth_revision = own.auth_revision;
+    let Some(leaders) = leader_request::exchange_tokens(&member.consensus, own, timeout).await
+    else {
+        return false;
+    };
+    let is_merged = leaders.auth_revision == auth_revision;
+    tokens.merge(leaders, Duration::ZERO);
+    is_merged
+}
