@@ -28,6 +28,8 @@ pub(super) struct Token {
     pub(super) header: Option<HeaderValue>,
     /// Distinguishes this token from earlier ones, whose text may be equal.
     number: u64,
+    /// A call with it has timed out, but no server has rejected it.
+    is_suspect: bool,
 }
 
 impl Auth {
@@ -43,6 +45,12 @@ impl Auth {
 
     /// The current token; `None` when a new one must be requested.
     pub(super) fn token(&self) -> Option<Token> {
+        self.token_for_keepalives()
+            .filter(|token| !token.is_suspect)
+    }
+
+    /// The token until a server rejects it. Calls also time out on a busy member, where a lease cannot wait for a login.
+    pub(super) fn token_for_keepalives(&self) -> Option<Token> {
         self.token.lock().clone()
     }
 
@@ -50,7 +58,11 @@ impl Auth {
     pub(super) fn store(&self, header: Option<HeaderValue>) -> Token {
         // A number only has to differ from those of tokens that running calls still use.
         let number = fastrand::u64(..);
-        let token = Token { header, number };
+        let token = Token {
+            header,
+            number,
+            is_suspect: false,
+        };
         *self.token.lock() = Some(token.clone());
         token
     }
@@ -60,12 +72,12 @@ impl Auth {
         *self.issuer.lock() = Arc::downgrade(connection);
     }
 
-    /// A call on `connection` got no response. Drops a token that came from another connection: a restored etcd does
-    /// not reject it, but waits until its log reaches the index in the token.
+    /// A call on `connection` got no response. Later calls replace a token that came from another connection: a restored
+    /// etcd does not reject it, but waits until its log reaches the index in the token.
     pub(super) fn timed_out(&self, connection: &Arc<Connection>) {
         let is_issuer = self.issuer.lock().ptr_eq(&Arc::downgrade(connection));
-        if !is_issuer {
-            *self.token.lock() = None;
+        if !is_issuer && let Some(token) = &mut *self.token.lock() {
+            token.is_suspect = true;
         }
     }
 
@@ -78,5 +90,26 @@ impl Auth {
         {
             *known = None;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::channel::address::Address;
+
+    #[tokio::test]
+    async fn keepalives_keep_a_token_after_a_timeout_but_not_after_a_rejection() {
+        let (socket, _server) = tokio::io::duplex(1024);
+        let (requests, _driver) = h2::client::handshake(socket).await.expect("it has room");
+        let address = Address::parse("localhost:1").expect("it is valid");
+        let connection = Arc::new(Connection::new(requests, Arc::default(), &address, None));
+        let auth = Auth::new(Credentials::new("alice", "secret"));
+        let token = auth.store(Some(HeaderValue::from_static("a.1")));
+
+        auth.timed_out(&connection);
+        assert!(auth.token().is_none() && auth.token_for_keepalives().is_some());
+        auth.invalidate(&token);
+        assert!(auth.token_for_keepalives().is_none());
     }
 }

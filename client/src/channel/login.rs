@@ -31,7 +31,7 @@ impl Channel {
     ) -> Result<Bytes, Failure> {
         let mut renewals = 0;
         loop {
-            let token = self.token(login).await?;
+            let token = self.token(head.path, login).await?;
             head.token = self.token_header(token.as_ref());
             let failure = match self.attempts(&head, effect, message, last).await {
                 Ok(response) => return Ok(response),
@@ -59,13 +59,18 @@ impl Channel {
     /// `login` has its attempts.
     pub(super) async fn token(
         &self,
+        path: &str,
         login: &mut Attempt,
     ) -> Result<Option<(Arc<Auth>, Token)>, Failure> {
         let Some(auth) = &self.auth else {
             return Ok(None);
         };
         let with = |token| Some((auth.clone(), token));
-        if let Some(token) = auth.token() {
+        let known = match path == rpc::LEASE_KEEP_ALIVE.path {
+            true => auth.token_for_keepalives(),
+            false => auth.token(),
+        };
+        if let Some(token) = known {
             return Ok(with(token));
         }
         // A waiting thread does not take this lock, because it may be held up in the middle of a call.

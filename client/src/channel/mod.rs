@@ -430,7 +430,7 @@ impl Channel {
         let mut login = Attempt::default();
         let progress = Progress::default();
         let opened = timeout_at(deadline, async {
-            let token = self.token(&mut login).await?;
+            let token = self.token(path, &mut login).await?;
             let head = Head {
                 path,
                 requires_leader: options.requires_leader,
