@@ -18,11 +18,11 @@ QUOTA_BYTES = 8 << 30
 STOP_TIMEOUT_SECS = 300
 
 
-def built(name: str, variable: str) -> str:
+def built(name: str, variable: str, package: str = "") -> str:
     """The path of one of our programs, which the environment may set."""
     program = Path(os.environ.get(variable, TARGET / "release" / name))
     if not program.exists():
-        sys.exit(f"{program} is missing; run: cargo build --release -p {name}")
+        sys.exit(f"{program} is missing; run: cargo build --release -p {package or name}")
     return str(program)
 
 

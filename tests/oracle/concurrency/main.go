@@ -13,6 +13,7 @@
 //	concurrency -endpoint URL,URL -move                              writes, watches and holds a lock while a standby takes over
 //	concurrency -endpoint URL,URL -renew                             renews a lease while it writes, in each of several clients
 //	concurrency -keep TTL,TTL PROFILE...                             holds locks, and reports those that it loses
+//	concurrency -relock CLIENTS PROFILE                              holds locks, and takes those again that it loses
 //	concurrency -endpoint URL -drain 2s -workers 3 -rounds 20        measures how fast the queue recipe takes items
 package main
 
@@ -46,6 +47,7 @@ var (
 	moved     = flag.Bool("move", false, "write, watch and hold a lock until stdin is closed")
 	renewed   = flag.Bool("renew", false, "renew a lease while writing")
 	keptTTLs  = flag.String("keep", "", "the TTLs of the locks to hold, in seconds")
+	relockers = flag.Int("relock", 0, "the number of clients that take their lock again when it is lost")
 	drained   = flag.Duration("drain", 0, "how long to take items from a filled queue")
 	rounds    = flag.Int("rounds", 20, "the number of rounds per worker")
 )
@@ -64,6 +66,9 @@ func main() {
 			log.Fatalf("FAIL %v", err)
 		}
 		return
+	}
+	if *relockers > 0 {
+		log.Fatalf("FAIL %v", relock(*relockers, flag.Arg(0)))
 	}
 	if *drained > 0 {
 		if err := drain(*workers, *rounds, *drained); err != nil {

@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.uber.org/zap"
+)
+
+// The default of Keystead's clients.
+const relockTTLSecs = 10
+
+// relock is the counterpart of tests/holders/programs/relocker.rs, with the same arguments and output.
+func relock(clients int, profile string) error {
+	endpoints, err := os.ReadFile(filepath.Join(profile, "endpoints"))
+	if err != nil {
+		return err
+	}
+	ca, err := os.ReadFile(filepath.Join(profile, "ca.crt"))
+	if err != nil {
+		return err
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	restarted := make(chan struct{})
+	for number := range clients {
+		client, err := clientv3.New(clientv3.Config{
+			Endpoints: strings.Fields(string(endpoints)), TLS: &tls.Config{RootCAs: roots}, Logger: zap.NewNop(),
+		})
+		if err != nil {
+			return err
+		}
+		go func() {
+			for {
+				persist(func() error { return holdUntilLost(client, number, restarted) })
+			}
+		}()
+		time.Sleep(relockTTLSecs * time.Second / time.Duration(3*clients))
+	}
+	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
+		return err
+	}
+	close(restarted)
+	select {}
+}
+
+func holdUntilLost(client *clientv3.Client, number int, restarted <-chan struct{}) error {
+	session, err := concurrency.NewSession(client, concurrency.WithTTL(relockTTLSecs))
+	if err != nil {
+		return err
+	}
+	defer session.Close()
+	held, cancel := context.WithCancel(context.Background())
+	go func() {
+		<-session.Done()
+		cancel()
+	}()
+	if err := concurrency.NewMutex(session, fmt.Sprintf("locks/%d", number)).Lock(held); err != nil {
+		return err
+	}
+	fmt.Println(number, "holds")
+	select {
+	case <-held.Done():
+	case <-restarted:
+		if retry(held, func() error { _, err := client.Get(held, "key"); return err }) == nil {
+			fmt.Println(number, "back")
+		}
+	}
+	<-held.Done()
+	fmt.Println(number, "lost")
+	return nil
+}
