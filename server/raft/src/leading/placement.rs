@@ -1,9 +1,10 @@
 //! Moves the leadership to a member that reaches more members than the leader does.
 //!
 //! If the link between the leader and one follower fails, the leader keeps its quorum and the other members refuse an election.
-//! That follower would serve nothing, although it can talk with a majority.
+//! That follower would serve nothing, although it can talk with a majority. The same holds if only the follower's connection
+//! fails, as when a path drops the full-sized packets of a forwarded write. So a link counts only if it works both ways.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -59,7 +60,8 @@ impl LeaderPlacement {
         }
     }
 
-    /// The voter that reaches the most members, among those that reach all that this leader reaches and more.
+    /// The voter that reaches the most members, among those that reach all that this leader reaches and more. A
+    /// leader that no member can call gives way to any voter that reaches another.
     async fn better_leader(&self) -> Option<u64> {
         let (me, membership) = {
             let metrics = self.raft.metrics();
@@ -70,20 +72,24 @@ impl LeaderPlacement {
         let membership = membership.membership();
         let members: BTreeSet<u64> = membership.nodes().map(|(id, _)| *id).collect();
         let reach = |member: u64, connected: Vec<u64>| -> BTreeSet<u64> {
-            let reached = connected.into_iter().chain([member]);
+            let reached =
+                both_ways(member, connected, &self.peers.shared.callees.lock()).into_iter();
             reached.filter(|id| members.contains(id)).collect()
         };
-        let own = reach(me, self.peers.connected());
+        let connected = self.peers.connected();
+        let own = reach(me, connected.clone());
         if own == members {
             return None;
         }
         let voters = membership.voter_ids();
-        let others = voters.filter(|id| *id != me && own.contains(id));
+        let others = voters.filter(|id| *id != me && connected.contains(id));
         let responses = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
         let reaches = responses.into_iter().flatten();
         reaches
             .map(|(voter, connected)| (voter, reach(voter, connected)))
-            .filter(|(_, reached)| reached.is_superset(&own) && *reached != own)
+            .filter(|(_, reached)| {
+                reached.len() > own.len() && (own.len() == 1 || reached.is_superset(&own))
+            })
             .max_by_key(|(_, reached)| reached.len())
             .map(|(voter, _)| voter)
     }
@@ -94,5 +100,28 @@ impl LeaderPlacement {
         let pong = timeout(self.interval, ping).await.ok()??;
         let is_slow = pong.disks.is_some_and(|disks| disks.slow);
         (!is_slow).then_some((voter, pong.connected))
+    }
+}
+
+/// `member`, and those that it is connected to and that are not known to lack a connection to it.
+fn both_ways(member: u64, mut connected: Vec<u64>, callees: &BTreeMap<u64, Vec<u64>>) -> Vec<u64> {
+    // Early releases always report an empty list.
+    connected.retain(|id| {
+        callees
+            .get(id)
+            .is_none_or(|it| it.is_empty() || it.contains(&member))
+    });
+    connected.push(member);
+    connected
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_that_cannot_call_back_is_not_reached() {
+        let callees = BTreeMap::from([(2, vec![1, 3]), (3, vec![2]), (4, vec![])]);
+        assert_eq!(both_ways(1, vec![2, 3, 4, 5], &callees), [2, 4, 5, 1]);
     }
 }

@@ -96,6 +96,8 @@ pub(crate) struct Shared {
     /// Distinguishes this process from one that runs on a clone of its data.
     pub(crate) process: u64,
     pub(crate) inbound: Inbound,
+    /// The members that each member can call, according to its last response to a ping.
+    pub(crate) callees: Mutex<BTreeMap<u64, Vec<u64>>>,
     dialler: Dialler,
     /// What this member reports in its responses to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
@@ -134,6 +136,7 @@ impl Shared {
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
             inbound: Inbound::default(),
+            callees: Mutex::default(),
             dialler: Dialler::new(
                 config.tls.as_ref(),
                 DIAL_TIMEOUT.max(2 * config.election_timeout),

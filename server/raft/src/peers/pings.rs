@@ -18,6 +18,11 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
     loop {
         let members = member_ids(&raft);
         peers.shared.older_copy_check.retain(&members);
+        peers
+            .shared
+            .callees
+            .lock()
+            .retain(|id, _| members.contains(id));
         let me = peers.shared.me.member_id;
         let others = members.into_iter().filter(|id| *id != me);
         let pings = Vec::from_iter(others.map(|other| ping(peers.clone(), other)));
@@ -33,8 +38,10 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
 /// The connection itself notices a silent peer, and then ends the call.
 async fn ping(peers: Peers, other: u64) {
     let Some(pong) = peers.ping(other, Ping::default()).await else {
+        peers.shared.callees.lock().remove(&other);
         return;
     };
+    peers.shared.callees.lock().insert(other, pong.connected);
     if let Some(durable) = pong.durable {
         peers.shared.older_copy_check.note(other, durable);
     }
