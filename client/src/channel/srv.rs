@@ -30,7 +30,7 @@ pub(super) struct Srv {
 ///
 /// # Errors
 /// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint, or did not respond
-/// in time.
+/// within the dial timeout.
 pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for name in &options.endpoints {
@@ -38,7 +38,7 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
             found.push(name.clone());
             continue;
         };
-        let asked = service.look_up(&options.nameservers, options.dial_limit());
+        let asked = service.look_up(&options.nameservers, options.dial_timeout);
         let addresses = asked
             .await
             .map_err(|message| Error::new(Failure::Unreachable(message), Effect::Read, ""))?;
@@ -117,8 +117,10 @@ impl Srv {
         // Reads the system's configuration every time, because it may change while the process runs.
         let dns = Dns::new(nameservers)?;
         let (mut found, mut errors) = (Vec::new(), Vec::new());
-        for (query, scheme) in self.queries() {
-            match dns.srv(&query).await {
+        let [encrypted, plain] = self.queries();
+        let answers = tokio::join!(dns.srv(&encrypted.0), dns.srv(&plain.0));
+        for (answer, scheme) in [(answers.0, encrypted.1), (answers.1, plain.1)] {
+            match answer {
                 Ok(targets) => found.extend(addresses(targets, scheme)),
                 Err(error) => errors.push(error),
             }

@@ -150,6 +150,21 @@ async fn the_first_name_server_decides_however_fast_the_second_is() {
 }
 
 #[tokio::test]
+async fn the_second_name_server_is_asked_if_the_first_is_silent() {
+    let silent = std::net::UdpSocket::bind("127.0.0.1:0").expect("a free port");
+    let (dns, member) = (Dns::start().await, Fake::start([]).await);
+    dns.set("_etcd-client._tcp.test", &[&member]);
+    let client = Client::lazy(ConnectOptions {
+        nameservers: vec![silent.local_addr().expect("it is bound"), dns.address],
+        ..ConnectOptions::new(["srv://test"])
+    });
+    let client = client.expect("the endpoint is valid");
+    let early = client.with_deadline(Duration::from_millis(1)).ready().await;
+    assert!(early.is_err_and(|it| it.message.contains("DNS (srv://test)")));
+    put(&client, "a").await;
+}
+
+#[tokio::test]
 async fn members_are_found_through_dns_again_after_they_have_moved() {
     let dns = Dns::start().await;
     let (first, second) = (Fake::start([]).await, Fake::start([]).await);

@@ -27,7 +27,8 @@ const SYSTEM_CONFIGURATION: &str = if cfg!(target_os = "linux") {
 
 /// A resolver for one set of name servers.
 pub struct Dns {
-    resolver: TokioResolver,
+    /// One that begins with each name server. Hickory spends its whole timeout on the first if that is silent.
+    resolvers: Vec<TokioResolver>,
     /// The first name server, for error texts.
     server: String,
 }
@@ -68,10 +69,23 @@ impl Dns {
         let first = config.name_servers().first();
         let address =
             first.and_then(|it| Some(SocketAddr::new(it.ip, it.connections.first()?.port)));
-        let builder = TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
-        let resolver = builder.with_options(options).build();
+        let (domain, search, servers) = config.into_parts();
+        let resolvers = (0..servers.len().max(1)).map(|first| {
+            let config = ResolverConfig::from_parts(
+                domain.clone(),
+                search.clone(),
+                servers[first..].to_vec(),
+            );
+            let mut options = options.clone();
+            if first + 1 < servers.len() {
+                options.attempts = 0;
+            }
+            let builder =
+                TokioResolver::builder_with_config(config, TokioRuntimeProvider::default());
+            builder.with_options(options).build()
+        });
         Ok(Self {
-            resolver: resolver.map_err(|error| error.to_string())?,
+            resolvers: Result::from_iter(resolvers).map_err(|error| error.to_string())?,
             server: address.map_or_else(String::new, |address| format!(" on {address}")),
         })
     }
@@ -85,7 +99,7 @@ impl Dns {
     }
 
     async fn look_up_srv(&self, name: &str) -> Result<Vec<(String, u16)>, String> {
-        let answer = self.resolver.srv_lookup(name).await;
+        let answer = self.ask(|it| it.srv_lookup(name)).await;
         let answer = answer.map_err(|error| self.failed(name, &error))?;
         let records = answer.answers().iter();
         let mut found: Vec<_> = records
@@ -120,7 +134,7 @@ impl Dns {
         if let Ok(ip) = host.trim_end_matches('.').parse() {
             return Ok(SocketAddr::new(ip, port));
         }
-        let found = self.resolver.lookup_ip(host).await;
+        let found = self.ask(|it| it.lookup_ip(host)).await;
         let found = found.map_err(|error| self.failed(host, &error))?;
         let addresses = || found.iter();
         let first = addresses().find(|it| it.is_ipv4()).or(addresses().next());
@@ -138,7 +152,8 @@ impl Dns {
 
     async fn look_up_addresses(&self, host: &str) -> Result<Addresses, String> {
         let name = Name::from_ascii(host).map_err(|error| format!("lookup {host}: {error}"))?;
-        let look_up = |kind| self.resolver.lookup(name.clone(), kind);
+        let name = &name;
+        let look_up = |kind| self.ask(move |it| it.lookup(name.clone(), kind));
         let (ipv4, ipv6) = futures::join!(look_up(RecordType::A), look_up(RecordType::AAAA));
         // Some name servers fail every query for IPv6 addresses.
         let ipv6 = (ipv6.is_ok() || ipv4.is_err()).then_some(ipv6);
@@ -167,7 +182,7 @@ impl Dns {
     }
 
     async fn look_up_names(&self, address: IpAddr) -> Result<Vec<String>, String> {
-        let answer = self.resolver.reverse_lookup(address).await;
+        let answer = self.ask(|it| it.reverse_lookup(address)).await;
         let answer = answer.map_err(|error| self.failed(&address.to_string(), &error))?;
         let names = answer
             .answers()
@@ -177,6 +192,20 @@ impl Dns {
                 _ => None,
             });
         Ok(names.collect())
+    }
+
+    /// Asks the name servers in turn, until one responds.
+    async fn ask<'a, T, F>(&'a self, query: impl Fn(&'a TokioResolver) -> F) -> Result<T, NetError>
+    where
+        F: Future<Output = Result<T, NetError>>,
+    {
+        for resolver in &self.resolvers {
+            match query(resolver).await {
+                Err(NetError::Timeout) => {}
+                answer => return answer,
+            }
+        }
+        Err(NetError::Timeout)
     }
 
     fn failed(&self, name: &str, error: &NetError) -> String {

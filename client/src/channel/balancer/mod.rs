@@ -206,7 +206,12 @@ impl Balancer {
 
     /// The latest failure to connect; `None` while connected.
     pub(super) fn last_failure(&self) -> Option<Failure> {
-        self.state.lock().last_failure.clone()
+        let state = self.state.lock();
+        state.last_failure.clone().or_else(|| {
+            let service = self.configured.services.first()?;
+            let text = format!("no response from DNS ({})", service.name);
+            (state.policy.addresses().len() == 0).then_some(Failure::Unreachable(text))
+        })
     }
 
     /// A call of the method at `path` got a response on `connection`.
