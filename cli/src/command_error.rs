@@ -159,6 +159,9 @@ impl CommandError {
             _ if tells_of_ended_certificate(&self.message) => {
                 "renew the certificate: for a cluster of `keystead init`, run `keystead cert renew DIRECTORY`"
             }
+            Kind::Unavailable if self.message.contains("is out of service") => {
+                "give the endpoint of another member with --endpoints; `keystead status` lists them"
+            }
             Kind::Unavailable if self.message.contains(NOT_PRIMARY) => {
                 "`keystead standby status` shows the cluster's role and its source"
             }

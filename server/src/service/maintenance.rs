@@ -221,9 +221,13 @@ impl Maintenance {
         let role = self.member.role();
         let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
         let problems = Disk::ALL.map(|disk| self.member.consensus.disk_problem(disk));
-        let stalled = problems.into_iter().flatten();
-        let stalled = stalled.map(|problem| format!("stalled:{} ", problem.disk.name()));
         let withdrawn = self.member.consensus.withdrawn();
+        // A full disk also stalls the log, but needs another remedy.
+        let stalled = problems
+            .into_iter()
+            .flatten()
+            .filter(|_| withdrawn.is_none());
+        let stalled = stalled.map(|problem| format!("stalled:{} ", problem.disk.name()));
         let withdrawn =
             withdrawn.map(|fault| format!("withdrawn:{} ", fault.alarm().as_str_name()));
         let errors = no_leader.into_iter().chain(alarms).chain(role);
