@@ -9,10 +9,13 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::future::select;
 use keystead_client::Client;
 use keystead_lossyfs::{Errno, Fault as FailedOperation};
 use keystead_proto::etcdserverpb::{HashKvRequest, MemberRemoveRequest, MoveLeaderRequest};
 use keystead_tests::{Cluster, Kind, SmallDisk, Unary, eventually, is_long};
+use tokio::time::sleep;
+use tonic::transport::Channel;
 
 use super::histories::add;
 use super::stalled_disk::page;
@@ -75,10 +78,8 @@ async fn check(fault: Fault, leads: bool) {
     let guard = client.lock("lock").lock().await.expect("the lock is free");
 
     disk.inject(fault, &mut cluster).await;
-    let value = "v".repeat(200_000);
-    eventually("the member to go out of service", async || {
-        disk.keep_full(fault);
-        put(cluster.channel(1), "load", &value).await.ok();
+    let load = disk.load(fault, cluster.channel(1));
+    let out_of_service = eventually("the member to go out of service", async || {
         if fault == Fault::DamagedPage {
             HashKvRequest::default().send(cluster.channel(0)).await.ok();
         }
@@ -86,8 +87,8 @@ async fn check(fault: Fault, leads: bool) {
         let is_reported =
             errors.is_ok_and(|it| it.contains("withdrawn:") || it.contains("stalled:"));
         (is_reported || cluster.member(0).ended().is_some()).then_some(())
-    })
-    .await;
+    });
+    select(Box::pin(load), Box::pin(out_of_service)).await;
     leader_among(&cluster, &[1, 2], 0).await;
     for healthy in [1, 2] {
         put_eventually(&cluster, healthy, "k", "during the fault").await;
@@ -99,19 +100,9 @@ async fn check(fault: Fault, leads: bool) {
     .await;
 
     if matches!(fault, Fault::Full | Fault::NoInodes) {
-        let server = &cluster.members()[0];
-        assert!(
-            page(server, "/readyz", "503")
-                .await
-                .contains("its disk is full")
-        );
-        assert!(
-            page(server, "/metrics", "200")
-                .await
-                .contains("alarms{alarm_type=\"NOSPACE\"")
-        );
-        let refused = put(cluster.channel(0), "k", "v").await;
-        assert!(refused.is_err_and(|it| it.message().contains("its disk is full")));
+        // The member may have returned meanwhile, with the inodes of its own old files.
+        let load = disk.load(fault, cluster.channel(1));
+        select(Box::pin(load), Box::pin(first_reports_full_disk(&cluster))).await;
         fs::remove_dir_all(disk.filler()).expect("removed");
     } else {
         disk.end_hang();
@@ -137,6 +128,19 @@ async fn check(fault: Fault, leads: bool) {
     .await;
     let log = cluster.members()[1].log();
     assert!(!log.contains("alarm raised"), "{log}");
+}
+
+async fn first_reports_full_disk(cluster: &Cluster) {
+    let server = &cluster.members()[0];
+    eventually("all reports of the full disk", async || {
+        let readiness = page(server, "/readyz", "503").await;
+        let metrics = page(server, "/metrics", "200").await;
+        let refusal = put(cluster.channel(0), "k", "v").await.err()?;
+        let is_explained = readiness.contains("its disk is full")
+            && refusal.message().contains("its disk is full");
+        (is_explained && metrics.contains("alarms{alarm_type=\"NOSPACE\"")).then_some(())
+    })
+    .await;
 }
 
 /// Gives the first member its role. Returns a client of all members that uses that one, and its id.
@@ -211,6 +215,24 @@ impl Disk {
                 fs::create_dir(self.filler()).expect("created");
             }
         }
+    }
+
+    /// Writes through another member and maintains the fault, until it is dropped.
+    async fn load(&self, fault: Fault, channel: Channel) {
+        let value = "v".repeat(200_000);
+        let write = async {
+            loop {
+                put(channel.clone(), "load", &value).await.ok();
+                sleep(Duration::from_millis(50)).await;
+            }
+        };
+        let fill = async {
+            loop {
+                self.keep_full(fault);
+                sleep(Duration::from_millis(2)).await;
+            }
+        };
+        tokio::join!(fill, write);
     }
 
     /// The other program also takes what the member releases.
