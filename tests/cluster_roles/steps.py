@@ -21,8 +21,8 @@ BLOCKED_SECS = 3
 BUMP = ["--bump-revision=1000000", "--mark-compacted"]
 # Values that make a load long, and push the log out. The checker does not track them.
 BALLAST, BALLAST_VALUES, BALLAST_BYTES = "ballast/", 24, 256 << 10
-# A quota that ends a load in the middle of the ballast.
-TIGHT_QUOTA_BYTES = 3 << 20
+# A quota that ends a load in the middle of the ballast. A load may use twice the quota.
+TIGHT_QUOTA_BYTES = 3 << 19
 
 
 class Steps:

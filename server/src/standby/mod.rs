@@ -26,6 +26,7 @@ use std::sync::{Arc, Weak};
 use std::{fs, io};
 
 use keystead_mvcc::Read;
+use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
     Author, Copy as CopyRecord, Cursor, Follow, Lineage, Promotion, Record, RecordKind, Role,
@@ -413,6 +414,18 @@ async fn propose(
     // the source has admitted the records, and the compaction that frees space comes after them.
     if let Some(alarm) = member.reader.alarms().first() {
         return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));
+    }
+    // A load holds the old state and the new one. If it needs more, the quota is too small for this source.
+    let cost = record.payload.len() as u64;
+    let needed = member.reader.store().sizes().logical_bytes + cost;
+    if follow.loading
+        && member
+            .reader
+            .quota()
+            .is_some_and(|quota| needed / 2 > quota)
+    {
+        let admitted = member.admit_cost(cost);
+        admitted.map_err(|_| StandbyError::Alarm(AlarmType::Nospace.as_str_name()))?;
     }
     loop {
         match member

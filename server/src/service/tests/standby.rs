@@ -422,10 +422,23 @@ fn a_demotion_ends_streams_and_waiting_locks_which_keep_their_place() {
 #[test]
 fn a_standby_applies_what_its_source_has_admitted_whatever_its_own_quota() {
     let source = Running::start();
+    let standby = Running::start_with(|config| config.quota_bytes = Some(200_000));
+    run(async {
+        load(&standby, &source).await.expect("it is empty");
+        let applied = handle(&standby).apply(batch(&"k".repeat(500_000), 2)).await;
+        applied.expect("the quota does not count");
+    });
+}
+
+#[test]
+fn a_load_pauses_if_the_quota_is_far_too_small() {
+    let source = Running::start();
     let standby = Running::start_with(|config| config.quota_bytes = Some(1));
     run(async {
-        load(&standby, &source)
-            .await
-            .expect("the quota does not count");
+        let refused = load(&standby, &source).await;
+        assert!(
+            matches!(refused, Err(StandbyError::Alarm("NOSPACE"))),
+            "{refused:?}"
+        );
     });
 }
