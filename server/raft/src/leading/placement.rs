@@ -77,13 +77,14 @@ impl LeaderPlacement {
             reached.filter(|id| members.contains(id)).collect()
         };
         let connected = self.peers.connected();
-        let own = reach(me, connected.clone());
-        if own == members {
+        if reach(me, connected.clone()) == members {
             return None;
         }
         let voters = membership.voter_ids();
         let others = voters.filter(|id| *id != me && connected.contains(id));
         let responses = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
+        // The responses are newer than the periodic pings, whose reports may outlast a short outage.
+        let own = reach(me, connected);
         let reaches = responses.into_iter().flatten();
         reaches
             .map(|(voter, connected)| (voter, reach(voter, connected)))
@@ -98,6 +99,8 @@ impl LeaderPlacement {
     async fn ask_for_connections(&self, voter: u64) -> Option<(u64, Vec<u64>)> {
         let ping = self.peers.ping(voter, Ping::default());
         let pong = timeout(self.interval, ping).await.ok()??;
+        let callees = &self.peers.shared.callees;
+        callees.lock().insert(voter, pong.connected.clone());
         let is_slow = pong.disks.is_some_and(|disks| disks.slow);
         (!is_slow).then_some((voter, pong.connected))
     }
