@@ -4,7 +4,7 @@
 //! down with the shards, but never stop. A thread priority would not do: it has no effect under a container's CPU limit.
 //!
 //! The newest client goes first. In a long queue the oldest is about to give up, so serving in order of arrival would
-//! spend all CPU time on handshakes that nobody completes.
+//! spend all CPU time on handshakes that their clients abandon.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
