@@ -33,9 +33,6 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     public fun put(key: String, value: String): CompletableFuture<PutResult> = put(Put(key, value))
 
     /** Writes a key if the lock is still held, as the method above. */
-    public fun put(key: Bytes, value: Bytes): CompletableFuture<PutResult> = put(Put(key, value))
-
-    /** Writes a key if the lock is still held, as the method above. */
     public fun put(put: Put): CompletableFuture<PutResult> = future { put.run(guard) }
 
     /** Runs a transaction if the lock is still held, atomically. Otherwise fails with [io.keystead.LockLostException]. */

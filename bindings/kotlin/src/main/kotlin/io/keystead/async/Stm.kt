@@ -16,9 +16,6 @@ public class Stm internal constructor(private val stm: io.keystead.Stm) {
     /** Writes a key when the function has ended. */
     public fun put(key: String, value: String): Unit = stm.put(key, value)
 
-    /** Writes a key when the function has ended. */
-    public fun put(key: Bytes, value: Bytes): Unit = stm.put(key, value)
-
     /** Writes a key when the function has ended, and attaches it to a lease. 0 is none. */
     public fun put(key: Bytes, value: Bytes, lease: Long): Unit = stm.put(key, value, LeaseId(lease).takeIf { lease != 0L })
 

@@ -35,9 +35,6 @@ public open class Guard internal constructor(private val guard: io.keystead.Guar
     public fun put(key: String, value: String): PutResult = put(Put(key, value))
 
     /** Writes a key if the lock is still held, as the method above. */
-    public fun put(key: Bytes, value: Bytes): PutResult = put(Put(key, value))
-
-    /** Writes a key if the lock is still held, as the method above. */
     public fun put(put: Put): PutResult = blocking { put.run(guard) }
 
     /** Runs a transaction if the lock is still held, atomically. Otherwise throws [io.keystead.LockLostException]. */
