@@ -59,13 +59,8 @@ impl Channel {
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
         loop {
-            let driven_by = self.driven_by();
-            let paused =
-                (last.number == 0).then(|| self.balancer.connection_during_pause(driven_by));
-            let connection = match paused.flatten() {
-                Some(connection) => connection,
-                None => self.balancer.connection(driven_by).await?,
-            };
+            let is_first = last.number == 0;
+            let connection = self.balancer.connection(self.driven_by(), is_first).await?;
             last.reads_before = connection.reads();
             last.connection = Some(connection.clone());
             last.number += 1;

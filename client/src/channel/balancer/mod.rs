@@ -136,18 +136,28 @@ impl Balancer {
 
     /// Returns the current connection, or waits for a new one without a time limit.
     ///
+    /// During a pause, a call's first attempt gets the connection of the member that refused last,
+    /// which may serve other calls, such as serializable reads.
+    ///
     /// # Errors
     /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused the first connection,
     /// and the options say not to wait.
     pub(super) async fn connection(
         self: &Arc<Self>,
         driven_by: DrivenBy,
+        is_first_attempt: bool,
     ) -> Result<Arc<Connection>, Failure> {
+        let refusing = |state: &State| self.refusing(state, driven_by).filter(|_| is_first_attempt);
         if driven_by == DrivenBy::WaitingThread {
+            if let Some(connection) = refusing(&self.state.lock()) {
+                return Ok(connection);
+            }
             return self.connection_of_waiting_thread().await;
         }
-        self.wait_for(driven_by, State::main, State::refused_by_all)
-            .await
+
+        // The pause may begin while this call waits, if a stream gets the new connection first.
+        let take = |state: &State, _| Ok(state.main(driven_by)?.or_else(|| refusing(state)));
+        self.wait_for(driven_by, take, State::refused_by_all).await
     }
 
     /// Like `connection`, with room for a stream.
@@ -190,9 +200,7 @@ impl Balancer {
         .await
     }
 
-    /// During a pause, the connection of the member that refused last. It may serve other calls, such as serializable reads.
-    pub(super) fn connection_during_pause(&self, caller: DrivenBy) -> Option<Arc<Connection>> {
-        let state = self.state.lock();
+    fn refusing(&self, state: &State, caller: DrivenBy) -> Option<Arc<Connection>> {
         let (driven_by, connection) = state.refusing.as_ref()?;
         state.policy.pause_end(Instant::now())?;
         let is_driven = *driven_by == caller || Some(*driven_by) == self.background();
