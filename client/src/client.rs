@@ -17,7 +17,7 @@ use crate::process::Process;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
 use crate::wait_queue::deletions::QueueWatches;
-use crate::wait_queue::idle::IdleQueues;
+use crate::wait_queue::shared::SharedStates;
 use crate::watch::stream::StreamHandles;
 
 /// A client of one cluster. Clones are cheap and share the connections.
@@ -45,7 +45,7 @@ pub struct Client {
     sessions: Arc<Sessions>,
     watches: Arc<StreamHandles>,
     queue_watches: Arc<QueueWatches>,
-    idle_queues: Arc<IdleQueues>,
+    shared_states: Arc<SharedStates>,
     slots: Arc<Slots>,
     /// For the client of an election: how often the sessions had been ended when that was created.
     epoch: Option<u64>,
@@ -85,7 +85,7 @@ impl Client {
             sessions: Arc::new(Sessions::new(channel.clone(), options.call)),
             watches: Arc::new(StreamHandles::new(&channel, options)),
             queue_watches: Arc::default(),
-            idle_queues: Arc::default(),
+            shared_states: Arc::default(),
             slots: Arc::default(),
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
@@ -247,9 +247,9 @@ impl Client {
         &self.queue_watches
     }
 
-    /// The work queues on which this client's last wait was in vain.
-    pub(crate) fn idle_queues(&self) -> &IdleQueues {
-        &self.idle_queues
+    /// What the tasks of this client share while they wait at `key`.
+    pub(crate) fn shared_state<T: Default + Send + Sync + 'static>(&self, key: Bytes) -> Arc<T> {
+        self.shared_states.get(self.keys().key(key))
     }
 
     /// The same client for a task that must not delay the end of the sessions and the watches of queues. It shares only

@@ -399,6 +399,7 @@ pub use platform::public::*;
 pub use process::Process;
 pub use recipes::barrier::Barrier;
 pub use recipes::queue::Queue;
+pub use recipes::queue::inspection::{ItemClaim, QueueStatus};
 pub use recipes::queue::item::{ClaimedItem, Delivery};
 pub use recipes::rwlock::RwLock;
 pub use recipes::semaphore::Semaphore;

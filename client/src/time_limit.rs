@@ -70,11 +70,6 @@ impl TimeLimit {
         self.deadline.is_some_and(|it| it <= Instant::now())
     }
 
-    /// The time since the limit. Zero if it has not passed.
-    pub(crate) fn overdue(self) -> Duration {
-        self.deadline.map_or(Duration::ZERO, |it| it.elapsed())
-    }
-
     pub(crate) async fn passed(self) {
         match self.deadline {
             Some(deadline) => sleep_until(deadline).await,

@@ -3165,7 +3165,7 @@ ks_call *ks_claim_limited(ks_client *client,
 ks_bytes *ks_claimed_id(ks_guard *guard, ks_error **error);
 
 /**
- * How often an item has been claimed, including this claim and those of consumers that crashed. 0 if the guard is not a claim.
+ * How often an item has been delivered, including this time and to consumers that crashed. 0 if the guard is not a claim.
  */
 int64_t ks_claimed_deliveries(ks_guard *guard);
 

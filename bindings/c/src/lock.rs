@@ -12,7 +12,7 @@ use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::kv::{ks_put_options, put};
 use crate::memory::{Arena, result};
-use crate::records::{Output, Record, ks_process, records, responses, returns_handle};
+use crate::records::{Output, Record, ks_process, records, responses};
 use crate::session::{ks_loss, ks_session, ks_state, state_of};
 use crate::txn::{ks_txn, transaction};
 
@@ -23,7 +23,13 @@ handle!(ks_guard => facade::Guard, "guard", |guard| {
         in_background(guard.release());
     }
 });
-returns_handle!(facade::Guard => ks_guard);
+
+impl Output for facade::Guard {
+    fn into_pointer(self) -> Result<*mut std::ffi::c_void> {
+        self.set_delivered(true);
+        Ok(handles::add::<ks_guard>(self).cast())
+    }
+}
 
 /// How a lock is taken. What is 0 has its default.
 #[repr(C)]

@@ -66,7 +66,7 @@ pub unsafe extern "C" fn ks_claimed_id(
     unsafe { now(error, std::ptr::null_mut(), id) }
 }
 
-/// How often an item has been claimed, including this claim and those of consumers that crashed. 0 if the guard is not a claim.
+/// How often an item has been delivered, including this time and to consumers that crashed. 0 if the guard is not a claim.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_claimed_deliveries(guard: *mut ks_guard) -> i64 {
     handles::with(guard, |guard| guard.deliveries().unwrap_or(0)).unwrap_or(0)

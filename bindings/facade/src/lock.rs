@@ -284,12 +284,20 @@ impl Guard {
         Ok(self.item_facts()?.id.clone())
     }
 
-    /// How often the queue item has been claimed, including this claim.
+    /// How often the queue item has been delivered, including this time.
     ///
     /// # Errors
     /// See [`Guard::item`].
     pub fn deliveries(&self) -> Result<i64> {
         Ok(self.item_facts()?.deliveries)
+    }
+
+    /// Says whether a claimed item has reached the application. Only then does the claim count as an
+    /// attempt. A cancellation can cross a call's result, so only the binding knows.
+    pub fn set_delivered(&self, is_delivered: bool) {
+        if let Some(Held::Item(item)) = self.held.get() {
+            item.set_delivered(is_delivered);
+        }
     }
 
     fn item_facts(&self) -> Result<&ItemFacts> {

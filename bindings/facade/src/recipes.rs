@@ -277,7 +277,8 @@ impl Queue {
     }
 
     /// Claims the first unclaimed item with `session`, or with the client's shared session of this `ttl`. The item
-    /// returns to the queue unless the guard [acknowledges](Guard::ack) it.
+    /// returns to the queue unless the guard [acknowledges](Guard::ack) it. The binding must
+    /// [report its delivery](Guard::set_delivered).
     ///
     /// # Errors
     /// See [`Queue::dequeue`].
@@ -303,6 +304,7 @@ impl Queue {
                     .await?
                     .ok_or_else(|| empty(limit))?,
             };
+            item.set_delivered(false);
             Ok(Guard::new(&this.client, Held::Item(Box::new(item))))
         })
     }

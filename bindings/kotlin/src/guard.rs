@@ -24,6 +24,10 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
         "Guard.item" => Method::now(guard.item()?),
         "Guard.itemId" => Method::now(guard.item_id()?),
         "Guard.deliveries" => Method::now(guard.deliveries()?),
+        "Guard.setDelivered" => {
+            guard.set_delivered(args.flag()?);
+            Method::done()
+        }
         "Guard.check" => {
             guard.check()?;
             Method::done()

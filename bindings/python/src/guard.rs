@@ -54,6 +54,10 @@ impl Guard {
         self.0.deliveries().map_err(|error| to_exception(py, error))
     }
 
+    fn set_delivered(&self) {
+        self.0.set_delivered(true);
+    }
+
     fn check(&self, py: Python<'_>) -> PyResult<()> {
         self.0.check().map_err(|error| to_exception(py, error))
     }

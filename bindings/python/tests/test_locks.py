@@ -418,6 +418,22 @@ def test_a_failing_item_is_retried_and_becomes_a_dead_letter(face, client, other
         other.queue("q").claim(max_attempts=0)
 
 
+def test_a_cancelled_claim_is_no_attempt(other):
+    async def cancel_after_the_claim():
+        claim = asyncio.ensure_future(other.aio.queue("q").claim())
+        await asyncio.sleep(0)
+        # This blocks the loop, so the item cannot reach the task.
+        until(lambda: other.locks("#claims/q/"), "the claim")
+        claim.cancel()
+        await asyncio.wait([claim])
+
+    other.queue("q").enqueue("item")
+    asyncio.run(cancel_after_the_claim())
+    for delivery in (1, 2):
+        with other.queue("q").claim() as item:
+            assert item.deliveries == delivery
+
+
 def test_a_nested_read_behind_a_writer_raises_deadlock(other):
     def is_queued():
         return other.range(prefix="x/write/").count

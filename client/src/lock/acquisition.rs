@@ -11,7 +11,9 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::guard::Guard;
-use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, remove_key};
+use super::queue_entry::{
+    LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, front_of, remove_key,
+};
 use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
@@ -27,6 +29,7 @@ use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 use crate::wait_queue::position::QueuePosition;
+use crate::wait_queue::turns::Turn;
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -178,11 +181,19 @@ impl Acquisition {
             self.session.names().free(&self.name);
             return;
         }
+
+        // The waiter of a lock needs only one watch, so sharing would save nothing.
+        let mut turn = Turn::new(
+            match self.permits > 1 && self.when_held != WhenHeld::GiveUp {
+                true => self.client.shared_state(self.contenders.clone()),
+                false => Arc::default(),
+            },
+        );
         let Enqueued {
             entry,
             place,
             results,
-        } = match self.enqueue().await {
+        } = match self.enqueue(&mut turn).await {
             Ok(Some(enqueued)) => enqueued,
             Ok(None) => {
                 let _ = reply.send(Ok(None));
@@ -203,11 +214,13 @@ impl Acquisition {
             QueuePosition::Owner => Ok(true),
             _ if self.when_held == WhenHeld::GiveUp => Ok(false),
             place => tokio::select! {
-                owns = self.wait(guard.entry(), place) => owns,
+                owns = self.wait(guard.entry(), place, &mut turn) => owns,
                 loss = self.session.validity().lost() => Err(session_lost(loss)),
                 () = reply.closed() => return,
             },
         };
+        drop(turn);
+
         // A paused process may learn of its turn before it learns that the session has ended.
         match owns.and_then(|owns| self.session.usable().map(|()| owns)) {
             Ok(true) => {
@@ -223,9 +236,14 @@ impl Acquisition {
     }
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
-    async fn wait(&self, entry: &QueueEntry, place: QueuePosition) -> Result<bool> {
+    async fn wait(
+        &self,
+        entry: &QueueEntry,
+        place: QueuePosition,
+        turn: &mut Turn,
+    ) -> Result<bool> {
         tokio::select! {
-            turn = entry.wait_for_turn(place) => return turn.map(|()| true),
+            owns = entry.wait_for_turn(place, turn) => return owns.map(|()| true),
             () = self.limit.passed() => {}
         }
         // A watch is silent in an outage too, so only a read shows that the lock is still held.
@@ -235,15 +253,15 @@ impl Acquisition {
     /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain whether the key
     /// exists, which is safe because only this task creates it. `None` when the lock is held and the request does not
     /// wait.
-    async fn enqueue(&self) -> Result<Option<Enqueued>> {
+    async fn enqueue(&self, turn: &mut Turn) -> Result<Option<Enqueued>> {
         let mut failures = 0;
         let mut may_be_created_late = false;
         let enqueued = loop {
             if let Err(error) = self.session.usable() {
                 break Err(error);
             }
-            match self.client.txn(self.enqueue_txn()).await {
-                Ok(done) => break self.read(&done, may_be_created_late),
+            match self.client.txn(self.enqueue_txn(turn)).await {
+                Ok(done) => break self.read(&done, may_be_created_late, turn),
                 Err(error) => {
                     may_be_created_late |= error.outcome == Outcome::Unknown;
                     if !may_be_created_late || !is_transient(&error) {
@@ -272,7 +290,8 @@ impl Acquisition {
     }
 
     /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue, these are all keys ahead.
-    fn enqueue_txn(&self) -> Txn {
+    /// It only counts them if another waiter of this client reads them.
+    fn enqueue_txn(&self, turn: &Turn) -> Txn {
         let key = self.key();
         let mut when = vec![Compare::missing(key.clone())];
         if self.when_held == WhenHeld::GiveUp && self.permits == 1 {
@@ -291,7 +310,7 @@ impl Acquisition {
         };
         let oldest = || {
             Op::Range(Range {
-                count_only: self.when_held == WhenHeld::Join,
+                count_only: self.when_held == WhenHeld::Join || !turn.is_alone,
                 ..contenders(&self.contenders, self.permits, Order::Ascending)
             })
         };
@@ -322,7 +341,12 @@ impl Acquisition {
         }
     }
 
-    fn read(&self, done: &TxnResult, may_be_created_late: bool) -> Result<Option<Enqueued>> {
+    fn read(
+        &self,
+        done: &TxnResult,
+        may_be_created_late: bool,
+        turn: &mut Turn,
+    ) -> Result<Option<Enqueued>> {
         let [Some(own), Some(OpResult::Range(oldest))] = [0, 1].map(|at| done.results.get(at))
         else {
             return Err(Error::invalid_response(
@@ -354,9 +378,12 @@ impl Acquisition {
             permits: self.permits,
             may_be_created_late,
         };
+
         let mut read = oldest.kvs.iter();
-        let place = if !oldest.more || read.any(|kv| kv.create_revision >= create_revision) {
-            entry.place_behind(&oldest.kvs, done.header.revision)
+        let is_whole = oldest.kvs.len() as i64 == oldest.count;
+        let place = if is_whole || read.any(|kv| kv.create_revision >= create_revision) {
+            turn.front = front_of(oldest.kvs.iter(), done.header.revision);
+            entry.place_in(&turn.front)
         } else {
             QueuePosition::Unknown
         };

@@ -24,18 +24,16 @@ use crate::session::names::Name;
 use crate::session::task::SessionHandle;
 use crate::session_state::Loss;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, OpResult, Txn};
-use crate::wait_queue::position::{Ahead, QueuePosition};
+use crate::txn::{Op, OpResult, Txn, ranges};
+use crate::wait_queue::position::{Contender, Front, QueuePosition};
+use crate::wait_queue::turns::Turn;
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
 /// seconds; the rest allows for a member that was paused.
 pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
-/// A client watches a whole queue only while at most this many entries wait ahead of its own. So a release wakes a few
-/// clients, however long the queue is.
-const SHORT_QUEUE: usize = 8;
-/// A waiter far back in a semaphore's queue watches one entry for each permit. With more permits than this, it follows
-/// the deletions of the whole queue instead, which costs events and no requests.
-const MAX_WATCHED_ENTRIES: usize = 32;
+/// A client watches a whole queue only while the waiters ahead of it exceed the permits by at most
+/// this many. So a release wakes a bounded number of clients, however long the queue is.
+const SHORT_QUEUE: usize = 7;
 
 /// A key that exists in the queue.
 #[derive(Clone)]
@@ -63,18 +61,28 @@ impl QueueEntry {
     ///
     /// # Errors
     /// `LockLost`: the entry was removed while waiting. Transient failures are retried.
-    pub(super) async fn wait_for_turn(&self, mut place: QueuePosition) -> Result<()> {
+    pub(super) async fn wait_for_turn(
+        &self,
+        mut place: QueuePosition,
+        turn: &mut Turn,
+    ) -> Result<()> {
+        turn.wait(self.create_revision, self.session.validity().lease())
+            .await;
+        if self.is_contender() {
+            place = self.place_in(&turn.front);
+        }
+
         let mut failures = 0;
         loop {
             let next = match place {
                 QueuePosition::Owner => return Ok(()),
                 QueuePosition::Gone => return Err(removed_while_waiting()),
-                QueuePosition::Behind(ahead) => self.follow(ahead).await,
+                QueuePosition::Behind => self.follow(&mut turn.front).await,
                 QueuePosition::FarBehind { keys, revision } => {
                     let deleted = until_any_deleted(&self.client, keys, revision + 1).await;
                     deleted.map(|()| QueuePosition::Unknown)
                 }
-                QueuePosition::Unknown => self.read_place().await,
+                QueuePosition::Unknown => self.read_place(turn.is_shared(), &mut turn.front).await,
             };
             place = match next {
                 Ok(place) => {
@@ -98,7 +106,7 @@ impl QueueEntry {
     pub(super) async fn owns_now(&self) -> Result<bool> {
         let mut failures = 0;
         loop {
-            match self.read_place().await {
+            match self.read_place(false, &mut Front::default()).await {
                 Ok(QueuePosition::Gone) => return Err(removed_while_waiting()),
                 Ok(place) => return Ok(place == QueuePosition::Owner),
                 Err(error) if is_transient(&error) => failures += 1,
@@ -109,74 +117,76 @@ impl QueueEntry {
     }
 
     /// Follows the deletions in the queue until they change more than the entries ahead.
-    async fn follow(&self, ahead: Ahead) -> Result<QueuePosition> {
+    async fn follow(&self, front: &mut Front) -> Result<QueuePosition> {
         let watches = self.client.queue_watches();
         let mut deletions = watches.follow(&self.client, &self.contenders);
-        let mut place = QueuePosition::Behind(ahead);
-        while let QueuePosition::Behind(ahead) = place {
-            place = deletions.next(ahead).await?;
+        while deletions.next(front).await? {
+            match self.place_in(front) {
+                QueuePosition::Behind => {}
+                // The watch would not have reported the deletion of this entry.
+                _ if !self.is_contender() => break,
+                place => return Ok(place),
+            }
         }
-        Ok(place)
+        Ok(QueuePosition::Unknown)
     }
 
     /// Reads the older entries and the entry itself at one revision, so that an entry whose lease ended while it waited
-    /// never counts as the owner.
-    async fn read_place(&self) -> Result<QueuePosition> {
+    /// never counts as the owner. `with_newer` also reads ahead for the client's next waiters.
+    async fn read_place(&self, with_newer: bool, front: &mut Front) -> Result<QueuePosition> {
         let own = Range {
-            keys_only: true,
+            keys_only: self.permits == 1,
             ..Range::new(KeyRange::key(self.key.clone()))
         };
-        let mut older = Range {
+        let older = Range {
             max_create_revision: self.create_revision - 1,
             ..contenders(&self.contenders, self.permits, Order::Descending)
         };
-        if self.permits > MAX_WATCHED_ENTRIES {
-            older.limit = 0;
-        }
-        let read = Txn::when([]).then([Op::Range(own), Op::Range(older)]);
-        let done = self.client.txn(read).await?;
-        let [Some(own), Some(OpResult::Range(older))] = [0, 1].map(|at| done.results.get(at))
-        else {
-            return Err(Error::invalid_response(
-                "the response to the transaction lacks results",
-            ));
-        };
-        if create_revision(own) != Some(self.create_revision) {
+        let newer = with_newer.then(|| Range {
+            min_create_revision: self.create_revision + 1,
+            ..contenders(&self.contenders, self.permits, Order::Ascending)
+        });
+        let reads = [own, older].into_iter().chain(newer).map(Op::Range);
+        let done = self.client.txn(Txn::when([]).then(reads)).await?;
+
+        let revision = done.header.revision;
+        let [own, older, newer] = ranges(done.results);
+        if !own
+            .kvs
+            .iter()
+            .any(|kv| kv.create_revision == self.create_revision)
+        {
             return Ok(QueuePosition::Gone);
         }
-        let revision = done.header.revision;
         if !older.more {
-            return Ok(self.place_behind(&older.kvs, revision));
+            let entries = older.kvs.iter().rev().chain(&own.kvs).chain(&newer.kvs);
+            *front = front_of(entries, revision);
+            return Ok(self.place_in(front));
         }
+
         // The entries directly ahead would take all permits, so one of them must leave first. A release therefore wakes
-        // no more waiters than there are permits.
+        // no more clients than there are permits.
         let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
         let own = (self.permits > 1).then_some(&self.key);
         let keys = nearest.chain(own).cloned().collect();
         Ok(QueuePosition::FarBehind { keys, revision })
     }
 
-    /// The place behind `entries`, which include all older ones at `revision`.
-    pub(super) fn place_behind(&self, entries: &[KeyValue], revision: i64) -> QueuePosition {
-        let older = entries
-            .iter()
-            .filter(|kv| kv.create_revision < self.create_revision);
-        let stated = older
-            .clone()
-            .filter_map(|kv| Some((kv.key.clone(), stated_permits(&kv.value)?)));
-        let ahead = Ahead {
-            revision,
-            limits: stated.filter(|(_, it)| *it < self.permits).collect(),
-            older: older.map(|kv| kv.key.clone()).collect(),
-            own: self.key.clone(),
-            permits: self.permits,
-            own_is_watched: self.key.starts_with(&self.contenders),
-        };
-        if ahead.has_room() {
+    /// The place that follows from `front`. For a reader, that must have all older writers.
+    pub(super) fn place_in(&self, front: &Front) -> QueuePosition {
+        let is_missing = self.is_contender() && !front.contains(&self.key, self.create_revision);
+        if is_missing && !failpoint!(SkipOwnKeyAfterWait) {
+            QueuePosition::Unknown
+        } else if front.has_room(self.create_revision, self.permits) {
             QueuePosition::Owner
         } else {
-            QueuePosition::Behind(ahead)
+            QueuePosition::Behind
         }
+    }
+
+    /// False for a reader, which waits for the keys of writers only.
+    fn is_contender(&self) -> bool {
+        self.key.starts_with(&self.contenders)
     }
 
     /// Releases the entry in the session's task, and passes the outcome to `report`.
@@ -296,7 +306,20 @@ pub(crate) fn lost(why: impl std::fmt::Display) -> Error {
 pub(super) fn contenders(prefix: &Bytes, permits: usize, order: Order) -> Range {
     Range {
         keys_only: permits == 1,
-        ..oldest_entries(prefix, permits + SHORT_QUEUE, order)
+        ..oldest_entries(prefix, 2 * permits + SHORT_QUEUE, order)
+    }
+}
+
+/// `entries` are the oldest of a queue at `revision`, in order.
+pub(super) fn front_of<'a>(entries: impl Iterator<Item = &'a KeyValue>, revision: i64) -> Front {
+    let contender = |kv: &KeyValue| Contender {
+        key: kv.key.clone(),
+        create_revision: kv.create_revision,
+        permits: stated_permits(&kv.value),
+    };
+    Front {
+        revision,
+        entries: entries.map(contender).collect(),
     }
 }
 

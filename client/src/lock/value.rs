@@ -15,7 +15,7 @@ const HANDOVER_LEASES: i64 = 0x7e1e_a5ed_0000_0000;
 
 /// The value, stored as JSON.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct EntryValue {
+pub(crate) struct EntryValue {
     #[serde(flatten)]
     pub process: Process,
     /// Not written for a lock with one holder.
@@ -55,7 +55,7 @@ impl Sharing {
 
 impl EntryValue {
     /// `None` if another kind of client wrote the value.
-    pub(super) fn read(value: &[u8]) -> Option<EntryValue> {
+    pub(crate) fn read(value: &[u8]) -> Option<EntryValue> {
         serde_json::from_slice(value).ok()
     }
 }

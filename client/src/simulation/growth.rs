@@ -1,4 +1,5 @@
-//! The cost of one operation of each recipe, at 1, 10 and 100 times its usual size. Each worker is a client of its own.
+//! The cost of one operation of each recipe, at 1, 10 and 100 times its usual size. Each worker is a client of its own,
+//! whereas tasks share one.
 //! Run it with `--nocapture` to see the table.
 
 use std::cell::Cell;
@@ -6,9 +7,10 @@ use std::num::NonZeroU32;
 use std::time::Duration;
 
 use futures::future::{LocalBoxFuture, join_all};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, HOSTS};
+use super::line::blocked_queue;
 use super::queues::item_key;
 use super::server::Traffic;
 use super::{secs, together, without_faults};
@@ -28,7 +30,7 @@ type Workload = fn(&Cluster, usize) -> LocalBoxFuture<'_, usize>;
 /// The name, the usual size, the factor by which a cost may exceed that of the usual size, and the workload. The factors
 /// allow for shortcuts without contention, and for a backoff's logarithmic growth. Linear growth would make them 100.
 #[rustfmt::skip]
-const RECIPES: [(&str, usize, f64, Workload); 14] = [
+const RECIPES: [(&str, usize, f64, Workload); 23] = [
     ("lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, lock))),
     ("election, candidates", 1, 6.0, |it, n| Box::pin(each(it, n, lead))),
     ("reader-writer lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, read_or_write))),
@@ -43,9 +45,24 @@ const RECIPES: [(&str, usize, f64, Workload); 14] = [
     ("dequeue, idle consumers", 1, 3.0, |it, n| Box::pin(idle(it, n, dequeue))),
     ("claim, backlog", 200, 3.0, |it, n| Box::pin(backlog(it, n, 0))),
     ("claim, claimed items", 2, 2.0, |it, n| Box::pin(backlog(it, 200, n))),
+    ("semaphore, tasks", 10, 2.0, |it, n| Box::pin(share_permits(it, 4, n, false))),
+    ("semaphore, permits", 2, 2.0, |it, n| Box::pin(share_permits(it, n, 600, false))),
+    ("semaphore, cancelled tasks", 10, 2.0, |it, n| Box::pin(share_permits(it, 4, n, true))),
+    ("claim, tasks", 3, 2.0, |it, n| Box::pin(share_items(it, n, 0))),
+    ("claim, cancelled tasks", 3, 2.0, |it, n| Box::pin(share_items(it, 10, n))),
+    ("claim, dead consumers", 10, 2.0, |it, n| Box::pin(behind_dead(it, n))),
+    ("empty claim, delayed items", 50, 2.0, |it, n| Box::pin(delayed(it, n, |_, _| false))),
+    ("new item, delayed items", 50, 2.0, |it, n| Box::pin(delayed(it, n, add_item))),
+    ("returned item, delayed items", 50, 4.0, |it, n| Box::pin(delayed(it, n, end_delay))),
 ];
 
-const COSTS: [&str; 4] = ["requests", "watch events", "bytes", "sorted items"];
+const COSTS: [&str; 5] = [
+    "requests",
+    "watches",
+    "watch events",
+    "bytes",
+    "sorted items",
+];
 /// Added to each count, so that a factor also applies to counts near zero.
 const OFFSET: f64 = 2.0;
 
@@ -57,24 +74,26 @@ fn the_cost_of_an_operation_does_not_grow() {
             let costs = costs.map(|it| it[index]);
             println!("{name}: {costs:.1?} {what}");
             let [usual, larger, largest] = costs.map(|it| it + OFFSET);
-            let is_flat = larger.max(largest) <= factor * usual && largest <= 3.0 * larger;
+            let is_flat =
+                larger.max(largest) <= factor * usual && largest <= 2.0 * larger.max(usual);
             assert!(is_flat, "{name}: the {what} of an operation grow");
         }
     }
 }
 
 /// The [`COSTS`] of one operation.
-fn cost(workload: Workload, size: usize) -> [f64; 4] {
-    let mut cost = [0.0; 4];
+fn cost(workload: Workload, size: usize) -> [f64; 5] {
+    let mut cost = [0.0; 5];
     without_faults(async |cluster| {
         let operations = workload(cluster, size).await as f64;
         let Traffic {
             requests,
+            watches,
             events,
             bytes,
         } = *cluster.shared.traffic.lock();
         let sorted = *cluster.store().sorted_keys.lock();
-        cost = [requests, events, bytes, sorted].map(|total| total as f64 / operations);
+        cost = [requests, watches, events, bytes, sorted].map(|total| total as f64 / operations);
     });
     cost
 }
@@ -206,8 +225,11 @@ async fn busy(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client
     each(cluster, consumers, consume).await
 }
 
+/// Each consumer gets an item every three seconds. While items arrive, the checks for dead
+/// consumers cost time and not operations.
 async fn idle(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client)) -> usize {
-    const ITEMS: usize = 20;
+    let items = consumers.max(20);
+    let interval = secs(3) / consumers as u32;
     let (clients, consumed) = (clients(cluster, consumers).await, Cell::new(0));
     let consumers = together(clients.iter().map(async |client| {
         loop {
@@ -219,17 +241,18 @@ async fn idle(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client
         // By then all consumers have joined the line and checked it once.
         sleep(secs(2)).await;
         start_counting(cluster);
-        for number in 0..ITEMS {
+        for number in 0..items {
             enqueue(cluster, number..number + 1);
-            sleep(Duration::from_millis(200)).await;
-            assert_eq!(consumed.get(), number + 1);
+            sleep(interval).await;
         }
+        sleep(secs(1) / 2).await;
+        assert_eq!(consumed.get(), items);
     };
     tokio::select! {
         () = consumers => {}
         () = producer => {}
     }
-    ITEMS
+    items
 }
 
 /// One consumer takes items from a backlog, ahead of which others are claimed.
@@ -245,4 +268,95 @@ async fn backlog(cluster: &Cluster, free: usize, claimed: usize) -> usize {
         claim(&clients[0]).await;
     }
     ITEMS
+}
+
+/// The tasks of one client compete for permits. With `cancels`, every second one gives up.
+async fn share_permits(cluster: &Cluster, permits: usize, tasks: usize, cancels: bool) -> usize {
+    let permits = NonZeroU32::new(permits as u32).expect("it is not zero");
+    let semaphore = clients(cluster, 1).await[0]
+        .semaphore("semaphore", permits)
+        .with_ttl(TTL);
+    together((0..tasks).map(async |number| {
+        let limit = match cancels && number % 2 == 0 {
+            true => WORK * fastrand::u32(1..=tasks as u32 / 8),
+            false => TTL,
+        };
+        if let Ok(permit) = timeout(limit, semaphore.acquire()).await {
+            sleep(WORK).await;
+            permit
+                .expect("no faults")
+                .unlock()
+                .await
+                .expect("no faults");
+        }
+    }))
+    .await;
+    tasks
+}
+
+/// The tasks of three clients wait for items that arrive one by one, after others have given up.
+async fn share_items(cluster: &Cluster, tasks: usize, cancelled: usize) -> usize {
+    let clients = clients(cluster, 3).await;
+    let consumers = together((0..cancelled + tasks).map(async |number| {
+        let limit = if number < cancelled { secs(1) } else { TTL };
+        let _ = timeout(limit, claim(&clients[number % 3])).await;
+    }));
+    let producer = async {
+        sleep(secs(2)).await;
+        assert_eq!(cluster.store().keys.len(), 3, "each client has one ticket");
+        for number in 0..tasks {
+            enqueue(cluster, number..number + 1);
+            sleep(WORK).await;
+        }
+    };
+    tokio::join!(consumers, producer);
+    tasks
+}
+
+async fn behind_dead(cluster: &Cluster, dead: usize) -> usize {
+    blocked_queue(cluster, dead, 1)
+        .dequeue()
+        .await
+        .expect("no faults");
+    1
+}
+
+/// One consumer polls a queue whose items wait for a retry. Before each call, `change` gets the
+/// number of one of them, and returns whether it has made an item available.
+async fn delayed(cluster: &Cluster, items: usize, change: fn(&Cluster, usize) -> bool) -> usize {
+    const CALLS: usize = 5;
+    enqueue(cluster, 0..items);
+    for number in 0..items {
+        let counter = [b"#claims/jobs/deliveries", &item_key(number)[4..]].concat();
+        cluster
+            .shared
+            .write(|store| [delay_key(number), counter].map(|key| store.set(key, "")));
+    }
+
+    let queue = clients(cluster, 1).await[0].queue("jobs").with_ttl(TTL);
+    for call in 0..CALLS {
+        let has_item = change(cluster, call * items / CALLS);
+        let item = queue.claim_within(secs(1)).await.expect("no faults");
+        assert_eq!(item.is_some(), has_item);
+        if let Some(item) = item {
+            item.ack().await.expect("no faults");
+        }
+    }
+    CALLS
+}
+
+fn delay_key(number: usize) -> Vec<u8> {
+    [b"#claims/", &item_key(number)[..], b"/0"].concat()
+}
+
+fn add_item(cluster: &Cluster, number: usize) -> bool {
+    cluster
+        .shared
+        .write(|store| store.set(item_key(1_000_000 + number), ""));
+    true
+}
+
+fn end_delay(cluster: &Cluster, number: usize) -> bool {
+    cluster.shared.write(|store| store.unset(delay_key(number)));
+    true
 }

@@ -7,6 +7,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::cluster::Cluster;
 use super::queues::item_key;
 use super::{secs, together, without_faults};
+use crate::error::Kind;
 use crate::recipes::queue::Queue;
 
 fn ticket(number: usize) -> String {
@@ -14,7 +15,7 @@ fn ticket(number: usize) -> String {
 }
 
 /// A queue with free items, and with tickets of dead consumers that never expire.
-fn blocked_queue(cluster: &Cluster, dead: usize, items: usize) -> Queue {
+pub(super) fn blocked_queue(cluster: &Cluster, dead: usize, items: usize) -> Queue {
     cluster.shared.write(|store| {
         (0..dead).for_each(|it| store.set(ticket(it), ""));
         (0..items).for_each(|it| store.set(item_key(it), ""));
@@ -67,6 +68,84 @@ fn a_long_line_that_moves_does_not_extend_a_time_limit() {
 }
 
 #[test]
+fn any_number_of_dead_consumers_delays_a_waiting_one_by_at_most_three_seconds() {
+    for (dead, they_expire) in [(1, false), (1000, false), (1000, true)] {
+        without_faults(async |cluster| {
+            let queue = blocked_queue(cluster, dead, 0);
+            let three_seconds = async {
+                sleep(secs(20)).await;
+                cluster.shared.write(|store| store.set(item_key(0), ""));
+                for number in 0..10 {
+                    sleep(secs(3) / 10).await;
+                    if they_expire {
+                        cluster.shared.write(|store| store.unset(ticket(number)));
+                    }
+                }
+            };
+            tokio::select! {
+                () = three_seconds => panic!("the item waits behind {dead} consumers"),
+                item = queue.claim() => assert!(item.is_ok()),
+            }
+        });
+    }
+}
+
+#[test]
+fn clients_take_turns_and_the_calls_of_each_are_served_in_order() {
+    without_faults(async |cluster| {
+        let queues = [0, 1].map(|host| Cluster::client(host).queue("jobs"));
+        let mut calls = Vec::new();
+        for client in [0, 0, 0, 1, 1] {
+            let queue = queues[client].clone();
+            calls.push(tokio::spawn(async move { queue.dequeue().await }));
+            sleep(secs(2)).await;
+        }
+
+        let requests = || cluster.shared.traffic.lock().requests;
+        let before = requests();
+        sleep(secs(3)).await;
+        assert_eq!(requests(), before, "an idle queue is polled");
+
+        for number in 0..5 {
+            cluster
+                .shared
+                .write(|store| store.set(item_key(number), number.to_string()));
+            sleep(secs(1)).await;
+        }
+        for (call, item) in calls.into_iter().zip(["0", "2", "4", "1", "3"]) {
+            assert_eq!(call.await.expect("no panic"), Ok(item.into()));
+        }
+    });
+}
+
+#[test]
+fn a_call_that_is_not_polled_delays_the_others_of_its_client_only_briefly() {
+    without_faults(async |cluster| {
+        let queue = blocked_queue(cluster, 0, 0);
+        let mut blocked = Box::pin(queue.claim());
+        assert!(timeout(secs(1), &mut blocked).await.is_err());
+        queue.enqueue("item").await.expect("no faults");
+        assert!(matches!(timeout(secs(3), queue.claim()).await, Ok(Ok(_))));
+    });
+}
+
+#[test]
+fn a_shutdown_ends_all_waiting_calls() {
+    without_faults(async |cluster| {
+        let client = Cluster::client(0);
+        let calls = together((0..3).map(async |_| {
+            let ended = client.queue("jobs").claim().await;
+            assert_eq!(ended.err().map(|it| it.kind), Some(Kind::Closed));
+        }));
+        tokio::join!(calls, async {
+            sleep(secs(1)).await;
+            client.shutdown().await.expect("no faults");
+        });
+        assert!(cluster.store().keys.is_empty());
+    });
+}
+
+#[test]
 fn a_caller_that_cancels_each_claim_passes_a_dead_consumer() {
     for interval in [secs(1), secs(1) / 5] {
         without_faults(async |cluster| {
@@ -90,12 +169,13 @@ fn calls_with_a_short_limit_evict_a_dead_consumer() {
 }
 
 #[test]
-fn offers_and_evictions_adapt_to_a_low_limit_of_operations() {
+fn offers_adapt_to_a_low_limit_of_operations() {
     for most in [6, 32] {
         without_faults(async |cluster| {
             cluster.shared.write(|store| store.max_txn_ops = Some(most));
-            let queue = blocked_queue(cluster, 10, 40);
+            let _ = blocked_queue(cluster, 10, 40);
             together((0..40).map(async |_| {
+                let queue = Cluster::client(0).queue("jobs");
                 let item = queue.claim().await.expect("no faults");
                 item.ack().await.expect("no faults");
             }))

@@ -15,7 +15,9 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, Faults, HOSTS};
-use super::{SETTLE, assert_outage, cancellable, millis, one_in, secs, simulate, together};
+use super::{
+    SETTLE, assert_outage, cancellable, millis, one_in, secs, simulate, together, without_faults,
+};
 use crate::client::Client;
 use crate::error::Result;
 use crate::lock::guard::Guard;
@@ -199,6 +201,27 @@ fn locks_and_elections_keep_their_invariants() {
 #[test]
 fn semaphores_keep_their_invariants() {
     check([Role::Permit(2), Role::Permit(5)]);
+}
+
+#[test]
+fn a_semaphore_serves_the_tasks_of_all_clients_in_order_and_uses_all_permits() {
+    without_faults(async |_| {
+        let three = NonZeroU32::new(3).expect("three is not zero");
+        let semaphores = [0, 1].map(|host| Cluster::client(host).semaphore("x", three));
+        let began = Instant::now();
+        together((0..60).map(async |number| {
+            sleep(secs(number) / 10).await;
+            let permit = semaphores[usize::from(number % 20 > 16)].acquire().await;
+            assert_eq!(began.elapsed().as_secs() / 10, number / 3);
+            sleep(secs(10)).await;
+            permit
+                .expect("no faults")
+                .unlock()
+                .await
+                .expect("no faults");
+        }))
+        .await;
+    });
 }
 
 #[test]

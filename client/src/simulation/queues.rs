@@ -222,6 +222,26 @@ fn a_backlog_keeps_its_order_with_skewed_clocks_and_returned_items() {
 }
 
 #[test]
+fn the_length_counts_only_the_queues_own_items() {
+    for items in [0, 3, 700] {
+        without_faults(async |cluster| {
+            cluster.shared.write(|store| {
+                (0..items).for_each(|it| store.set(item_key(it * 300_000_000_000), ""));
+                for number in 0..300 {
+                    store.set(format!("jobs/{number}"), "");
+                    store.set(format!("jobs/1/{number:019}"), "");
+                    store.set(format!("jobs/42/{number:019}"), "");
+                }
+            });
+            assert_eq!(
+                Cluster::client(0).queue("jobs").length().await,
+                Ok(items as u64)
+            );
+        });
+    }
+}
+
+#[test]
 fn a_stalled_consumer_delays_the_others_only_briefly() {
     without_faults(async |cluster| {
         let [stalled, alive] =

@@ -130,6 +130,24 @@ fn retries_keep_their_invariants() {
 }
 
 #[test]
+fn a_cancelled_claim_is_no_attempt() {
+    without_faults(async |cluster| {
+        let (queue, mut deliveries) = (Cluster::client(0).queue("jobs"), 0);
+        queue.enqueue("item").await.expect("no faults");
+        for _ in 0..100 {
+            if let Some(item) = cancellable(queue.claim()).await {
+                deliveries += 1;
+                assert_eq!(item.expect("no faults").deliveries(), deliveries);
+            }
+            sleep(millis(100)).await;
+        }
+        queue.claim().await.expect("no faults").set_delivered(false);
+        queue.dequeue().await.expect("no faults");
+        assert!(deliveries < 100 && cluster.store().keys.is_empty());
+    });
+}
+
+#[test]
 fn the_delay_of_a_deleted_item_hides_no_other_item() {
     without_faults(async |cluster| {
         let (queue, mut items) = (Cluster::client(0).queue("jobs"), Vec::new());

@@ -26,8 +26,10 @@ pub(super) struct Shared {
 /// The messages of all connections.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Traffic {
-    /// Unary calls and the creations of watches.
+    /// Unary calls.
     pub(super) requests: usize,
+    /// The creations of watches.
+    pub(super) watches: usize,
     pub(super) events: usize,
     /// In both directions.
     pub(super) bytes: usize,
@@ -131,7 +133,7 @@ async fn watches(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
         match request.clone() {
             Some(RequestUnion::CreateRequest(mut watch)) => {
                 *host.created_watch.lock() = Some(Instant::now());
-                shared.traffic.lock().requests += 1;
+                shared.traffic.lock().watches += 1;
                 if watch.start_revision == 0 {
                     watch.start_revision = store.revision() + 1;
                 }

@@ -211,6 +211,15 @@ impl Client {
     }
 }
 
+/// The results of the first reads of a transaction. Those that it lacks are empty.
+pub(crate) fn ranges<const N: usize>(results: Vec<OpResult>) -> [RangeResult; N] {
+    let mut reads = results.into_iter().filter_map(|result| match result {
+        OpResult::Range(read) => Some(read),
+        _ => None,
+    });
+    std::array::from_fn(|_| reads.next().unwrap_or_default())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -6,7 +6,7 @@ use std::collections::{HashMap, VecDeque};
 use bytes::Bytes;
 use tokio::sync::watch::Receiver;
 
-use super::position::{Ahead, Deletion, QueuePosition};
+use super::position::{Deletion, Front};
 use crate::error::{Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
@@ -41,26 +41,27 @@ pub(crate) enum Log {
 pub(crate) struct Deletions(pub(crate) Receiver<Log>);
 
 impl Deletions {
-    /// Waits for the next deletion and returns the place after it.
+    /// Waits for the next deletion and applies it. Returns false if the queue must be read again.
     ///
     /// # Errors
     /// The watch could not be created, or has ended.
-    pub(crate) async fn next(&mut self, ahead: Ahead) -> Result<QueuePosition> {
-        let revision = ahead.revision;
+    pub(crate) async fn next(&mut self, front: &mut Front) -> Result<bool> {
+        let revision = front.revision;
         // An error means that the watch ended because no lock seemed to need it.
         let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
-            return Ok(QueuePosition::Unknown);
+            return Ok(false);
         };
         match &*log {
             Log::Watching { since, latest } if *since <= revision => {
                 let later = latest.iter().filter(|it| it.revision > revision);
-                Ok(ahead.after(later))
+                later.for_each(|it| front.apply(it));
+                Ok(true)
             }
             Log::Failed(error) if !matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
                 Err(error.clone())
             }
             // Some deletions are missing, but the keys that are left tell as much.
-            _ => Ok(QueuePosition::Unknown),
+            _ => Ok(false),
         }
     }
 }

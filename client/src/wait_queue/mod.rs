@@ -1,6 +1,7 @@
-//! What a waiting lock knows of its queue: the `deletions` that a watch has reported, and the `position` that follows
-//! from them. The locks of a client share this state, as its consumers share the `idle` work queues.
+//! What the waiters of one client share: the `deletions` that a queue's watch has reported, and the
+//! `position` that follows from them. The waiters of a semaphore take `turns` at following its queue.
 
 pub(crate) mod deletions;
-pub(crate) mod idle;
 pub(crate) mod position;
+pub(crate) mod shared;
+pub(crate) mod turns;

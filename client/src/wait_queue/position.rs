@@ -26,59 +26,48 @@ pub(crate) enum QueuePosition {
     Owner,
     /// It no longer exists.
     Gone,
-    /// It waits, and all older entries are known.
-    Behind(Ahead),
+    /// It waits, and the [`Front`] has all older entries.
+    Behind,
     /// It waits in a long queue. One of `keys` must be deleted after `revision` first.
     FarBehind { keys: Vec<Bytes>, revision: i64 },
     /// It must be read.
     Unknown,
 }
 
-/// The older entries at one revision.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Ahead {
+/// The oldest entries of a queue at one revision, in order and without a gap.
+#[derive(Default)]
+pub(crate) struct Front {
     pub(crate) revision: i64,
-    /// Their keys.
-    pub(crate) older: Vec<Bytes>,
-    /// Those of them that state fewer permits than this entry, with their numbers. The smallest limit applies.
-    pub(crate) limits: Vec<(Bytes, usize)>,
-    /// The key of the waiting entry.
-    pub(crate) own: Bytes,
-    /// The waiting entry owns the lock when fewer entries than this are older.
-    pub(crate) permits: usize,
-    /// The watch reports the deletion of `own`, too. Without that, the entry must be read before it counts as the owner.
-    /// This concerns readers, which wait for writers' keys only.
-    pub(crate) own_is_watched: bool,
+    pub(crate) entries: Vec<Contender>,
 }
 
-impl Ahead {
-    /// Whether one more holder exceeds neither this entry's limit nor that of an older one.
-    pub(crate) fn has_room(&self) -> bool {
-        let limits = self.limits.iter().map(|(_, permits)| *permits);
-        let smallest = limits.min().filter(|_| !failpoint!(IgnoreSmallerLimit));
-        self.older.len() < smallest.unwrap_or(self.permits)
+pub(crate) struct Contender {
+    pub(crate) key: Bytes,
+    pub(crate) create_revision: i64,
+    /// The number of holders that it allows, if that is known.
+    pub(crate) permits: Option<usize>,
+}
+
+impl Front {
+    pub(crate) fn contains(&self, key: &Bytes, create_revision: i64) -> bool {
+        let mut entries = self.entries.iter();
+        entries.any(|it| it.create_revision == create_revision && it.key == key)
     }
 
-    /// The place after `deletions`, which must be all that followed `revision`, in order.
-    pub(crate) fn after<'a>(
-        mut self,
-        deletions: impl Iterator<Item = &'a Deletion>,
-    ) -> QueuePosition {
-        for Deletion { revision, keys } in deletions {
-            if keys.contains(&self.own) && !failpoint!(SkipOwnKeyAfterWait) {
-                return QueuePosition::Gone;
-            }
-            self.older.retain(|key| !keys.contains(key));
-            self.limits.retain(|(key, _)| !keys.contains(key));
-            self.revision = *revision;
-        }
-        if !self.has_room() {
-            QueuePosition::Behind(self)
-        } else if self.own_is_watched {
-            QueuePosition::Owner
-        } else {
-            QueuePosition::Unknown
-        }
+    /// Whether the entry of `create_revision` would exceed neither its own limit nor that of an
+    /// older one. All older entries must be known.
+    pub(crate) fn has_room(&self, create_revision: i64, permits: usize) -> bool {
+        let older = self
+            .entries
+            .partition_point(|it| it.create_revision < create_revision);
+        let mut limits = self.entries[..older].iter().filter_map(|it| it.permits);
+        older < permits && (limits.all(|it| older < it) || failpoint!(IgnoreSmallerLimit))
+    }
+
+    /// Applies the next deletion after [`Front::revision`].
+    pub(crate) fn apply(&mut self, Deletion { revision, keys }: &Deletion) {
+        self.entries.retain(|it| !keys.contains(&it.key));
+        self.revision = *revision;
     }
 }
 
@@ -86,72 +75,54 @@ impl Ahead {
 mod tests {
     use super::*;
 
-    /// An entry behind `older`, where `permits` may hold the lock.
-    fn behind(older: &[&'static str], permits: usize) -> Ahead {
-        Ahead {
-            revision: 5,
-            older: older.iter().copied().map(Bytes::from).collect(),
-            limits: Vec::new(),
-            own: "own".into(),
-            permits,
-            own_is_watched: true,
-        }
-    }
+    const OWN: i64 = 3;
 
-    fn after(ahead: Ahead, deletions: &[&[&'static str]]) -> QueuePosition {
-        let deletions: Vec<_> = (6..)
-            .zip(deletions)
-            .map(|(revision, keys)| Deletion {
-                revision,
-                keys: keys.iter().copied().map(Bytes::from).collect(),
-            })
-            .collect();
-        ahead.after(deletions.iter())
+    fn after(deletions: &[&[&'static str]]) -> Front {
+        let entry = |(create_revision, key)| Contender {
+            key: Bytes::from(key),
+            create_revision,
+            permits: Some(2),
+        };
+        let entries = (1..).zip(["a", "b", "own", "later"]).map(entry).collect();
+        let mut front = Front {
+            revision: 5,
+            entries,
+        };
+        for (revision, keys) in (6..).zip(deletions) {
+            let keys = keys.iter().copied().map(Bytes::from).collect();
+            front.apply(&Deletion { revision, keys });
+            assert_eq!(front.revision, revision);
+        }
+        front
     }
 
     #[test]
     fn an_entry_owns_the_lock_once_few_enough_are_older() {
-        let left = |older: &[&'static str], revision| {
-            QueuePosition::Behind(Ahead {
-                revision,
-                ..behind(older, 1)
-            })
-        };
-        for (deletions, place) in [
-            (&[][..], left(&["a", "b"], 5)),
-            (&[&["a"][..]], left(&["b"], 6)),
+        for (deletions, permits, owns) in [
+            (&[][..], 1, false),
+            (&[&["a"][..]], 1, false),
+            (&[&["a"]], 2, true),
+            // The older entries allow only two holders.
+            (&[], 3, false),
             // The one directly ahead gave up, but the holder is still there.
-            (&[&["b"], &["later"]], left(&["a"], 7)),
+            (&[&["b"], &["later"]], 1, false),
             // "a" left the queue and joined it again behind this entry.
-            (&[&["a"], &["a"]], left(&["b"], 7)),
-            (&[&["b"], &["a"]], QueuePosition::Owner),
-            (&[&["a", "b"]], QueuePosition::Owner),
+            (&[&["a"], &["a"]], 1, false),
+            (&[&["b"], &["a"]], 1, true),
+            (&[&["a", "b"]], 1, true),
         ] {
-            assert_eq!(after(behind(&["a", "b"], 1), deletions), place);
-        }
-        assert_eq!(
-            after(behind(&["a", "b"], 2), &[&["a"]]),
-            QueuePosition::Owner
-        );
-    }
-
-    #[test]
-    fn an_entry_that_was_deleted_never_owns_the_lock() {
-        for deletions in [
-            &[&["own"][..], &["a"]][..],
-            &[&["a"], &["own"]],
-            &[&["a", "own"]],
-        ] {
-            assert_eq!(after(behind(&["a"], 1), deletions), QueuePosition::Gone);
+            assert_eq!(
+                after(deletions).has_room(OWN, permits),
+                owns,
+                "{deletions:?}"
+            );
         }
     }
 
     #[test]
-    fn an_entry_whose_deletion_is_not_watched_is_read_before_it_owns_the_lock() {
-        let reader = Ahead {
-            own_is_watched: false,
-            ..behind(&["a"], 1)
-        };
-        assert_eq!(after(reader, &[&["a"]]), QueuePosition::Unknown);
+    fn an_entry_that_was_deleted_or_created_again_is_not_in_the_front() {
+        assert!(after(&[&["a"]]).contains(&"own".into(), OWN));
+        assert!(!after(&[&["a", "own"]]).contains(&"own".into(), OWN));
+        assert!(!after(&[]).contains(&"own".into(), 9));
     }
 }

@@ -51,7 +51,7 @@ public:
     /// The id of the item, which is the same in every delivery.
     std::string id() const { return detail::record<detail::text>(detail::checked(ks_claimed_id, this->handle_)); }
 
-    /// How often the item has been claimed, including this claim and those of consumers that crashed.
+    /// How often the item has been delivered, including this time and to consumers that crashed.
     std::int64_t deliveries() const { return ks_claimed_deliveries(this->handle_); }
 
     /// Acknowledges the item, which removes it from the queue. Fails with `ErrorKind::LockLost` if the claim had ended

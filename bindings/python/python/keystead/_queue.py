@@ -22,6 +22,10 @@ class ClaimedItemMethods:
     after `unlock`, and at the end of a `with` block that has not called `ack` or `retry`.
     """
 
+    def __init__(self, native: Any, demand: Any, site: Any) -> None:
+        native.set_delivered()
+        super().__init__(native, demand, site)
+
     @property
     def value(self) -> bytes:
         """The item, as bytes."""
@@ -34,7 +38,7 @@ class ClaimedItemMethods:
 
     @property
     def deliveries(self) -> int:
-        """How often the item has been claimed, including this claim and those of consumers that crashed."""
+        """How often the item has been delivered, including this time and to consumers that crashed."""
         return self._native.deliveries
 
     def ack(self) -> Returns[None]:

@@ -7,11 +7,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
+use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 use tonic::Code;
 
+use super::dispatcher::Offer;
 use super::store::{Claim, Fate, Store};
+use crate::channel::closed;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::lost;
@@ -27,19 +30,43 @@ pub struct ClaimedItem {
     claim: Guard,
     id: String,
     deliveries: u64,
+    is_delivered: AtomicBool,
 }
 
 debug_fields!(ClaimedItem, |it| id: it.id, deliveries: it.deliveries);
 
 impl ClaimedItem {
-    pub(super) fn new(store: &Store, claim: Claim) -> ClaimedItem {
+    /// Claims an item in a task of its own, so that the attempt is refunded if the caller is
+    /// cancelled. `None` if another consumer was faster.
+    pub(super) async fn claim(store: &Store, offer: &Offer) -> Result<Option<ClaimedItem>> {
+        // Without a session nothing is written, so a shutdown need not wait for this.
+        let _session = store.session_source.handle(&store.client).await?;
+
+        let (reply, claimed) = oneshot::channel();
+        let (own, item, redemption) = (store.clone(), offer.item.clone(), offer.redemption.clone());
+        settle(store, async move {
+            let claim = Box::pin(own.claim(&item, redemption.as_ref(), true)).await;
+            drop(reply.send(claim.map(|claim| claim.map(|it| ClaimedItem::new(&own, it)))));
+        });
+        claimed.await.map_err(|_| closed())?
+    }
+
+    fn new(store: &Store, claim: Claim) -> ClaimedItem {
         ClaimedItem {
             store: store.clone(),
             id: String::from_utf8_lossy(store.layout.id_of(&claim.item.key)).into_owned(),
             item: claim.item,
             claim: claim.guard,
             deliveries: claim.deliveries,
+            is_delivered: AtomicBool::new(false),
         }
+    }
+
+    /// For a wrapper whose own caller may be cancelled before it gets the item. The claim of an
+    /// undelivered item does not count as an attempt.
+    #[doc(hidden)]
+    pub fn set_delivered(&self, is_delivered: bool) {
+        self.is_delivered.store(is_delivered, Ordering::Relaxed);
     }
 
     /// The id of the item, which is the last part of its key. It is the same in every delivery.
@@ -47,7 +74,7 @@ impl ClaimedItem {
         &self.id
     }
 
-    /// How often the item has been claimed, including this claim and those of consumers that crashed.
+    /// How often the item has been delivered, including this time and to consumers that crashed.
     pub fn deliveries(&self) -> u64 {
         self.deliveries
     }
@@ -82,13 +109,9 @@ impl ClaimedItem {
     }
 
     pub(super) async fn finish(&self, fate: Fate) -> Result<()> {
-        let Some(claim) = self.claim.take_entry() else {
+        let Some(removal) = self.finish_in_background(fate) else {
             return Err(lost("the item was released or acknowledged before"));
         };
-        let (store, item) = (self.store.clone(), self.item.clone());
-        let removal = settle(&self.store, async move {
-            store.finish(&item, Some(claim), fate).await
-        });
         let deadline = self.store.client.call_options().deadline;
         match timeout(deadline, removal).await {
             Ok(Ok(Ok(true))) => Ok(()),
@@ -110,7 +133,29 @@ impl ClaimedItem {
     /// # Errors
     /// See [`LockGuard::unlock`](crate::LockGuard::unlock).
     pub async fn unlock(&self) -> Result<()> {
-        self.claim.release().await
+        match self.is_delivered.load(Ordering::Relaxed) {
+            true => self.claim.release().await,
+            false => self.finish(Fate::Undelivered).await,
+        }
+    }
+
+    /// `None` if the claim has ended before.
+    fn finish_in_background(&self, fate: Fate) -> Option<JoinHandle<Result<bool>>> {
+        let (claim, store, item) = (
+            self.claim.take_entry()?,
+            self.store.clone(),
+            self.item.clone(),
+        );
+        let finish = async move { store.finish(&item, Some(claim), fate).await };
+        Some(settle(&self.store, finish))
+    }
+}
+
+impl Drop for ClaimedItem {
+    fn drop(&mut self) {
+        if !*self.is_delivered.get_mut() {
+            self.finish_in_background(Fate::Undelivered);
+        }
     }
 }
 
@@ -144,7 +189,7 @@ impl Delivery {
         is_unsettled: &AtomicBool,
     ) -> Result<Option<Delivery>> {
         let claim = claim.and_then(|claim| claim.take_entry());
-        let (reply, removed) = tokio::sync::oneshot::channel::<Result<Option<Delivery>>>();
+        let (reply, removed) = oneshot::channel::<Result<Option<Delivery>>>();
         let own = store.clone();
         let was_unsettled = is_unsettled.swap(true, Ordering::Relaxed);
         settle(store, async move {

@@ -5,6 +5,7 @@
 //!   queues/#claims/jobs/ID/LEASE         the lock of the consumer that has claimed it
 //!   queues/#claims/jobs/ID/0             a claim that delays a retry until its lease expires
 //!   queues/#claims/jobs/deliveries/ID    a counter: its version is the number of the item's deliveries
+//!   queues/#claims/jobs/deliveries/ID/-  a refund: the last claim that was counted reached no application
 //!   queues/#claims/jobs/waiting/LEASE    a ticket of the line; an offer changes its value to "ID REVISION"
 //!   queues/#claims/jobs/window           "ID REVISION": the bounds of the oldest items of a long backlog
 //!   queues/#dead/jobs/ID                 an item of the default dead-letter queue
@@ -95,6 +96,16 @@ impl Layout {
         [&self.items, id].concat().into()
     }
 
+    /// The key of the item whose id is this time in nanoseconds.
+    pub(super) fn item_at(&self, nanos: u128) -> Bytes {
+        self.item(format!("{nanos:019}").as_bytes())
+    }
+
+    /// The id of an item as a number.
+    pub(super) fn nanos_of(&self, item: &[u8]) -> Option<u128> {
+        str::from_utf8(self.id(item)?).ok()?.parse().ok()
+    }
+
     /// The key of the item that the key of a claim refers to.
     pub(super) fn claimed_item(&self, key: &[u8]) -> Option<Bytes> {
         let rest = key.strip_prefix(&self.claims[..])?;
@@ -114,6 +125,17 @@ impl Layout {
     /// The key that counts the deliveries of this item.
     pub(super) fn counter_of(&self, item: &[u8]) -> Bytes {
         self.below_claims(b"deliveries/", self.id_of(item))
+    }
+
+    /// The key that makes the next claim of this item free, because a version cannot be decremented.
+    pub(super) fn refund_of(&self, item: &[u8]) -> Bytes {
+        [&self.counter_of(item)[..], b"/-"].concat().into()
+    }
+
+    /// The counter of this item together with its refund.
+    pub(super) fn counter_and_refund_of(&self, item: &[u8]) -> KeyRange {
+        let counter = self.counter_of(item);
+        KeyRange::between(counter.clone(), [&counter[..], b"0"].concat())
     }
 
     pub(super) fn counters(&self) -> KeyRange {
@@ -150,8 +172,7 @@ impl Layout {
     /// The key for a new item. The time only makes it unique: items are ordered by revision.
     pub(super) fn fresh_key(&self) -> Bytes {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        let id = format!("{:019}", now.unwrap_or_default().as_nanos());
-        self.item(id.as_bytes())
+        self.item_at(now.unwrap_or_default().as_nanos())
     }
 }
 

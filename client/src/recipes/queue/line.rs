@@ -1,18 +1,22 @@
-//! The line in which consumers wait, so that they do not all race for one item.
+//! The line in which clients wait for items, so that they do not all race for the same one.
 //!
-//! Each has a *ticket*, a key like that of a lock's waiter. Only the first consumer watches and searches the queue. The
-//! transaction of its claim deletes its ticket and *offers* the next free items to the consumers behind it, by writing
-//! to their tickets. Those claim concurrently. A waiter watches only its own ticket and the one ahead.
+//! Each has a *ticket*, a key like that of a lock's waiter. Only the first client takes items. The
+//! transaction of its claim deletes its ticket and *offers* the next free items to the clients
+//! behind it, by writing to their tickets. Those claim concurrently. A waiter watches its own ticket
+//! and the one ahead. All clients ahead may be dead, so each also checks that the line moves.
 //!
 //! The line saves work and protects nothing: only a claim gives a consumer an item. So other clients may ignore it, and
 //! any ticket may be deleted at any time.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use keystead_proto::mvccpb::KeyValue;
+use tokio::time::{Instant, sleep};
 
 use super::layout::ItemRef;
-use super::store::{Offer, Store, ranges, with_as_many};
+use super::search::{Goal, Search};
+use super::store::{Redemption, Store};
 use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
@@ -24,8 +28,9 @@ use crate::lock::queue_entry::oldest_entries;
 use crate::lock::value::{Sharing, value};
 use crate::mutex::Mutex;
 use crate::session_state::Loss;
+use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, Txn};
+use crate::txn::{Op, Txn, ranges};
 use crate::watch::notice::{Event, EventKind, Notice};
 use crate::watch::{OnGap, Watch};
 use crate::watcher::Watcher;
@@ -33,12 +38,15 @@ use crate::watcher::Watcher;
 /// The most tickets that one transaction changes. A server allows 128 operations by default.
 pub(super) const BATCH: usize = 32;
 
-/// A consumer's place in the line. Dropping it leaves the line.
+/// How long another consumer may leave an item free. A slow cluster delays it as much as a search.
+pub(super) fn patience(searched_since: Instant) -> Duration {
+    Duration::from_secs(1).max(4 * searched_since.elapsed())
+}
+
+/// A client's place in the line. Dropping it leaves the line.
 pub(super) struct Ticket<'a> {
     store: &'a Store,
     guard: Arc<Guard>,
-    /// The length of the line when the consumer joined it.
-    pub(super) waiting: i64,
     place: Mutex<LinePosition>,
 }
 
@@ -50,6 +58,14 @@ struct LinePosition {
     revision: i64,
     /// The revision of the last offer that the consumer has received.
     offered: i64,
+}
+
+/// The revisions of the first ticket and of an item that it has left free. The client keeps this
+/// between calls, because each may be too short to prove a stall.
+struct Suspect {
+    ticket: i64,
+    item: Option<i64>,
+    since: Instant,
 }
 
 /// Why a wait in the line ends.
@@ -84,7 +100,6 @@ impl<'a> Ticket<'a> {
         Ok(Ticket {
             store,
             guard: Arc::new(guard),
-            waiting: newest.count,
             place: Mutex::new(LinePosition {
                 ahead: newest.kvs.into_iter().nth(1),
                 revision,
@@ -98,8 +113,24 @@ impl<'a> Ticket<'a> {
         self.guard.state().loss()
     }
 
-    /// Waits for a change of the consumer's place. `None` if it must wait further.
-    pub(super) async fn advance(&self) -> Result<Option<Turn>> {
+    /// Waits for the client's turn. A client that polls checks the line at once, before it gives up.
+    pub(super) async fn turn(&self, is_polling: bool) -> Result<Turn> {
+        let advance = || Box::pin(self.advance());
+        let supervise = async {
+            if !is_polling {
+                sleep(patience(Instant::now())).await;
+            }
+            self.store.retry(|| self.clear_when_stalled()).await
+        };
+        tokio::select! {
+            biased;
+            turn = TimeLimit::NONE.repeat(&self.store.client, "", advance) => turn,
+            cleared = supervise, if !failpoint!(WaitForStalledConsumer) => cleared.map(|()| Turn::Gone),
+        }
+    }
+
+    /// Waits for a change of the client's place. `None` if it must wait further.
+    async fn advance(&self) -> Result<Option<Turn>> {
         let place = self.place.lock().clone();
         let ahead = match place.ahead {
             _ if place.revision == 0 => return self.read().await,
@@ -140,7 +171,7 @@ impl<'a> Ticket<'a> {
 
     async fn read(&self) -> Result<Option<Turn>> {
         let own = || Op::Range(Range::new(KeyRange::key(self.guard.key().clone())));
-        let nearest = Op::Range(self.older(1, Order::Descending));
+        let nearest = Op::Range(self.older(Order::Descending));
         let known = self.place.lock().ahead.clone();
         let txn = match known {
             Some(ahead) => Txn::when([exists(&ahead)])
@@ -170,21 +201,9 @@ impl<'a> Ticket<'a> {
         (before != own.mod_revision).then_some(Turn::Offered(item))
     }
 
-    /// Prepares the claim of `item`, which also ends this ticket.
-    pub(super) fn redeem(&self, item: ItemRef, offers: Vec<Op>) -> Offer {
-        Offer {
-            item,
-            ticket: Some(self.guard.clone()),
-            offers,
-        }
-    }
-
-    /// The writes that offer `items` to the next consumers. The items were the oldest at `revision`, which means nothing
-    /// for a consumer that came later.
-    pub(super) async fn offers(&self, items: &[ItemRef], revision: i64) -> Result<Vec<Op>> {
-        if items.is_empty() {
-            return Ok(Vec::new());
-        }
+    /// Prepares the end of this ticket, with offers of `items` to the next clients. The items were
+    /// the oldest at `revision`, which means nothing for a later client.
+    pub(super) async fn redeem(&self, items: &[ItemRef], revision: i64) -> Result<Redemption> {
         let Store { client, layout, .. } = self.store;
         let next = Range {
             min_create_revision: self.guard.fencing_token() + 1,
@@ -198,38 +217,69 @@ impl<'a> Ticket<'a> {
             };
             Op::Txn(Txn::when([exists(ticket)]).then([Op::Put(put)]))
         };
-        Ok(client
-            .range(next)
-            .await?
-            .kvs
-            .iter()
-            .zip(items)
-            .map(offer)
-            .collect())
-    }
-
-    /// The create revision of the first ticket, unless that is this one.
-    pub(super) async fn first(&self) -> Result<Option<i64>> {
-        let first = self.store.client.range(self.older(1, Order::Ascending));
-        Ok(first.await?.kvs.first().map(|kv| kv.create_revision))
-    }
-
-    /// Deletes the first tickets ahead, because a stalled process may have many. Consumers that are alive join again.
-    pub(super) async fn evict(&self) -> Result<()> {
-        let client = &self.store.client;
-        let stalled = client.range(self.older(BATCH, Order::Ascending)).await?.kvs;
-        let delete = |kv: &KeyValue| Op::Delete(Delete::new(KeyRange::key(kv.key.clone())));
-        let evict = |count| {
-            let deletes = stalled.iter().take(count).map(delete);
-            client.txn(Txn::when(stalled.first().map(exists)).then(deletes))
+        let tickets = match items {
+            [] => Vec::new(),
+            _ => client.range(next).await?.kvs,
         };
-        with_as_many(stalled.len(), evict).await.map(drop)
+
+        let offers = tickets.iter().zip(items).map(offer).collect();
+        Ok(Redemption {
+            ticket: self.guard.clone(),
+            offers,
+        })
     }
 
-    fn older(&self, count: usize, order: Order) -> Range {
+    /// Deletes all tickets once the line has stalled. The clients that are alive join again.
+    async fn clear_when_stalled(&self) -> Result<()> {
+        let Store { client, layout, .. } = self.store;
+        let suspect: Arc<Mutex<Option<Suspect>>> = client.shared_state(layout.line());
+        loop {
+            let began = Instant::now();
+            let goal = Goal {
+                items: 1,
+                may_sort: suspect.lock().is_some(),
+            };
+            let found = Search::start(self.store, true).await?.find(goal).await?;
+            let patience = patience(began);
+
+            if let Some(item) = found.free.first() {
+                let first = client.range(self.older(Order::Ascending)).await?.kvs.pop();
+                let ticket = first.map_or(self.guard.fencing_token(), |kv| kv.create_revision);
+                let item = found.is_sorted.then_some(item.revision);
+
+                // Dead tickets may expire one after another, and overdue calls may take the items.
+                let mut suspect = suspect.lock();
+                let is_same =
+                    |it: &Suspect| it.ticket == ticket || (item.is_some() && it.item == item);
+                let since = suspect.take().filter(is_same).map_or(began, |it| it.since);
+                if since.elapsed() >= patience {
+                    break;
+                }
+                *suspect = Some(Suspect {
+                    ticket,
+                    item,
+                    since,
+                });
+            } else {
+                *suspect.lock() = None;
+                self.store.changed(found.revision, true).await?;
+            }
+            sleep(patience).await;
+        }
+
+        // If this ticket is gone, another client has been faster.
+        let clear = Op::Delete(Delete::new(KeyRange::prefix(layout.line())));
+        client
+            .txn(Txn::when([self.guard.owner()]).then([clear]))
+            .await
+            .map(drop)
+    }
+
+    /// Reads the first or the last of the tickets ahead.
+    fn older(&self, order: Order) -> Range {
         Range {
             max_create_revision: self.guard.fencing_token() - 1,
-            ..oldest_entries(&self.store.layout.line(), count, order)
+            ..oldest_entries(&self.store.layout.line(), 1, order)
         }
     }
 }

@@ -1,8 +1,10 @@
 //! A queue of items below a prefix, in the order in which they were written. `layout` defines its keys, and `store`
-//! changes them. A `consumer` uses `search` to find free items, waits in the `line` if there are others, and gets an
-//! `item`.
+//! changes them. Each call is a `consumer`. Its client's `dispatcher` uses `search` to find free items, and waits in the
+//! `line` if there are other clients. The call gets an `item`. `inspection` serves operators.
 
 mod consumer;
+mod dispatcher;
+pub(crate) mod inspection;
 pub(crate) mod item;
 mod layout;
 mod line;
@@ -22,9 +24,11 @@ use crate::lease::session_source::SessionSource;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
 use consumer::Consumer;
+use dispatcher::Offer;
+use inspection::QueueStatus;
 use item::{ClaimedItem, Delivery};
 use layout::Layout;
-use store::{Fate, Offer, Store, prevents_claims};
+use store::{Fate, Store, prevents_claims};
 
 /// A named queue, compatible with Go's `recipes.Queue`. [`Queue::claim`] delivers each item at least once, and
 /// [`Queue::dequeue`] hands it to one caller for good.
@@ -101,7 +105,34 @@ impl Queue {
     /// See [`Client::range`].
     #[doc(alias = "len")]
     pub async fn length(&self) -> Result<u64> {
-        self.0.len().await
+        inspection::length(&self.0.client, &self.0.layout).await
+    }
+
+    /// Counts the items in each state, and lists the claims. It reads the keys of all items.
+    ///
+    /// # Errors
+    /// `PermissionDenied`: the user may not read the items, the claims or the dead letters.
+    pub async fn status(&self) -> Result<QueueStatus> {
+        inspection::status(&self.0).await
+    }
+
+    /// Ends the claim or the delay of the item with this id at once, and returns whether it had one.
+    /// Its consumer loses the claim, but may still be working on the item.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: `id` does not have the form of an id. Otherwise see [`Client::txn`].
+    pub async fn force_release(&self, id: &str) -> Result<bool> {
+        inspection::force_release(&self.0, id).await
+    }
+
+    /// Appends the unclaimed dead letters to this queue in their order, and returns how many. Each
+    /// move is atomic. An item keeps its id unless that is in use, and gets all its attempts again.
+    ///
+    /// # Errors
+    /// See [`Client::txn`]. Some items may have moved, and another call moves the rest.
+    pub async fn redrive(&self) -> Result<u64> {
+        self.check_is_not_own_dead_letter()?;
+        inspection::redrive(&self.0).await
     }
 
     /// Appends an item.
@@ -181,11 +212,11 @@ impl Queue {
         let delivery = async {
             let mut consumer = Consumer::new(&self.0, limit, false);
             while let Some(offer) = consumer.next().await? {
-                let take = || self.take(&offer, consumer.reads_claims, is_unsettled);
+                let take = || self.take(&offer, is_unsettled);
                 if let Some(delivery) = consumer.request(take).await? {
                     return Ok(Some(delivery));
                 }
-                consumer.lost_race().await;
+                consumer.lost_race(offer);
             }
             Ok::<_, Error>(None)
         };
@@ -201,12 +232,21 @@ impl Queue {
     }
 
     async fn claim_until(&self, limit: TimeLimit) -> Result<Option<ClaimedItem>> {
-        self.check_dead_letters()?;
+        if self.0.dead_letters.is_some() && self.0.max_attempts.is_none() {
+            return Err(Error::invalid(
+                "a dead-letter queue needs a maximum of attempts",
+            ));
+        }
+        self.check_is_not_own_dead_letter()?;
+
         let mut consumer = Consumer::new(&self.0, limit, true);
         while let Some(offer) = Box::pin(consumer.next()).await? {
-            if let Some(claim) = consumer.request(|| self.0.claim(&offer, true)).await? {
-                let item = ClaimedItem::new(&self.0, claim);
+            if let Some(item) = consumer
+                .request(|| ClaimedItem::claim(&self.0, &offer))
+                .await?
+            {
                 if self.0.allows(item.deliveries()) {
+                    item.set_delivered(true);
                     return Ok(Some(item));
                 }
                 // The consumer of the last attempt crashed, or released the item.
@@ -215,16 +255,13 @@ impl Queue {
                     _ => {}
                 }
             }
-            consumer.lost_race().await;
+            consumer.lost_race(offer);
         }
         Ok(None)
     }
 
-    fn check_dead_letters(&self) -> Result<()> {
+    fn check_is_not_own_dead_letter(&self) -> Result<()> {
         match &self.0.dead_letters {
-            Some(_) if self.0.max_attempts.is_none() => Err(Error::invalid(
-                "a dead-letter queue needs a maximum of attempts",
-            )),
             Some(queue) if *queue == self.0.layout => Err(Error::invalid(
                 "a queue cannot be its own dead-letter queue",
             )),
@@ -233,14 +270,13 @@ impl Queue {
     }
 
     /// Removes an item, with a claim if possible. `None` if another consumer was faster.
-    async fn take(
-        &self,
-        offer: &Offer,
-        with_claim: bool,
-        is_unsettled: &AtomicBool,
-    ) -> Result<Option<Delivery>> {
-        if with_claim {
-            match self.0.claim(offer, false).await {
+    async fn take(&self, offer: &Offer, is_unsettled: &AtomicBool) -> Result<Option<Delivery>> {
+        if offer.reads_claims {
+            match self
+                .0
+                .claim(&offer.item, offer.redemption.as_ref(), false)
+                .await
+            {
                 Ok(Some(claim)) => {
                     return Delivery::remove(&self.0, claim.item, Some(claim.guard), is_unsettled)
                         .await;

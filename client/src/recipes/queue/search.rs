@@ -1,5 +1,4 @@
-//! Finds the oldest unclaimed items. Usually it transfers only a few keys and sorts only a part of the backlog, but the
-//! server scans all claims and delays to find the highest.
+//! Finds the oldest unclaimed items. Usually it transfers only a few keys and sorts only a part of the backlog.
 //!
 //! Items are ordered by revision, and a server sorts every key of the range that a request specifies. The keys are
 //! times, so their order is almost the same. Two bounds use that to narrow the range, and neither relies on it:
@@ -7,21 +6,25 @@
 //! - The *window* ends at the highest key of the oldest few hundred items. Later writes have higher revisions, so it
 //!   stays valid. It is stored, so that all consumers share one sort of the backlog.
 //! - The *floor* is an id near the highest claim. If items and claims below it are equal in number, none is free there.
+//!   Otherwise a bisection of these counts leads to the free item.
 
 use std::collections::HashSet;
+use std::mem::take;
+use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::ItemRef;
-use super::store::{Store, keys_only, prevents_claims, ranges};
-use crate::error::Result;
+use super::store::{Store, count, keys_only, prevents_claims};
+use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
 use crate::kv::range::{Order, Range, RangeResult, Sort, SortBy};
+use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, Txn};
+use crate::txn::{Op, Txn, ranges};
 
 /// How many keys a search reads at first, and the factor by which that grows until it finds a free item.
 const PAGE: i64 = 8;
@@ -31,17 +34,22 @@ const MIN_WINDOW: i64 = 256;
 /// One search for free items.
 pub(super) struct Search<'a> {
     store: &'a Store,
-    /// The number of consumers in the line.
-    pub(super) waiting: i64,
-    /// The claims with the highest ids. `None` if the user may not read claims.
+    /// The number of clients in the line.
+    pub(super) waiting: usize,
+    /// The claims with the highest ids, and the number of all. `None` if the user may not read claims.
     claims: Option<RangeResult>,
     /// The first items in key order. They are not read if a window is stored, because etcd would count the backlog.
     items: Option<RangeResult>,
     /// No item of this revision or older has a higher key.
     window: Option<ItemRef>,
-    has_counters: bool,
+    counters: i64,
     revision: i64,
 }
+
+/// The lowest claim that a client's last search has read, if there were many. The server visits
+/// all keys of a range to find the highest, so the next search begins there.
+#[derive(Default)]
+struct LastFloor(Mutex<Option<Bytes>>);
 
 /// What a search must achieve.
 #[derive(Clone, Copy)]
@@ -50,9 +58,6 @@ pub(super) struct Goal {
     pub(super) items: usize,
     /// It may sort a long backlog. Only one consumer at a time should.
     pub(super) may_sort: bool,
-    /// "Empty" is confirmed without the floor, whose counts are wrong if another client has deleted a claimed or delayed
-    /// item. A consumer needs that before it reports an empty queue or waits for a change.
-    pub(super) confirms_empty: bool,
 }
 
 /// Unclaimed items at one revision.
@@ -69,9 +74,38 @@ pub(super) struct Found {
 }
 
 impl<'a> Search<'a> {
+    /// Unless `needs_claims`, a user who may read only the items gets a search that ignores claims.
+    pub(super) async fn start(store: &'a Store, needs_claims: bool) -> Result<Search<'a>> {
+        static WARNING: Once = Once::new();
+        let error = match Search::with_claims(store).await {
+            Err(error) if error.kind == Kind::PermissionDenied && !needs_claims => error,
+            search => return search,
+        };
+
+        // The denial may concern the items.
+        let revision = store
+            .client
+            .range(count(store.layout.items()))
+            .await?
+            .header
+            .revision;
+        WARNING.call_once(|| tracing::warn!(%error, "this user may not read the claims of a queue, so dequeue can take items that other consumers have claimed"));
+        Ok(Search {
+            store,
+            waiting: 0,
+            claims: None,
+            items: None,
+            window: None,
+            counters: 0,
+            revision,
+        })
+    }
+
     /// Reads the length of the line, the floor and the window.
-    pub(super) async fn start(store: &'a Store) -> Result<Search<'a>> {
+    async fn with_claims(store: &'a Store) -> Result<Search<'a>> {
         let layout = &store.layout;
+        let last_floor: Arc<LastFloor> = store.client.shared_state(layout.line());
+        let from = last_floor.0.lock().clone().unwrap_or(layout.claims().key);
         let first = |keys| Range {
             limit: PAGE,
             ..keys_only(keys)
@@ -81,40 +115,47 @@ impl<'a> Search<'a> {
                 by: SortBy::Key,
                 order: Order::Descending,
             }),
-            ..first(layout.claims())
+            ..first(KeyRange::between(from, layout.claims().end))
         };
         let reads = |last| {
-            let line = count(KeyRange::prefix(layout.line()));
-            [line, count(layout.counters()), highest.clone(), last].map(Op::Range)
+            let counts = [
+                KeyRange::prefix(layout.line()),
+                layout.counters(),
+                layout.claims(),
+            ]
+            .map(count);
+            counts
+                .into_iter()
+                .chain([highest.clone(), last])
+                .map(Op::Range)
         };
         let txn = Txn::when([Compare::missing(layout.window())])
             .then(reads(first(layout.items())))
             .otherwise(reads(Range::new(KeyRange::key(layout.window()))));
         let done = store.client.txn(txn).await?;
-        let [line, counters, claims, last] = ranges(done.results);
+
+        let [line, counters, all, mut claims, last] = ranges(done.results);
+        (claims.count, claims.more) = (all.count, all.count > claims.kvs.len() as i64);
+        let floor = claims.kvs.last().filter(|_| all.count > MIN_WINDOW);
+        *last_floor.0.lock() = floor.map(|kv| kv.key.clone());
+        if claims.more && claims.kvs.is_empty() {
+            return Box::pin(Search::with_claims(store)).await;
+        }
+
         let window = last.kvs.first().filter(|_| !done.succeeded);
         Ok(Search {
             store,
-            waiting: line.count,
+            waiting: line.count as usize,
             claims: Some(claims),
             window: window.and_then(|kv| layout.decode(&kv.value)),
             items: done.succeeded.then_some(last),
-            has_counters: counters.count > 0,
+            counters: counters.count,
             revision: done.header.revision,
         })
     }
 
-    /// A search by a user who may read only the items. It sorts the whole backlog.
-    pub(super) fn without_claims(store: &'a Store) -> Search<'a> {
-        Search {
-            store,
-            waiting: 0,
-            claims: None,
-            items: None,
-            window: None,
-            has_counters: false,
-            revision: 0,
-        }
+    pub(super) fn reads_claims(&self) -> bool {
+        self.claims.is_some()
     }
 
     pub(super) async fn find(&self, goal: Goal) -> Result<Found> {
@@ -128,14 +169,32 @@ impl<'a> Search<'a> {
                 self.unclaimed(&kvs, claims, goal)
             }
             Some(items) if items.count - claims.count <= MIN_WINDOW || failpoint!(SortBacklog) => {
-                self.read(self.oldest(None), goal).await?
+                self.find_among_few(items.count - claims.count, claims.count, goal)
+                    .await?
             }
             _ => self.find_in_backlog(claims.count, goal).await?,
         };
-        if !found.has_items && claims.count == 0 && (self.has_counters || self.items.is_none()) {
+        if !found.has_items && claims.count == 0 && (self.counters > 0 || self.items.is_none()) {
             self.remove_leftovers(found.revision).await?;
         }
         Ok(found)
+    }
+
+    async fn find_among_few(&self, free: i64, claims: i64, goal: Goal) -> Result<Found> {
+        // A single free item needs no sort of the delayed items behind it.
+        if free == 1 && claims > MIN_WINDOW {
+            let found = self
+                .read(
+                    keys_only(self.store.layout.items()),
+                    Goal { items: 1, ..goal },
+                )
+                .await?;
+            return Ok(Found {
+                is_sorted: true,
+                ..found
+            });
+        }
+        self.read(self.oldest(None), goal).await
     }
 
     async fn find_in_backlog(&self, claims: i64, goal: Goal) -> Result<Found> {
@@ -153,7 +212,9 @@ impl<'a> Search<'a> {
         }
         // This size balances the sort of the window for each item against the sort of the backlog for each window.
         let size = any.keys.max(0).saturating_mul(2).isqrt().max(MIN_WINDOW);
-        let window = self.move_window(size + claims).await?;
+        let window = self
+            .move_window(&any.free[0], size + claims.min(size))
+            .await?;
         let found = self.read(self.oldest(window.as_ref()), goal).await?;
         if found.free.is_empty() {
             return self.read(self.oldest(None), goal).await;
@@ -161,10 +222,12 @@ impl<'a> Search<'a> {
         Ok(found)
     }
 
-    /// Stores the window of the `size` oldest items, or removes it if there are no others.
-    async fn move_window(&self, size: i64) -> Result<Option<ItemRef>> {
+    /// Stores the window of the `size` oldest items from the key of `first` on, or removes it if
+    /// there are no others.
+    async fn move_window(&self, first: &ItemRef, size: i64) -> Result<Option<ItemRef>> {
         let Store { client, layout, .. } = self.store;
         let oldest = Range {
+            keys: KeyRange::between(first.key.clone(), layout.items().end),
             limit: size,
             ..self.oldest(None)
         };
@@ -220,17 +283,24 @@ impl<'a> Search<'a> {
         let highest = self.claims.as_ref().filter(|claims| claims.more);
         let mut floor = highest
             .and_then(|claims| layout.claimed_item(&claims.kvs.last()?.key))
-            .filter(|key| *key < items.keys.end);
-        let mut limit = PAGE + goal.items as i64;
+            .map(|key| match items.keys.end.strip_suffix(b"\0") {
+                Some(end_of_window) => key.min(Bytes::copy_from_slice(end_of_window)),
+                None => key,
+            });
+        let (mut limit, mut may_bisect) = (PAGE + goal.items as i64, true);
         loop {
             let reads = self.reads(items.clone(), floor.as_ref(), limit);
             let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
             let done = client.txn(txn).await?;
             let [page, claims, items_below, claims_below] = ranges(done.results);
             if items_below.count != claims_below.count {
-                floor = None;
+                floor = match floor.filter(|_| take(&mut may_bisect)) {
+                    Some(floor) => self.lower_floor(&floor, claims_below.count).await?,
+                    None => None,
+                };
                 continue;
             }
+
             let last_read = claims.kvs.last().filter(|_| claims.more);
             let is_known =
                 |kv: &&KeyValue| last_read.is_none_or(|it| layout.lock_of(&kv.key) <= it.key);
@@ -241,9 +311,11 @@ impl<'a> Search<'a> {
                 keys: page.count,
                 ..self.unclaimed(&page.kvs[..known], &claims, goal)
             };
+
+            // The claim of a deleted item offsets a returned item in the counts. Both have counters.
+            let is_certain = floor.is_none() || highest.is_none_or(|it| self.counters <= it.count);
             let is_complete = !page.more && known == page.kvs.len();
-            if !found.free.is_empty() || (is_complete && (floor.is_none() || !goal.confirms_empty))
-            {
+            if !found.free.is_empty() || (is_complete && is_certain) {
                 return Ok(found);
             }
             if is_complete {
@@ -255,6 +327,47 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Finds a floor just below the first free item, which lies below `floor` among so many
+    /// `claims`. `None` if it is as cheap to read them all.
+    async fn lower_floor(&self, floor: &Bytes, claims: i64) -> Result<Option<Bytes>> {
+        let Store { client, layout, .. } = self.store;
+        if claims <= PAGE * PAGE {
+            return Ok(None);
+        }
+        let first = Range {
+            limit: 1,
+            ..keys_only(layout.claims())
+        };
+        let first = client.range(first).await?.kvs.pop();
+        let first = first.and_then(|kv| layout.nanos_of(&layout.claimed_item(&kv.key)?));
+        let Some((first, last)) = first.zip(layout.nanos_of(floor)) else {
+            return Ok(None);
+        };
+
+        // Each bound is an id with the number of claims below it. Delays usually end in order, so
+        // the first probe is at the first claim.
+        let (mut low, mut high, mut probe) = ((0, 0), (last, claims), first);
+        while high.1 - low.1 > PAGE && low.0 < probe {
+            let counts = self.counts_below(&layout.item_at(probe)).map(Op::Range);
+            let [items, claims] = ranges(client.txn(Txn::when([]).then(counts)).await?.results);
+            match items.count == claims.count {
+                true => low = (probe, claims.count),
+                false => high = (probe, claims.count),
+            }
+            probe = low.0.midpoint(high.0);
+        }
+        Ok(Some(layout.item_at(low.0)).filter(|it| it <= floor))
+    }
+
+    fn counts_below(&self, floor: &Bytes) -> [Range; 2] {
+        let layout = &self.store.layout;
+        [
+            (layout.items(), floor.clone()),
+            (layout.claims(), layout.lock_of(floor)),
+        ]
+        .map(|(all, end)| count(KeyRange::between(all.key, end)))
+    }
+
     /// The reads of the items and the claims from the item `floor` on, and of their numbers below it.
     fn reads(&self, items: Range, floor: Option<&Bytes>, limit: i64) -> Vec<Range> {
         let layout = &self.store.layout;
@@ -264,13 +377,8 @@ impl<'a> Search<'a> {
             _ if self.claims.is_none() => vec![items],
             None => vec![items, claims],
             Some(floor) => {
-                let split = |range: &mut Range, at: Bytes| {
-                    let first = std::mem::replace(&mut range.keys.key, at.clone());
-                    count(KeyRange::between(first, at))
-                };
-                let items_below = split(&mut items, floor.clone());
-                let claims_below = split(&mut claims, layout.lock_of(floor));
-                vec![items, claims, items_below, claims_below]
+                (items.keys.key, claims.keys.key) = (floor.clone(), layout.lock_of(floor));
+                [[items, claims], self.counts_below(floor)].concat()
             }
         }
     }
@@ -290,12 +398,5 @@ impl<'a> Search<'a> {
             keys: kvs.len() as i64,
             has_items: items.next().is_some(),
         }
-    }
-}
-
-fn count(keys: KeyRange) -> Range {
-    Range {
-        count_only: true,
-        ..Range::new(keys)
     }
 }

@@ -18,18 +18,17 @@ use crate::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
-use crate::kv::range::{Range, RangeResult};
+use crate::kv::range::Range;
 use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, Acquired, WhenHeld, acquire_and_read};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::QueueEntry;
 use crate::lock::value::{Sharing, value};
 use crate::lock::wait::{until_deleted, until_written};
+use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, OpResult, Txn};
+use crate::txn::{Op, Txn, ranges};
 
-/// How many keys the length reads, to leave out those that are not items. It counts the rest unseen.
-const CHECKED_KEYS: i64 = 64;
 /// The delay of an item that cannot be moved to the dead-letter queue.
 const UNMOVABLE_DELAY: Duration = Duration::from_secs(3600);
 
@@ -44,23 +43,13 @@ pub(super) struct Store {
     pub(super) dead_letters: Option<Layout>,
 }
 
-/// An item that a consumer should try to claim, and what changes in the line if that succeeds.
-pub(super) struct Offer {
-    pub(super) item: ItemRef,
-    /// The consumer's ticket, to be deleted.
-    pub(super) ticket: Option<Arc<Guard>>,
-    /// The offers to other consumers.
+/// What a successful claim changes in the line.
+#[derive(Clone)]
+pub(super) struct Redemption {
+    /// The client's ticket, to be deleted.
+    pub(super) ticket: Arc<Guard>,
+    /// The offers to other clients.
     pub(super) offers: Vec<Op>,
-}
-
-impl From<ItemRef> for Offer {
-    fn from(item: ItemRef) -> Offer {
-        Offer {
-            item,
-            ticket: None,
-            offers: Vec::new(),
-        }
-    }
 }
 
 /// A claimed item with its value.
@@ -76,17 +65,38 @@ pub(super) enum Fate {
     Removed,
     DeadLetter,
     Delayed(Duration),
+    /// It has reached no application, so it returns at once and the claim does not count.
+    Undelivered,
+}
+
+impl Fate {
+    fn keeps_item(self) -> bool {
+        matches!(self, Fate::Delayed(_) | Fate::Undelivered)
+    }
 }
 
 impl Store {
-    pub(super) async fn len(&self) -> Result<u64> {
-        let first = Range {
-            limit: CHECKED_KEYS,
-            ..keys_only(self.layout.items())
-        };
-        let RangeResult { kvs, count, .. } = self.client.range(first).await?;
-        let others = kvs.iter().filter(|kv| self.layout.id(&kv.key).is_none());
-        Ok(count.unsigned_abs().saturating_sub(others.count() as u64))
+    /// Repeats `request` after transient failures, within `limit`.
+    pub(super) async fn repeat<T, F: Future<Output = Result<T>>>(
+        &self,
+        limit: TimeLimit,
+        request: impl Fn() -> F,
+    ) -> Result<T> {
+        let step = || async { Box::pin(request()).await.map(Some) };
+        limit.repeat(&self.client, "the queue is empty", step).await
+    }
+
+    /// Like [`Store::repeat`], without a limit.
+    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(
+        &self,
+        request: impl Fn() -> F,
+    ) -> Result<T> {
+        self.repeat(TimeLimit::NONE, request).await
+    }
+
+    pub(super) fn dead_letters(&self) -> Layout {
+        let chosen = self.dead_letters.clone();
+        chosen.unwrap_or_else(|| self.layout.dead_letters())
     }
 
     /// Whether an item may be delivered this many times.
@@ -112,38 +122,48 @@ impl Store {
 
     /// Claims an item and reads it. `None` if another consumer was faster. The claim's own transaction counts the
     /// delivery, so that a crash cannot prevent that.
-    pub(super) async fn claim(&self, offer: &Offer, is_counted: bool) -> Result<Option<Claim>> {
-        let Offer {
-            item,
-            ticket,
-            offers,
-        } = offer;
-        let counter = self.layout.counter_of(&item.key);
+    pub(super) async fn claim(
+        &self,
+        item: &ItemRef,
+        redemption: Option<&Redemption>,
+        is_counted: bool,
+    ) -> Result<Option<Claim>> {
+        let (counter, refund) = (
+            self.layout.counter_of(&item.key),
+            self.layout.refund_of(&item.key),
+        );
         let reads =
             [&item.key, &counter].map(|key| Op::Range(Range::new(KeyRange::key(key.clone()))));
-        let mut txn = Txn::when([unchanged(item)]);
-        if is_counted && !failpoint!(ForgetDeliveries) {
-            txn.then.push(Op::Put(Put::new(counter, "")));
-        }
-        txn.then.extend(ticket.as_ref().map(|it| delete(it.key())));
-        txn.then.extend(reads.clone());
-        let lock = |count| {
-            let mut txn = txn.clone();
-            txn.then.extend_from_slice(&offers[..count]);
-            self.lock(&item.key, txn)
+        let count = Txn::when([Compare::missing(refund.clone())])
+            .then([Op::Put(Put::new(counter, ""))])
+            .otherwise([delete(&refund)]);
+        let count = (is_counted && !failpoint!(ForgetDeliveries)).then_some(Op::Txn(count));
+
+        // The line protects nothing, so its changes are optional if `--max-txn-ops` is low.
+        let mut optional = Vec::from_iter(redemption.map(|it| delete(it.ticket.key())));
+        optional.extend(redemption.iter().flat_map(|it| it.offers.clone()));
+        let (guard, mut results) = loop {
+            let ops = count.iter().chain(&reads).chain(&optional).cloned();
+            let txn = Txn::when([unchanged(item)]).then(ops);
+            match self.lock(&item.key, txn).await {
+                Ok(Some(acquired)) => break acquired,
+                Ok(None) => return Ok(None),
+                Err(error) if error.kind == Kind::InvalidArgument && !optional.is_empty() => {
+                    optional.truncate(optional.len() / 2);
+                }
+                Err(error) => return Err(error),
+            }
         };
-        let Some((guard, mut results)) = with_as_many(offers.len(), lock).await? else {
-            return Ok(None);
-        };
-        if let Some(ticket) = ticket.as_ref().and_then(|it| it.take_entry()) {
-            ticket.forget();
+        match redemption.and_then(|it| it.ticket.take_entry()) {
+            Some(ticket) if optional.is_empty() => ticket.release_in_background(drop),
+            Some(ticket) => ticket.forget(),
+            None => {}
         }
+
+        // The response of the claim was lost.
         if results.is_empty() {
-            results = self
-                .client
-                .txn(Txn::when([unchanged(item)]).then(reads))
-                .await?
-                .results;
+            let read = Txn::when([unchanged(item)]).then(reads);
+            results = self.retry(|| self.client.txn(read.clone())).await?.results;
         }
         let [item, counter] = ranges(results).map(|read| read.kvs.into_iter().next());
         let deliveries = counter.map_or(1, |kv| kv.version.unsigned_abs());
@@ -192,7 +212,7 @@ impl Store {
                         keeps_id = false;
                         continue;
                     }
-                    let is_done = !has_claim && (!has_item || matches!(fate, Fate::Delayed(_)));
+                    let is_done = !has_claim && (!has_item || fate.keeps_item());
                     let was_ours = outcome == Outcome::Unknown && !failpoint!(ForgetLostRemoval);
                     break Ok(is_done && was_ours);
                 }
@@ -247,9 +267,12 @@ impl Store {
                     ..Put::new(self.layout.delay_of(&item.key), "")
                 }));
             }
+            Fate::Undelivered => {
+                txn.then
+                    .push(Op::Put(Put::new(self.layout.refund_of(&item.key), "")));
+            }
             Fate::DeadLetter if !failpoint!(DropDeadLetter) => {
-                let queue = self.dead_letters.clone();
-                let queue = queue.unwrap_or_else(|| self.layout.dead_letters());
+                let queue = self.dead_letters();
                 let key = match keeps_id {
                     true => queue.item(self.layout.id_of(&item.key)),
                     false => queue.fresh_key(),
@@ -259,10 +282,10 @@ impl Store {
             }
             _ => {}
         }
-        if !matches!(fate, Fate::Delayed(_)) {
+        if !fate.keeps_item() {
+            let counter = Delete::new(self.layout.counter_and_refund_of(&item.key));
             txn.then.push(delete(&item.key));
-            txn.then
-                .extend(claim.map(|_| delete(&self.layout.counter_of(&item.key))));
+            txn.then.extend(claim.map(|_| Op::Delete(counter)));
         }
         txn.then.extend(claim.map(|it| delete(&it.key)));
         Ok(txn)
@@ -310,26 +333,19 @@ pub(super) fn prevents_claims(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::NoSpace)
 }
 
-/// Sends a transaction with `count` optional operations, and halves their number while the server refuses it, as one
-/// with a low `--max-txn-ops` does.
-pub(super) async fn with_as_many<T, F: Future<Output = Result<T>>>(
-    mut count: usize,
-    send: impl Fn(usize) -> F,
-) -> Result<T> {
-    loop {
-        match send(count).await {
-            Err(error) if error.kind == Kind::InvalidArgument && count > 0 => count /= 2,
-            result => return result,
-        }
-    }
-}
-
-fn unchanged(item: &ItemRef) -> Compare {
+pub(super) fn unchanged(item: &ItemRef) -> Compare {
     Compare::mod_revision(item.key.clone(), Relation::Equal, item.revision)
 }
 
-fn delete(key: &Bytes) -> Op {
+pub(super) fn delete(key: &Bytes) -> Op {
     Op::Delete(Delete::new(KeyRange::key(key.clone())))
+}
+
+pub(super) fn count(keys: KeyRange) -> Range {
+    Range {
+        count_only: true,
+        ..Range::new(keys)
+    }
 }
 
 pub(super) fn keys_only(keys: KeyRange) -> Range {
@@ -337,13 +353,4 @@ pub(super) fn keys_only(keys: KeyRange) -> Range {
         keys_only: true,
         ..Range::new(keys)
     }
-}
-
-/// The results of the first reads of a transaction. Those that it lacks are empty.
-pub(super) fn ranges<const N: usize>(results: Vec<OpResult>) -> [RangeResult; N] {
-    let mut reads = results.into_iter().filter_map(|result| match result {
-        OpResult::Range(read) => Some(read),
-        _ => None,
-    });
-    std::array::from_fn(|_| reads.next().unwrap_or_default())
 }

@@ -86,8 +86,12 @@ public class ClaimedItem internal constructor(client: Client, reply: Reply, leak
     /** The id of the item, which is the same in every delivery. */
     public val id: String = request("Guard.itemId").now { text() }
 
-    /** How often the item has been claimed, including this claim and those of consumers that crashed. */
+    /** How often the item has been delivered, including this time and to consumers that crashed. */
     public val deliveries: Long = request("Guard.deliveries").now { long() }
+
+    init {
+        setDelivered(true)
+    }
 
     /**
      * Acknowledges the item, which removes it from the queue and ends the claim, even if the coroutine is cancelled.
@@ -101,6 +105,9 @@ public class ClaimedItem internal constructor(client: Client, reply: Reply, leak
      * was the last of its [Attempts]. Fails as [ack] does.
      */
     public suspend fun retry(delay: Duration = Duration.ZERO): Unit = end(lastRequest("Guard.retry")?.duration(delay) ?: throw ended())
+
+    /** The claim of an item that does not reach the application is not an attempt. */
+    internal fun setDelivered(isDelivered: Boolean) = request("Guard.setDelivered").flag(isDelivered).now {}
 
     private fun ended() = LockLostException("it was released or acknowledged before")
 }

@@ -477,6 +477,19 @@ class LockTest(kind: Kind) : Scenarios(kind) {
     }
 
     @Test
+    fun a_cancelled_claim_is_no_attempt() = scenario {
+        val futures = io.keystead.async.Client(client).queue("q")
+        client.queue("q").enqueue("item")
+        var deliveries = 0L
+        for (micros in 0L..20_000 step 1000) {
+            val claiming = futures.claim()
+            java.util.concurrent.locks.LockSupport.parkNanos(micros * 1000)
+            if (!claiming.cancel(false)) claiming.get().use { deliveries++ }
+            client.queue("q").claim().use { assertEquals(++deliveries, it.deliveries) }
+        }
+    }
+
+    @Test
     fun a_cancelled_dequeue_loses_no_item() = scenario {
         val queue = client.queue("q")
         val futures = io.keystead.async.Client(client).queue("q")

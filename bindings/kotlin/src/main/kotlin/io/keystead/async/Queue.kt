@@ -28,11 +28,16 @@ public class Queue internal constructor(private val queue: io.keystead.Queue) {
      */
     @JvmOverloads
     public fun claim(timeout: Duration? = null, owner: Owner = Owner.SHARED): CompletableFuture<ClaimedItem> =
-        acquiring(what) { ClaimedItem(queue.claim(timeout.limit(), owner.session, owner.ttl)) }
+        claiming { queue.claim(timeout.limit(), owner.session, owner.ttl) }
 
     /** The same, with a maximum of deliveries for each item. */
     public fun claim(timeout: Duration?, owner: Owner, attempts: Attempts): CompletableFuture<ClaimedItem> =
-        acquiring(what) { ClaimedItem(queue.claim(attempts, timeout.limit(), owner.session, owner.ttl)) }
+        claiming { queue.claim(attempts, timeout.limit(), owner.session, owner.ttl) }
+
+    private fun claiming(claim: suspend () -> io.keystead.ClaimedItem): CompletableFuture<ClaimedItem> = delivering(what) { future ->
+        val item = claim()
+        if (!future.deliver(ClaimedItem(item))) item.use { it.setDelivered(false) }
+    }
 
     /**
      * Removes the first available item, and waits if there is none. The item is lost if this process dies before it has processed it: see
@@ -61,7 +66,7 @@ public class ClaimedItem internal constructor(private val item: io.keystead.Clai
     /** The id of the item, which is the same in every delivery. */
     public val id: String get() = item.id
 
-    /** How often the item has been claimed, including this claim and those of consumers that crashed. */
+    /** How often the item has been delivered, including this time and to consumers that crashed. */
     public val deliveries: Long get() = item.deliveries
 
     /** Removes the item from the queue and ends the claim. Fails with [io.keystead.LockLostException] if the claim had ended before. */
