@@ -140,6 +140,10 @@ impl Queues {
 fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
     let slash = kv.key.iter().rposition(|&byte| byte == b'/')?;
     let (queue, own) = (kv.key.slice(..slash), &kv.key[slash + 1..]);
+    if is_line_of_consumers(&queue) {
+        return None;
+    }
+
     let lease = format!("{:x}", kv.lease);
     let named_by_lease = kv.lease != 0
         && own
@@ -169,6 +173,14 @@ fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
         fencing_token: kv.create_revision,
     };
     Some((name, Entry { sharing, client }))
+}
+
+/// The idle consumers of a work queue have keys like those of a lock, and hold nothing.
+fn is_line_of_consumers(queue: &[u8]) -> bool {
+    queue.ends_with(b"/waiting")
+        && queue
+            .split(|byte| *byte == b'/')
+            .any(|part| part == b"#claims")
 }
 
 /// How an entry of Go's `recipes.RWMutex` shares the lock.

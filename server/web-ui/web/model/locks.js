@@ -43,6 +43,9 @@ const POLL_MS = 2000;
 /** The keys of Go's `recipes.RWMutex`, which end with a time. */
 const GO_READER_OR_WRITER = /\/(read|write)\/\d+$/;
 
+/** The idle consumers of a work queue have keys like those of a lock, and hold nothing. */
+const IDLE_CONSUMER = /(^|\/)#claims\/(.*\/)?waiting\/[^/]*$/s;
+
 /** @type {Kind<Contender>} */
 export const CONTENDERS = {
   mayBe: (key, lease) =>
@@ -84,7 +87,7 @@ function decodeValue(value) {
 
 /** @param {KeyValue} entry */
 function isContender({ key, lease, createRevision }) {
-  if (lease === 0n || !key.includes("/")) return false;
+  if (lease === 0n || !key.includes("/") || IDLE_CONSUMER.test(key)) return false;
   return isNamedByLease(key, lease) || lease === handoverLease(createRevision) || GO_READER_OR_WRITER.test(key);
 }
 
