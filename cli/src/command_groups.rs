@@ -9,7 +9,7 @@ use clap::Command;
 const GROUPS: &[(&str, &str)] = &[
     ("Start a cluster",            "serve init cert"),
     ("Read and write keys",        "get put del txn watch export import"),
-    ("Coordinate applications",    "lock once elect lease"),
+    ("Coordinate applications",    "lock once queue elect lease"),
     ("Discover services",          "register resolve services maintenance dns template"),
     ("Monitor and troubleshoot",   "status top history undo ui"),
     ("Operate the cluster",        "member endpoint move-leader alarm compaction defrag hashkv downgrade check"),

@@ -37,6 +37,7 @@ use crate::commands::member::MemberCommand;
 use crate::commands::move_leader::MoveLeader;
 use crate::commands::once::Once;
 use crate::commands::put::Put;
+use crate::commands::queue::Queue;
 use crate::commands::recover::Recover;
 use crate::commands::register::RegisterCommand;
 use crate::commands::resolve::ResolveCommand;
@@ -91,6 +92,7 @@ enum Command {
     Lease(Lease),
     Lock(Lock),
     Once(Once),
+    Queue(Queue),
     Elect(Elect),
     Register(RegisterCommand),
     Resolve(ResolveCommand),
@@ -239,6 +241,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Compaction(compaction) => compaction.run(context).await,
         Command::Lease(lease) => lease.run(context).await,
         Command::Lock(lock) => lock.run(context).await,
+        Command::Queue(queue) => queue.run(context).await,
         Command::Once(once) => once.run(context).await,
         Command::Elect(elect) => elect.run(context).await,
         Command::Register(register) => register.run(context).await,

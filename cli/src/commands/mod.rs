@@ -30,6 +30,7 @@ pub mod move_leader;
 pub mod once;
 mod plan_options;
 pub mod put;
+pub mod queue;
 pub mod recover;
 pub mod register;
 pub mod resolve;

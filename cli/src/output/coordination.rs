@@ -1,11 +1,11 @@
-//! The results about locks and jobs, which etcdctl does not have: rows for lines and tables, and JSON with texts instead
+//! The results about locks, jobs and queues, which etcdctl does not have: rows for lines and tables, and JSON with texts instead
 //! of base64.
 
 use std::io::{self, Write};
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use chrono::{DateTime, SecondsFormat, Utc};
-use keystead_client::{JobState, JobStatus, LockClient, LockQueue, Process};
+use keystead_client::{JobState, JobStatus, LockClient, LockQueue, Process, QueueStatus};
 use serde_json::{Value, json};
 
 use super::Printer;
@@ -187,6 +187,57 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
         })
     });
     jobs.collect::<Value>().to_string()
+}
+
+/// A line with the counts, and one for each claim.
+pub fn queue_text(status: &QueueStatus) -> String {
+    let QueueStatus {
+        ready,
+        claims,
+        delayed,
+        dead,
+        ..
+    } = status;
+    let mut lines = format!(
+        "{ready} ready, {} claimed, {delayed} delayed, {dead} dead",
+        claims.len()
+    );
+    if let Some(secs) = oldest_age_secs(status) {
+        let age = keystead_duration::format(Duration::from_secs(secs));
+        lines += &format!("; the oldest item is {age} old");
+    }
+    for claim in claims {
+        let [host, program, pid, since] = process_cells(&claim.process);
+        lines += &format!(
+            "\n{}: claimed by {program} ({pid}) on {host} since {since}",
+            claim.id
+        );
+    }
+    lines
+}
+
+pub fn queue_json(status: &QueueStatus) -> Value {
+    let claims = status.claims.iter().map(|claim| {
+        json!({
+            "id": claim.id,
+            "host": claim.process.host,
+            "program": claim.process.program,
+            "pid": claim.process.pid,
+            "since": time(claim.process.since),
+        })
+    });
+    json!({
+        "ready": status.ready,
+        "claimed": status.claims.len(),
+        "delayed": status.delayed,
+        "dead": status.dead,
+        "oldest_age_seconds": oldest_age_secs(status),
+        "claims": claims.collect::<Value>(),
+    })
+}
+
+fn oldest_age_secs(status: &QueueStatus) -> Option<u64> {
+    Some(status.oldest?.elapsed().unwrap_or_default().as_secs())
 }
 
 /// A name on one line: unprintable characters and invalid UTF-8 are escaped.

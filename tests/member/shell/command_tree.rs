@@ -48,7 +48,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (EtcdctlJson, "lease keep-alive LEASE --once"), (JsonStream, "lock free"), (JsonStream, "elect election @"),
     (Json, "lock --list"), (Json, "lock --release l@ --grace 1s"), (Failure, "once --every 1h quiet -- true"), (Json, "once --list"),
     (Log, "register services/new a:1"), (Json, "register --file services.yaml --validate"), (Log, "dns --listen 127.0.0.1:0"),
-    (Json, "services"), (Json, "resolve services/@"), (Json, "resolve services/@ --all"),
+    (Json, "queue q@"), (Json, "services"), (Json, "resolve services/@"), (Json, "resolve services/@ --all"),
     (Json, "maintenance start --host 10.0.0.1 --reason @"), (Json, "maintenance list"), (Json, "maintenance end --host 10.0.0.1"),
     (Json, "status"), (Json, "top --once"), (Failure, "top disconnect"), (JsonStream, "ui"),
     (EtcdctlJson, "endpoint health"), (EtcdctlJson, "endpoint status"), (EtcdctlJson, "endpoint hashkv"),

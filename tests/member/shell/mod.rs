@@ -7,6 +7,7 @@ mod downgrade;
 mod get;
 mod mistakes;
 mod names;
+mod queue;
 mod registry;
 mod rotation;
 mod running;
