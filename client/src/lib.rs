@@ -256,15 +256,8 @@
 #![warn(missing_debug_implementations)]
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 /// Implements `Debug` with the fields that identify a handle. Values and credentials are left out.
 macro_rules! debug_fields {

@@ -1,8 +1,8 @@
 //! Known bugs that can be enabled to prove that the tests detect them. Each is one `if` at the place where the bug would occur.
 //!
 //! `tests/failpoints/run` enables one bug at a time with the environment variable `KEYSTEAD_FAILPOINT` and requires that the test for
-//! this place fails. A crate contains its bugs only with its feature `failpoints`, which tests/failpoints/enabled turns on for builds of the whole
-//! workspace. Without the feature, the crate's `failpoint!` is `false`, and the crate does not depend on this one.
+//! this place fails. The bugs exist only with debug assertions and the feature `enabled`, which `keystead-tests`
+//! turns on. Otherwise `failpoint!` is the constant `false`.
 
 /// Whether a bug is enabled, such as `failpoint!(SkipFsync)`.
 #[macro_export]
@@ -20,7 +20,7 @@ macro_rules! declare {
             $($(#[$description])+ $bug,)+
         }
 
-        #[cfg(debug_assertions)]
+        #[cfg(all(feature = "enabled", debug_assertions))]
         const ALL: &[(&str, Failpoint)] = &[$((stringify!($bug), Failpoint::$bug),)+];
     };
 }
@@ -228,18 +228,18 @@ declare! {
     ServeBeforeAuth,
 }
 
-#[cfg(not(debug_assertions))]
+#[cfg(not(all(feature = "enabled", debug_assertions)))]
 mod switch {
     use super::Failpoint;
 
-    /// Always false in a release build.
+    /// Always false in this build.
     #[inline(always)]
     pub const fn enabled(_failpoint: Failpoint) -> bool {
         false
     }
 }
 
-#[cfg(debug_assertions)]
+#[cfg(all(feature = "enabled", debug_assertions))]
 mod switch {
     use std::env;
     use std::io::{self, Write as _};

@@ -4,15 +4,8 @@
 //! the replicated state, consensus, bootstrap and traces are crates of their own below this one.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 pub mod auth;
 mod auto_disarm;

@@ -17,15 +17,8 @@
 //! This crate never touches an interpreter, a callback or a lock of a language.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 mod adapted;
 pub mod arguments;

@@ -5,15 +5,8 @@
 //! stores never depends on a clock.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 mod copying;
 mod counters;

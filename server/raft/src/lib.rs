@@ -18,15 +18,8 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 pub mod advice;
 mod alarms;

@@ -5,15 +5,8 @@
 //! store. [`check`] contains the checks that services run before they propose a request.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 mod alarm;
 mod apply;

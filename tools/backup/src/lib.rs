@@ -29,15 +29,8 @@
 //! docs/storage-format.md describes the stored bytes.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
-#[cfg(feature = "failpoints")]
 #[macro_use]
 extern crate keystead_failpoints;
-#[cfg(not(feature = "failpoints"))]
-macro_rules! failpoint {
-    ($bug:ident) => {
-        false
-    };
-}
 
 mod error;
 mod keys;
