@@ -37,6 +37,7 @@ async fn requests_stay_within_their_allocations() {
 }
 
 #[tokio::test]
+#[ignore = "needs strace"]
 async fn requests_stay_within_their_system_calls() {
     // `cargo test` runs both tests in one process.
     allocations::ignore_this_thread();

@@ -11,8 +11,6 @@ import shutil
 import subprocess
 import sys
 import textwrap
-import time
-from collections.abc import Callable
 from pathlib import Path
 
 from network import OWN_ADDRESS, Network
@@ -142,13 +140,6 @@ class Site:
     def _close_terminals(self) -> None:
         for terminal in self._terminals.values():
             terminal.close()
-
-
-def wait_until(condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.2)
 
 
 def sections(page: str) -> dict[str, str]:

@@ -6,8 +6,9 @@ import shutil
 import time
 
 import pytest
-from hosts import HOSTS, REPOSITORY, Site, sections, wait_until
+from hosts import HOSTS, REPOSITORY, Site, sections
 from network import OWN_ADDRESS
+from testbed import until
 
 PAGE = (REPOSITORY / "docs/cluster.md").read_text()
 SECTIONS = sections("cluster.md")
@@ -35,11 +36,11 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
     site.follow(SECTIONS["Set up a secure cluster"])
     site.follow(SECTIONS["Create a user for an application"])
     hosts = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-    wait_until(lambda: all(site.metric(START, host) for host in hosts))
+    until(lambda: all(site.metric(START, host) for host in hosts))
     before = {host: site.metric(START, host) for host in hosts}
     # Certificates count whole seconds.
     later = time.time() + 1
-    wait_until(lambda: time.time() > later)
+    until(lambda: time.time() > later)
 
     site.follow(SECTIONS["Renew the certificates"])
     for host in hosts:
@@ -50,14 +51,14 @@ def test_a_lock_is_held_through_a_renewal_and_the_replacement_of_a_dead_member(s
     site.network.unplug("10.0.0.3")
     replacement, release = SECTIONS["Replace a dead member"].split("The application has held its lock")
     site.follow(replacement)
-    wait_until(lambda: site.voters() == {"m1", "m2", "m4"})
+    until(lambda: site.voters() == {"m1", "m2", "m4"})
     # A write on a connection to the dead host would have an unknown outcome.
-    wait_until(lambda: not site.run("ss -H --tcp state established dst 10.0.0.3"))
+    until(lambda: not site.run("ss -H --tcp state established dst 10.0.0.3"))
     site.follow(release)
     assert "10.0.0.3" not in (site.home / "cluster/worker/endpoints").read_text()
     site.network.unplug("10.0.0.1")
     write = "keystead --profile cluster/worker --endpoints 10.0.0.4:2379 put app/key value"
-    wait_until(lambda: site.run(write) == "OK\n")
+    until(lambda: site.run(write) == "OK\n")
 
 
 def test_a_standby_takes_over_and_the_former_primary_follows_it(site: Site) -> None:
@@ -74,17 +75,17 @@ def test_a_standby_takes_over_and_the_former_primary_follows_it(site: Site) -> N
     site.follow(start)
     for n in "123":
         site.restart(f"10.0.0.{n}", f"m{n}")
-    wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
-    wait_until(lambda: all(map(follows, HOSTS[-3:])))
+    until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
+    until(lambda: all(map(follows, HOSTS[-3:])))
     site.follow(check)
     site.background(agent.replace("s3://backups/production", "backup") + " 2> log")
-    wait_until(lambda: "to revision 2 " in site.run("keystead backup list backup"))
+    until(lambda: "to revision 2 " in site.run("keystead backup list backup"))
 
     site.follow(page["Switch over"])
-    wait_until(lambda: all(map(follows, HOSTS[:3])))
+    until(lambda: all(map(follows, HOSTS[:3])))
     assert site.run("keystead --profile cluster/worker put app/key value") == "OK\n"
-    wait_until(lambda: "to revision 3 " in site.run("keystead backup list backup"))
-    wait_until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
+    until(lambda: "to revision 3 " in site.run("keystead backup list backup"))
+    until(lambda: site.run("keystead --profile cluster/worker status").startswith("OK"))
 
 
 def test_a_gateway_user_is_revoked_and_the_admin_profile_is_replaced(single: Site) -> None:
@@ -116,7 +117,7 @@ def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single
         assert expected in single.run(f"keystead --profile cluster/admin {words}"), words
     assert single.run("keystead --profile cluster/admin user list") == "root\n"
     single.background("keystead serve --config-file cluster/m2/keystead.yaml 2> log2")
-    wait_until(lambda: single.voters() == {"m1", "m2"})
+    until(lambda: single.voters() == {"m1", "m2"})
     assert "Snapshot saved" in single.run("keystead --profile cluster/admin snapshot save copy.db")
 
 
@@ -141,7 +142,7 @@ def test_a_profile_ranks_between_options_and_variables(single: Site) -> None:
 def test_keystead_ui_serves_the_page_with_a_profile(single: Site) -> None:
     link = single.home / "link"
     single.background("keystead ui --profile cluster/admin > link")
-    wait_until(lambda: link.exists() and link.read_text().endswith("\n"))
+    until(lambda: link.exists() and link.read_text().endswith("\n"))
     base = link.read_text().strip().removesuffix("/ui/")
     assert '"root"' in single.get(f"{base}/ui/context.json")
     member = json.loads(single.get(f"{base}/v3/cluster/member/list", body=b"{}"))["members"][0]
@@ -152,9 +153,9 @@ def test_the_end_of_a_certificate_causes_a_warning_and_alerts(site: Site) -> Non
     # Certificates begin five minutes in the past, so these are in the last third of their life.
     site.run("keystead init cluster localhost && keystead cert renew cluster m1 --validity 1m && touch log")
     site.background("keystead serve --config-file cluster/m1/keystead.yaml 2> log")
-    wait_until(lambda: (site.home / "log").read_text().count('"a certificate ') >= 2)
+    until(lambda: (site.home / "log").read_text().count('"a certificate ') >= 2)
     assert site.run("keystead cert list cluster").count(", expire") == 2
-    wait_until(lambda: site.metric(EXPIRY, OWN_ADDRESS))
+    until(lambda: site.metric(EXPIRY, OWN_ADDRESS))
     if not shutil.which("promtool"):
         pytest.skip("promtool is not installed")
     # promtool's clock begins at 0.

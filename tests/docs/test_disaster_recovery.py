@@ -3,7 +3,8 @@
 import re
 
 import pytest
-from hosts import HOSTS, Site, sections, wait_until
+from hosts import HOSTS, Site, sections
+from testbed import until
 
 SECTIONS = sections("disaster-recovery.md")
 ADMIN = "keystead --profile cluster/admin"
@@ -26,11 +27,11 @@ def steps(section: str) -> list[str]:
 
 
 def wait_for_success(site: Site, command: str) -> None:
-    wait_until(lambda: site.run(f"{command} &> /dev/null && echo done") == "done\n")
+    until(lambda: site.run(f"{command} &> /dev/null && echo done") == "done\n")
 
 
 def check_the_result(site: Site, members: set[str]) -> None:
-    wait_until(lambda: site.voters() == members)
+    until(lambda: site.voters() == members)
     wait_for_success(site, f"{ADMIN} status")
     site.follow(SECTIONS["Check the result"])
     assert site.run(f"{APPLICATION} get app/key") == "app/key\nbefore\n"
@@ -48,7 +49,7 @@ def test_a_cluster_without_a_quorum_is_recovered_from_its_last_member(cluster: S
     cluster.lose("10.0.0.2", "10.0.0.3")
     procedure = steps("Quorum is lost")
     cluster.follow("".join(procedure[:5]))
-    wait_until(lambda: cluster.voters() == {"m1", "m4"})
+    until(lambda: cluster.voters() == {"m1", "m4"})
     cluster.follow("".join(procedure[5:]))
     check_the_result(cluster, {"m1", "m4", "m5"})
 
@@ -68,7 +69,7 @@ def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
     for number, host in enumerate(standbys, start=1):
         cluster.run(f"scp -r cluster/dr-{number} {host}:")
         cluster.background(f"keystead serve --config-file dr-{number}/keystead.yaml 2> log", host)
-    wait_until(lambda: "before" in cluster.run("keystead --profile cluster/dr get app/key --consistency s"))
+    until(lambda: "before" in cluster.run("keystead --profile cluster/dr get app/key --consistency s"))
     cluster.lose(*HOSTS[:3])
     procedure = steps("The site is lost")
     cluster.follow("".join(procedure[:3]))
@@ -80,7 +81,7 @@ def test_a_lost_site_fails_over_to_its_standby_and_back(cluster: Site) -> None:
     cluster.follow("".join(procedure[5:]))
     check_the_result(cluster, {"m4", "m5", "m6"})
     assert cluster.run(f"{ADMIN} get app/during") == "app/during\nfailover\n"
-    wait_until(lambda: "Role: standby" in cluster.run("keystead --profile cluster/dr standby status"))
+    until(lambda: "Role: standby" in cluster.run("keystead --profile cluster/dr standby status"))
 
 
 def test_a_lost_cluster_is_restored_from_its_backup(cluster: Site) -> None:

@@ -3,10 +3,11 @@
 import json
 import shlex
 import subprocess
-import time
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
+
+from testbed import until
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
@@ -38,16 +39,7 @@ def assert_refused(command: str, cause: str) -> None:
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    last_error = None
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except CommandFailed as error:
-            last_error = error
-        time.sleep(2)
-    raise TimeoutError(f"gave up waiting until {what}") from last_error
+    until(condition, what, TIMEOUT_SECS, ignoring=CommandFailed, pause_secs=2)
 
 
 def get(resource: str) -> Any:

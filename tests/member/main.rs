@@ -1,4 +1,4 @@
-//! Tests of whole members. Each test starts its own servers. They need the binary: run `cargo build -p keystead` first.
+//! Tests of whole members. Each test starts its own servers.
 //!
 //! - `bootstrap`: members that find each other through DNS or another cluster.
 //! - `bounds`: memory and disk use stay bounded with badly behaved clients.
@@ -49,3 +49,12 @@ mod tls;
 mod tools;
 mod top;
 mod upgrade;
+
+#[test]
+fn the_server_under_test_is_the_one_that_cargo_has_built_unless_another_is_chosen() {
+    let expected =
+        std::env::var_os("KEYSTEAD_BIN").unwrap_or(env!("CARGO_BIN_EXE_keystead").into());
+    let [tested, expected] =
+        [keystead_tests::keystead(), expected.into()].map(std::fs::canonicalize);
+    assert_eq!(tested.ok(), expected.ok());
+}

@@ -215,6 +215,7 @@ async fn a_text_that_the_check_refuses_never_replaces_the_file() {
 }
 
 #[tokio::test]
+#[ignore = "needs POSIX ACLs"]
 async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
     let server = &Server::keystead().await;
     let directory = Directory::with("{{ key('secret') }}");

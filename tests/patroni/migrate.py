@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from testbed import free_port
+from testbed import free_port, until
 
 PAGE = (Path(__file__).parents[2] / "docs/migration.md").read_text()
 # Patroni demotes its leader when a request has failed for RETRY_SECS. That leaves a busy machine time for the rollback.
@@ -88,7 +88,7 @@ class Deployment:
                 --listen-client-urls https://{self.etcd(n)} --advertise-client-urls https://{self.etcd(n)}
                 --cert-file server.crt --key-file server.key --trusted-ca-file etcd-ca.crt --client-cert-auth"""
             self._etcd.append(self.start(f"e{n}", ["etcd", *flags.split()]))
-        eventually(lambda: self.etcdctl("endpoint health --cluster"))
+        until(lambda: self.etcdctl("endpoint health --cluster"), ignoring=RuntimeError)
 
     def kill_etcd(self) -> None:
         for member in self._etcd:
@@ -113,7 +113,7 @@ class Deployment:
         self.run(self.documented("source.yaml"))
         for n in MEMBERS:
             self.start(f"m{n}", ["keystead", "serve", "--config-file", f"cluster/m{n}/keystead.yaml"])
-        eventually(lambda: "Role: standby" in self.run(self.documented("standby status")))
+        until(lambda: "Role: standby" in self.run(self.documented("standby status")), ignoring=RuntimeError)
         self.run("cat etcd-ca.crt cluster/admin/ca.crt > both.crt")
 
     def start_patroni(self, node: int) -> None:
@@ -162,18 +162,6 @@ def stop(process: subprocess.Popen[bytes]) -> None:
         process.wait()
 
 
-def eventually(condition: Callable[[], object]) -> None:
-    deadline, cause = time.monotonic() + TIMEOUT_SECS, "the condition is false"
-    while time.monotonic() < deadline:
-        try:
-            if condition():
-                return
-        except RuntimeError as error:
-            cause = str(error)
-        time.sleep(0.2)
-    raise TimeoutError(cause)
-
-
 def read(client: Callable[[str], str], key: str) -> dict[str, Any]:
     found: list[dict[str, Any]] = json.loads(client(f"get {key} -w json")).get("kvs", [{}])
     return found[0]
@@ -210,9 +198,12 @@ def migrate_and_roll_back(site: Deployment) -> None:
         site.etcdctl(words)
     site.start_standby()
     site.start_patroni(1)
-    eventually(lambda: read(site.etcdctl, LEADER_KEY) and site.sql(1, "create table beats (at timestamptz)"))
+    until(
+        lambda: read(site.etcdctl, LEADER_KEY) and site.sql(1, "create table beats (at timestamptz)"),
+        ignoring=RuntimeError,
+    )
     site.start_patroni(2)
-    eventually(lambda: site.sql(2, "select count(*) from beats"))
+    until(lambda: site.sql(2, "select count(*) from beats"), ignoring=RuntimeError)
     leader = read(site.etcdctl, LEADER_KEY)
 
     site.run(site.documented("standby promote"))

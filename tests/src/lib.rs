@@ -20,9 +20,11 @@ pub use frame_client::{FrameClient, header_field};
 pub use host::Host;
 pub use http_client::{HttpResponse, http, mask_json, metric, post};
 pub use keep_alive::{keep_alive, keep_alive_as};
-pub use keystead_harness::{SmallDisk, is_long, oracle, seed, skip, skip_unless_long, times};
+pub use keystead_harness::{
+    SmallDisk, is_long, optional_oracle, oracle, seed, skip, skip_unless_long, times, uses_oracle,
+};
 pub use keystead_testbed::*;
-pub use kinds::kinds;
+pub use kinds::{both_kinds, kinds};
 pub use random::Random;
 pub use session::{Session, compare_transcripts, on_both, on_both_with};
 pub use unary::Unary;

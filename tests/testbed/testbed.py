@@ -10,15 +10,39 @@ import json
 import os
 import subprocess
 import threading
-from collections.abc import Mapping, Sequence
+import time
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
-from typing import Any, Literal, Self
+from typing import Any, Literal, Self, TypeVar
 
 # What a relay does with bytes. `hold` delivers them when it is open again. `discard` loses them, and the first bytes
 # after that break their connection. `refuse` closes existing and new connections.
 Link = Literal["open", "hold", "discard", "refuse"]
 # Bytes, with `None` for any byte.
 Pattern = Sequence[int | None]
+
+_T = TypeVar("_T")
+
+
+def until(
+    condition: Callable[[], _T | None],
+    what: str = "a condition",
+    limit_secs: float = 180,
+    *,
+    ignoring: type[Exception] | tuple[()] = (),
+    pause_secs: float | None = None,
+) -> _T:
+    """Returns the first true result of `condition`, or raises `TimeoutError`. The limit allows for a busy machine."""
+    deadline, cause = time.monotonic() + limit_secs, None
+    while (asked := time.monotonic()) < deadline:
+        try:
+            if result := condition():
+                return result
+        except ignoring as error:
+            cause = error
+        # An expensive condition, such as a command, must not occupy a core.
+        time.sleep(min(0.01 + 4 * (time.monotonic() - asked), 0.2) if pause_secs is None else pause_secs)
+    raise TimeoutError(f"waited {limit_secs} s for {what}") from cause
 
 
 class _Connection:

@@ -5,9 +5,9 @@ import os
 import pathlib
 import signal
 import sys
-import time
 
 import testbed
+from testbed import until
 
 REPOSITORY = pathlib.Path(__file__).parents[3]
 # By default the testbed runs the binary of the installed wheel.
@@ -32,11 +32,3 @@ def states(process):
     """The states of the process's threads, as in /proc."""
     threads = pathlib.Path(f"/proc/{process}/task").iterdir()
     return {(thread / "stat").read_text().rpartition(")")[2].split()[0] for thread in threads}
-
-
-def until(condition, what, limit=60.0):
-    """Waits for a condition. The limit allows for a busy machine."""
-    deadline = time.monotonic() + limit
-    while not condition():
-        assert time.monotonic() < deadline, f"no {what} within {limit} s"
-        time.sleep(0.01)

@@ -15,23 +15,16 @@ import sys
 import tempfile
 import textwrap
 import threading
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from testbed import until
 
 from keystead import AsyncClient, Client, ClientOptions, ConnectOptions, Server, ServerStartError
 
 # A generous limit for a busy machine; no step normally takes a tenth of it.
 TIMEOUT_SECS = 60.0
-
-
-def wait_until(holds: Callable[[], bool], what: str) -> None:
-    begin = time.monotonic()
-    while not holds():
-        assert time.monotonic() - begin < TIMEOUT_SECS, f"not within {TIMEOUT_SECS} s: {what}"
-        time.sleep(0.005)
 
 
 def runs(pid: int) -> bool:
@@ -130,7 +123,7 @@ def test_a_member_that_died_has_no_pid_and_can_be_started_again() -> None:
     with Server() as server:
         assert server.pid is not None
         os.kill(server.pid, signal.SIGKILL)
-        wait_until(lambda: server.pid is None, "the member is dead")
+        until(lambda: server.pid is None, "the member is dead")
         server.start()
         assert listens(server.endpoint)
 
@@ -215,7 +208,7 @@ def test_the_member_stops_when_its_process_is_killed(end: signal.Signals, tempor
         assert runs(pid)
         parent.send_signal(end)
         parent.wait()
-        wait_until(lambda: not runs(pid), "the member has ended")
+        until(lambda: not runs(pid), "the member has ended")
 
 
 @pytest.mark.parametrize("ending", ["", "del server; import gc; gc.collect(); input()", "raise SystemExit(3)"])
@@ -229,8 +222,8 @@ def test_the_member_stops_with_its_last_reference_or_the_interpreter(ending: str
     with run_python(program, temporary) as parent:
         assert parent.stdout is not None
         pid, directory = parent.stdout.readline().split()
-        wait_until(lambda: not runs(int(pid)), "the member has ended")
-        wait_until(lambda: not Path(directory).parent.exists(), "its directory is gone")
+        until(lambda: not runs(int(pid)), "the member has ended")
+        until(lambda: not Path(directory).parent.exists(), "its directory is gone")
 
 
 def test_a_forked_child_neither_stops_the_member_nor_keeps_it_running(temporary: Path) -> None:
@@ -254,7 +247,7 @@ def test_a_forked_child_neither_stops_the_member_nor_keeps_it_running(temporary:
         assert runs(pid)
         try:
             parent.kill()
-            wait_until(lambda: not runs(pid), "the member ends though the child lives")
+            until(lambda: not runs(pid), "the member ends though the child lives")
             assert runs(child)
         finally:
             os.kill(child, signal.SIGKILL)

@@ -6,8 +6,8 @@ mod skip;
 mod small_disk;
 mod waiting;
 
-pub use oracle::{build_oracle, oracle};
+pub use oracle::{build_oracle, optional_oracle, oracle, uses_oracle};
 pub use search::{is_long, seed, times};
-pub use skip::{skip, skip_unless_long};
+pub use skip::{is_test, skip, skip_unless_long};
 pub use small_disk::SmallDisk;
 pub use waiting::eventually;

@@ -5,17 +5,28 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
-use crate::skip::skip;
+use crate::skip::{is_test, skip};
 
 /// The exit code of tests/oracle/build when Go is missing and it cannot build.
 const SKIPPED: i32 = 77;
 
+/// False for plain `cargo test`, which installs nothing and runs the same tests on every machine.
+pub fn uses_oracle() -> bool {
+    !is_test() || env::args().any(|it| it == "--ignored" || it == "--include-ignored")
+}
+
+/// Like [`oracle`], for a test that also checks Keystead without it.
+pub fn optional_oracle(name: &str) -> Option<PathBuf> {
+    uses_oracle().then(|| oracle(name))?
+}
+
 /// Returns the path of a program of the oracle. If it is missing, this reports the running test as skipped.
 pub fn oracle(name: &str) -> Option<PathBuf> {
+    assert!(uses_oracle(), r#"this test lacks #[ignore = "needs etcd"]"#);
     let program = build_oracle().map(|directory| directory.join(name));
     let program = program.filter(|program| program.exists());
     if program.is_none() {
-        skip(&format!("the oracle's {name} cannot be built without Go"));
+        skip("etcd and its tools cannot be built without Go");
     }
     program
 }
@@ -39,5 +50,5 @@ pub fn build_oracle() -> Option<&'static Path> {
         assert!(output.status.success(), "tests/oracle/build failed");
         Some(String::from_utf8_lossy(&output.stdout).trim().into())
     };
-    BUILT.get_or_init(build).as_deref()
+    uses_oracle().then(|| BUILT.get_or_init(build).as_deref())?
 }

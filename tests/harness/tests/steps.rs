@@ -5,35 +5,45 @@ use std::process::Command;
 
 #[test]
 #[ignore = "the tests below run it in a separate process"]
-fn needs_a_tool() {
+fn subprocess_that_needs_a_tool() {
     keystead_harness::skip("the tool is missing");
 }
 
 #[test]
 fn skips_are_not_passes_and_fail_unless_the_run_allows_them() {
     let script = r#". ./steps
-        ./timed "$0" --exact needs_a_tool --ignored --test-threads 2
-        step absent sh -c 'exit 77'
+        step rust "$0" --ignored --test-threads 2
+        step absent sh -c 'echo the tool is missing; exit 77'
         step slow sh -c 'echo only in the long run; exit 77'
         step complete true
-        progress
         finish"#;
     for (variable, counts) in [
-        ("CI=false", "1 passed, 0 failed, 3 skipped\n"),
-        ("CI=true", "1 passed, 2 failed, 1 skipped\n"),
-        ("KEYSTEAD_TEST_LONG=1", "1 passed, 3 failed, 0 skipped\n"),
+        ("CI=false", "1 passed, 0 failed, 1 partial, 2 skipped\n"),
+        ("CI=true", "1 passed, 2 failed, 0 partial, 1 skipped\n"),
+        (
+            "KEYSTEAD_TEST_LONG=1",
+            "1 passed, 3 failed, 0 partial, 0 skipped\n",
+        ),
     ] {
         let (code, text) = bash(&format!("export {variable}; {script}"));
         for line in [
-            "skipped: needs_a_tool: the tool is missing\n",
-            "skipped: absent",
-            "tests that have ended: 1,",
+            "subprocess_that_needs_a_tool: the tool",
+            " 2 the tool is missing\n",
         ] {
             assert!(text.contains(line), "{text}");
         }
         assert!(text.ends_with(counts), "{text}");
         assert_eq!(code == 0, variable == "CI=false");
     }
+}
+
+#[test]
+fn a_test_that_cannot_run_fails_outside_of_tests_run() {
+    let (code, text) = bash(r#"env -u KEYSTEAD_SKIPS "$0" --ignored 2>&1"#);
+    assert!(
+        code != 0 && text.contains("cannot run: the tool is missing"),
+        "{text}"
+    );
 }
 
 #[test]
@@ -46,7 +56,8 @@ fn a_failed_installation_is_not_a_skip() {
         finish"#;
     let (_, text) = bash(script);
     assert!(
-        text.ends_with("FAILED: broken\n0 passed, 1 failed, 1 skipped\n"),
+        text.ends_with("0 passed, 1 failed, 0 partial, 1 skipped\n")
+            && text.contains("FAILED  broken"),
         "{text}"
     );
 }
@@ -55,7 +66,7 @@ fn a_failed_installation_is_not_a_skip() {
 fn an_unknown_part_is_refused_from_any_directory() {
     let (code, text) = bash("../run --long chaos chaoss");
     assert!(
-        code == 2 && text.contains("--failed") && text.contains(" chaos "),
+        code == 2 && text.contains("--release") && text.contains(" chaos "),
         "{text}"
     );
 }

@@ -9,7 +9,8 @@ import urllib.request
 from pathlib import Path
 
 import testbed
-from processes import KEYSTEAD, TIMEOUT_SECS, Scope, wait_until
+from processes import KEYSTEAD, TIMEOUT_SECS, Scope
+from testbed import until
 
 SITE_ROUND_TRIP_MS = 60
 
@@ -32,7 +33,7 @@ class Member:
         self.process.wait(TIMEOUT_SECS)
 
     def wait_until_healthy(self) -> None:
-        wait_until(f"{self.name} to be healthy", lambda: self._get("health"))
+        until(lambda: self._get("health"), f"{self.name} to be healthy")
 
     def leads(self) -> bool:
         return "\netcd_server_is_leader 1" in self._get("metrics")
@@ -94,15 +95,15 @@ class Deployment(abc.ABC):
             output = ran.stdout
             return ran.returncode == 0
 
-        wait_until(f"`keystead {words}` to succeed", succeeds)
+        until(succeeds, f"`keystead {words}` to succeed")
         return output
 
     def member(self, *, leader: bool) -> Member:
-        wait_until("a leader", lambda: any(member.leads() for member in self.primary))
+        until(lambda: any(member.leads() for member in self.primary), "a leader")
         return max(self.primary, key=lambda member: member.leads() == leader)
 
     def wait_for_standby(self) -> None:
-        wait_until("the standby", lambda: "Role: standby" in self.run("standby status", self.standby, repeat=True))
+        until(lambda: "Role: standby" in self.run("standby status", self.standby, repeat=True), "the standby")
 
     def _launch_primary(self) -> None:
         for member in self.primary:

@@ -4,8 +4,6 @@ import contextlib
 import os
 import subprocess
 import tempfile
-import time
-from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
@@ -34,11 +32,3 @@ class Scope(contextlib.ExitStack):
 def built_by(variable: str, script: str, *arguments: str) -> Path:
     """The path in an environment variable, or else the one that a build script prints."""
     return Path(os.environ.get(variable) or subprocess.check_output([ROOT / script, *arguments], text=True).strip())
-
-
-def wait_until(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_SECS
-    while not condition():
-        if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {TIMEOUT_SECS} s for {what}")
-        time.sleep(0.2)

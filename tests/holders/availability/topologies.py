@@ -6,7 +6,7 @@ from pathlib import Path
 
 import testbed
 from deployments import Deployment, Member
-from processes import wait_until
+from testbed import until
 
 
 class Topology:
@@ -130,7 +130,7 @@ class Proxy(Topology):
         file = self._scope.directory / "haproxy.cfg"
         file.write_text("\n".join(lines) + "\n")
         self._process = self._scope.spawn("haproxy", "haproxy", "-db", "-f", file)
-        wait_until("HAProxy to listen", self._listens)
+        until(self._listens, "HAProxy to listen")
 
     def _section(self, login: str) -> list[str]:
         front = back = "proto h2"

@@ -351,6 +351,7 @@ mod tests {
     use crate::LossyFs;
 
     #[test]
+    #[ignore = "needs FUSE"]
     fn a_mounted_disk_loses_unsynced_data() {
         let at = std::env::temp_dir().join(format!("lossyfs-{}", std::process::id()));
         fs::create_dir_all(&at).expect("a temporary directory");

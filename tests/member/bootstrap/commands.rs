@@ -30,6 +30,7 @@ fn assert_output(output: &Output, code: i32, on_stdout: &str, on_stderr: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn commands_use_the_endpoints_from_dns() {
     let server = Server::keystead().await;
     let closed = free_address().port();

@@ -12,11 +12,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use hickory_resolver::proto::op::ResponseCode;
 use keystead_proto::etcdserverpb::MemberListRequest;
-use keystead_tests::{Kind, Server, Unary, eventually, free_addresses};
+use keystead_tests::{Kind, Server, Unary, both_kinds, eventually, free_addresses};
 
 use dns::{Dns, Zone};
 
-const PROGRAMS: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
 const HOSTS: [&str; 3] = ["m0.cluster.test", "m1.cluster.test", "m2.cluster.test"];
 
 /// Peer addresses of three members, which their DNS names resolve to.
@@ -78,6 +77,7 @@ async fn member_list(server: &Server) -> Option<MemberList> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn members_with_the_same_records_form_the_same_cluster() {
     let site = Site::new();
     let all = || (0..3).map(|member| site.target(member));
@@ -99,7 +99,7 @@ async fn members_with_the_same_records_form_the_same_cluster() {
     ];
     for flags in [&["--discovery-srv", "cluster.test"][..], &by_name] {
         let mut lists = Vec::new();
-        for kind in PROGRAMS {
+        for kind in both_kinds() {
             let members = (0..3).map(|member| site.member(kind, member, &dns, flags));
             let Some(mut members) = members.collect::<Option<Vec<_>>>() else {
                 continue;
@@ -131,6 +131,7 @@ fn discovered_members(log: &str) -> Vec<&str> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn records_with_tls_are_used_before_records_without() {
     let site = Site::new();
     let all = || (0..3).map(|member| site.target(member));
@@ -150,7 +151,7 @@ async fn records_with_tls_are_used_before_records_without() {
         format!("0={}", site.url(1)),
         format!("1={}", site.url(2)),
     ];
-    for kind in PROGRAMS {
+    for kind in both_kinds() {
         let flags = ["--discovery-srv", "cluster.test"];
         let Some(mut member) = site.member(kind, 0, &dns, &flags) else {
             continue;
@@ -177,6 +178,7 @@ async fn assert_refused(mut member: Server, sentence: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn invalid_records_are_refused_with_the_errors_of_etcd() {
     let site = Site::new();
     let zone = site
@@ -309,7 +311,7 @@ async fn invalid_records_are_refused_with_the_errors_of_etcd() {
             "cannot fetch cluster info from peer urls: could not retrieve cluster information from the given URLs".to_owned(),
         ),
     ] {
-        for kind in PROGRAMS {
+        for kind in both_kinds() {
             let Some(mut member) = site.member(kind, 0, &dns, &["--discovery-srv", domain]) else {
                 continue;
             };
@@ -320,7 +322,7 @@ async fn invalid_records_are_refused_with_the_errors_of_etcd() {
             assert_refused(member, &sentence).await;
         }
     }
-    for kind in PROGRAMS {
+    for kind in both_kinds() {
         if let Some(member) = site.member(kind, 0, &dns, &["--discovery-srv-name", "blue"]) {
             let sentence = "couldn't find local name \"m0\" in the initial cluster configuration";
             assert_refused(member, sentence).await;

@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use keystead_proto::etcdserverpb::{
     AuthEnableRequest, AuthUserAddRequest, AuthUserGrantRoleRequest, DeleteRangeRequest, PutRequest,
 };
-use keystead_tests::{Kind, Server, Unary, eventually, free_address, free_addresses};
+use keystead_tests::{Kind, Server, Unary, both_kinds, eventually, free_address, free_addresses};
 
-use super::{PROGRAMS, assert_refused, member_list};
+use super::{assert_refused, member_list};
 
 /// Replaces all keys of the registry by these.
 async fn write(registry: &Server, keys: &[(&str, &str)]) {
@@ -39,11 +39,11 @@ fn member(kind: Kind, name: &str, peer: SocketAddr, registry: &Server) -> Option
 async fn members_find_each_other_through_another_cluster() {
     let peers = free_addresses(4);
     let mut lists = Vec::new();
-    for registry in PROGRAMS {
+    for registry in both_kinds() {
         let Some(registry) = Server::start(registry, &[], &[]).await else {
             continue;
         };
-        for kind in PROGRAMS {
+        for kind in both_kinds() {
             write(&registry, &[("t/_config/size", "3")]).await;
             let members = (0..3).map(|it| member(kind, &format!("m{it}"), peers[it], &registry));
             let Some(mut members) = members.collect::<Option<Vec<_>>>() else {
@@ -86,7 +86,7 @@ async fn members_without_a_place_are_refused_with_the_errors_of_etcd() {
             "discovery: invalid peer URL",
         ),
     ] {
-        for kind in PROGRAMS {
+        for kind in both_kinds() {
             write(&registry, keys).await;
             if let Some(member) = member(kind, "m0", peer, &registry) {
                 println!("{keys:?} on {kind:?}");
@@ -115,7 +115,7 @@ async fn members_log_in_to_a_cluster_with_users() {
     let enable = AuthEnableRequest {};
     enable.send(registry.channel()).await.expect("enabled");
     let peer = free_address();
-    for kind in PROGRAMS {
+    for kind in both_kinds() {
         let member = |password| {
             let mut member = member(kind, "m0", peer, &registry)?;
             member.set_flag("--discovery-user", "root");

@@ -53,6 +53,7 @@ const SMALL: Size = Size {
 };
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn a_member_in_a_small_container_outlives_greedy_clients_and_a_lock_stays_held() {
     let size = if is_long() { FULL } else { SMALL };
     let Some(cgroup) = MemoryCgroup::create(size.memory_bytes) else {

@@ -70,6 +70,7 @@ fn size_bytes(directory: &Path) -> u64 {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn watchers_that_never_read_do_not_increase_memory() {
     // Exceeds the default limits. `container` tests stalled watchers with smaller ones.
     if skip_unless_long() {
@@ -108,6 +109,7 @@ async fn watchers_that_never_read_do_not_increase_memory() {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn the_log_stays_bounded_while_a_client_writes_without_pause() {
     // Exceeds the default limits. `tools::feed::log` tests the size of the log with smaller ones.
     if skip_unless_long() {

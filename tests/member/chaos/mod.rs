@@ -73,6 +73,7 @@ const TIMING: [&str; 5] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn etcd_passes_the_chaos_checkers() {
     if skip_unless_long() {
         return;
@@ -86,6 +87,7 @@ async fn etcd_passes_the_chaos_checkers() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn three_members_under_faults_stay_consistent() {
     let arguments = [&TIMING[..], &TINY_LIMITS, &CHECKS].concat();
     let cycles = times("KEYSTEAD_CHAOS_CYCLES", CYCLES, LONG_CYCLES);
@@ -93,6 +95,7 @@ async fn three_members_under_faults_stay_consistent() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn five_members_that_lose_two_at_once_stay_consistent() {
     if skip_unless_long() {
         return;
@@ -106,7 +109,7 @@ async fn five_members_that_lose_two_at_once_stay_consistent() {
 /// Injects `cycles` faults and panics if a checker finds an error. A long run also panics if a counted event never happened.
 async fn run(kind: Kind, members: usize, arguments: &[&str], cycles: u64) {
     let test = thread::current().name().unwrap_or("chaos").to_owned();
-    println!("cargo test -p keystead-tests {test}");
+    println!("cargo test --test member {test} -- --include-ignored");
     let seed = seed();
     let Some(mut cluster) = Cluster::prepare(kind, members, arguments).await else {
         return;

@@ -259,6 +259,7 @@ async fn a_call_to_a_frozen_backend_fails_and_later_calls_avoid_it() {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_quiet_stream_outlives_the_ping_limit_of_a_go_server_but_not_its_freeze() {
     if skip_unless_long() {
         return;

@@ -78,6 +78,7 @@ async fn clients_only_lose_time_when_the_leader_is_killed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn clients_only_lose_time_when_the_leader_is_paused() {
     if skip_unless_long() {
         return;
@@ -95,6 +96,7 @@ async fn clients_only_lose_time_when_the_leader_is_paused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn clients_only_lose_time_when_the_leader_is_cut_off_silently() {
     if skip_unless_long() {
         return;

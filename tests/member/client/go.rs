@@ -59,6 +59,7 @@ async fn contend(thing: &'static str, counter: &'static str, round: impl AsyncFn
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_mutex_of_go_and_the_lock_of_rust_exclude_each_other() {
     const COUNTER: &str = "contended/lock-counter";
     contend("lock", COUNTER, async |client| {
@@ -74,6 +75,7 @@ async fn the_mutex_of_go_and_the_lock_of_rust_exclude_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn candidates_of_go_and_rust_lead_one_at_a_time() {
     const COUNTER: &str = "contended/election-counter";
     contend("election", COUNTER, async |client| {
@@ -86,6 +88,7 @@ async fn candidates_of_go_and_rust_lead_one_at_a_time() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_rwmutex_of_go_and_the_rwlock_of_rust_exclude_each_other() {
     const COUNTER: &str = "contended/rwlock-counter";
     contend("rwlock", COUNTER, async |client| {
@@ -103,6 +106,7 @@ async fn the_rwmutex_of_go_and_the_rwlock_of_rust_exclude_each_other() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn every_item_of_a_queue_is_taken_once_by_go_or_rust() {
     const TAKEN: &str = "contended/taken/";
     with_go("queue", async |server| {
@@ -131,6 +135,7 @@ async fn every_item_of_a_queue_is_taken_once_by_go_or_rust() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn go_and_rust_wait_at_barriers_of_each_other() {
     with_go("barrier", async |server| {
         let client = connect(server);

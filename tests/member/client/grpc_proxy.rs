@@ -48,6 +48,7 @@ impl Proxy {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_user_is_known_behind_the_proxy_of_etcd() {
     let flags = ["--bcrypt-cost", "4"];
     let Some(server) = Server::start(Etcd, &flags, &[]).await else {
@@ -74,6 +75,7 @@ async fn a_user_is_known_behind_the_proxy_of_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
     let Some(server) = Server::start(Etcd, &[], &[]).await else {
         return;
@@ -122,6 +124,7 @@ async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
 
 /// The namespace changes the request's length, so the client cannot tell which message was too large.
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_lock_that_is_too_large_for_the_proxy_is_not_requested_again() {
     let Some(server) = Server::start(Etcd, &[], &[]).await else {
         return;

@@ -351,6 +351,7 @@ pub(super) fn as_user(server: &Server, user: &str) -> Client {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn go_keeps_a_shared_address_drops_a_failing_one_and_takes_it_back() {
     let Some(program) = oracle("concurrency") else {
         return;

@@ -46,12 +46,12 @@ async fn run_alone(name: &str, server: &Server) {
 
 #[tokio::test]
 async fn closed_watches_sessions_and_locks_release_all_resources() {
-    on_each(async |server| run_alone("open_and_close", server).await).await;
+    on_each(async |server| run_alone("subprocess_open_and_close", server).await).await;
 }
 
 #[tokio::test]
 async fn a_watch_replays_a_long_history_in_little_memory() {
-    on_each(async |server| run_alone("replay", server).await).await;
+    on_each(async |server| run_alone("subprocess_replay", server).await).await;
 }
 
 fn member() -> Client {
@@ -113,7 +113,7 @@ async fn round(client: &Client) {
 
 #[tokio::test]
 #[ignore = "a test above runs it in a separate process"]
-async fn open_and_close() {
+async fn subprocess_open_and_close() {
     let rounds = if is_long() { 5_000 } else { 50 };
     // `tasks` can count only those of this runtime.
     keystead_client::background::use_runtime_of_this_thread();
@@ -167,7 +167,7 @@ async fn open_and_close() {
 
 #[tokio::test]
 #[ignore = "a test above runs it in a separate process"]
-async fn replay() {
+async fn subprocess_replay() {
     const TXN_PUTS: usize = 100;
     // Several times the memory that the watch may use.
     let (events, value_bytes) = if is_long() {

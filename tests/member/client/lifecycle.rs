@@ -164,7 +164,11 @@ async fn a_normal_exit_frees_locks() -> Result<()> {
     let client = connect(&server);
     let mut command = Command::new(env::current_exe()?);
     command
-        .args(["--exact", "--ignored", "client::lifecycle::exit_with_locks"])
+        .args([
+            "--exact",
+            "--ignored",
+            "client::lifecycle::subprocess_exit_with_locks",
+        ])
         .env(MEMBER, server.address().to_string());
     // The exit waits for only a second, which a busy machine may exceed.
     eventually("an exit that frees its locks", async || {
@@ -179,7 +183,7 @@ async fn a_normal_exit_frees_locks() -> Result<()> {
 
 #[tokio::test]
 #[ignore = "a test above runs it in a separate process"]
-async fn exit_with_locks() -> Result<()> {
+async fn subprocess_exit_with_locks() -> Result<()> {
     let options = ConnectOptions::new([env::var(MEMBER)?]);
     let lock = async |name| {
         Client::lazy(options.clone())?

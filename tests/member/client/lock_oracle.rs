@@ -14,7 +14,7 @@ use bytes::Bytes;
 use keystead_client::{
     Client, ConnectOptions, Event, EventKind, KeyRange, Kind, Notice, Watch, Watcher,
 };
-use keystead_tests::{Link, Random, Relay, Server, is_long, oracle, seed};
+use keystead_tests::{Link, Random, Relay, Server, is_long, optional_oracle, seed};
 use tokio::time::{sleep, timeout};
 
 use super::{client as connect, on_each};
@@ -41,7 +41,7 @@ const STEP_LIMIT: Duration = Duration::from_secs(60);
 /// The Rust holder. [`rust_holder`] runs only this test, in a separate process, until its standard input is closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "the test below runs it in a separate process"]
-async fn holder_process() {
+async fn subprocess_holder() {
     let url = env::var(SERVER).expect("the test below sets it");
     let client = Client::lazy(ConnectOptions::new([url])).expect("the variable has a URL");
     let lock = client.lock(LOCK).with_ttl(TTL);
@@ -164,7 +164,7 @@ fn rust_holder(url: &str) -> Command {
         .args([
             "--exact",
             "--ignored",
-            "client::lock_oracle::holder_process",
+            "client::lock_oracle::subprocess_holder",
         ])
         .arg("--nocapture")
         .env(SERVER, url);
@@ -180,7 +180,7 @@ async fn under_faults_only_the_lock_owner_writes_and_fencing_tokens_never_decrea
         for _ in 0..HOLDERS {
             holders.push(Holder::start(server, &refused, rust_holder).await);
         }
-        if let Some(program) = oracle("concurrency") {
+        if let Some(program) = optional_oracle("concurrency") {
             let go = |url: &str| {
                 let mut command = Command::new(&program);
                 command.args(["-endpoint", url, "-guard"]);

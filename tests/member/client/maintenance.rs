@@ -3,7 +3,7 @@
 use std::process::Command;
 
 use keystead_client::{KeyRange, Kind, Op, Put, Range, Txn};
-use keystead_tests::{Kind as Program, Server, kinds, oracle};
+use keystead_tests::{Kind as Program, Server, kinds, optional_oracle};
 
 use super::{client, on_each};
 
@@ -132,7 +132,7 @@ async fn a_snapshot_is_saved_with_its_digest_and_etcdutl_accepts_it() {
             .expect_err("the directory is missing");
         assert_eq!(error.kind, Kind::File);
         assert!(error.message.contains("missing"), "{error}");
-        if let Some(etcdutl) = oracle("etcdutl") {
+        if let Some(etcdutl) = optional_oracle("etcdutl") {
             let status = Command::new(etcdutl)
                 .args(["snapshot", "status", "-w", "json"])
                 .arg(&path)
@@ -148,6 +148,7 @@ async fn a_snapshot_is_saved_with_its_digest_and_etcdutl_accepts_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn learners_are_added_updated_and_removed() {
     // `cluster` tests this on Keystead.
     let Some(server) = Server::start(Program::Etcd, &[], &[]).await else {

@@ -15,7 +15,7 @@ const SERVER: &str = "KEYSTEAD_TEST_PAUSED_HOLDER";
 /// The holder of the lock. The test below runs only this test, in a separate process.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "the test below runs it in a separate process"]
-async fn holder_process() {
+async fn subprocess_holder() {
     let url = env::var(SERVER).expect("the test below sets it");
     let client = Client::lazy(ConnectOptions::new([url])).expect("the variable has a URL");
     let lock = client.lock("locks/x").with_ttl(Duration::from_secs(5));
@@ -55,7 +55,7 @@ async fn a_paused_holder_learns_of_its_lost_lock_before_it_writes() {
             .args([
                 "--exact",
                 "--ignored",
-                "client::pause::holder_process",
+                "client::pause::subprocess_holder",
                 "--nocapture",
             ])
             .env(SERVER, format!("http://{}", server.address()))

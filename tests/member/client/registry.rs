@@ -447,6 +447,7 @@ async fn a_registration_is_repeated_after_its_session_was_lost_and_reports_the_r
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn go_and_rust_find_each_others_endpoints() {
     let Some(program) = oracle("concurrency") else {
         return;

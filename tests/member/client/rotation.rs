@@ -322,6 +322,7 @@ async fn a_user_of_one_service_follows_its_host_and_learns_at_once_of_a_missing_
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn go_drops_an_endpoint_in_maintenance_and_takes_it_back() {
     let Some(program) = oracle("concurrency") else {
         return;

@@ -224,6 +224,7 @@ async fn an_untrusted_server_is_accepted_only_with_dangerously_skip_verify() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcd_accepts_only_clients_with_a_trusted_certificate() {
     let (_directory, [authority]) = authorities(["authority"]);
     let issued = authority.issue("server");

@@ -74,6 +74,7 @@ async fn an_addition_succeeds_although_it_costs_the_quorum() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn every_kind_of_change_succeeds_with_and_without_a_dead_member() {
     if skip_unless_long() {
         return;

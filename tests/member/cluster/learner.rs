@@ -24,6 +24,7 @@ const ELECTION: Duration = Duration::from_secs(1);
 const NOT_ON_A_LEARNER: &str = "etcdserver: rpc not supported for learner";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn a_learner_catches_up_is_promoted_and_exits_after_its_removal() {
     for kind in kinds() {
         if let Some(mut cluster) = Cluster::prepare_with_spares(kind, 3, 1, &[]).await {

@@ -121,6 +121,7 @@ async fn three_members_serve_the_same_data_and_survive_a_killed_leader() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcdctl_lists_and_controls_a_cluster_of_three() {
     let cluster = Cluster::start(Kind::Keystead, 3, &[])
         .await

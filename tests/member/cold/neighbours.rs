@@ -107,6 +107,7 @@ const WRITES: [(&str, ColdRead); 4] = [
 ];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_read_that_waits_for_the_disk_delays_no_other_call_of_its_shard() {
     let Some(mut member) = ColdMember::load().await else {
         return;
@@ -130,6 +131,7 @@ async fn a_read_that_waits_for_the_disk_delays_no_other_call_of_its_shard() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_write_that_waits_for_the_disk_does_not_stop_consensus() {
     let Some(mut member) = ColdMember::load().await else {
         return;
@@ -156,6 +158,7 @@ async fn a_write_that_waits_for_the_disk_does_not_stop_consensus() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_warm_store_turns_cold_again_after_one_wait() {
     let Some(mut member) = ColdMember::load().await else {
         return;

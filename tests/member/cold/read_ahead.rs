@@ -20,6 +20,7 @@ const TOGETHER_BYTES: u64 = 32 << 10;
 const HEAD_BYTES: u64 = 384 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_page_of_scattered_values_is_read_together_and_nothing_beside_it() {
     let Some(mut member) = ColdMember::load().await else {
         return;
@@ -35,6 +36,7 @@ async fn a_page_of_scattered_values_is_read_together_and_nothing_beside_it() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn scans_of_the_history_read_ahead() {
     let Some(mut member) = ColdMember::load().await else {
         return;
@@ -79,6 +81,7 @@ async fn scans_of_the_history_read_ahead() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
     let Some(mut member) = ColdMember::load().await else {
         return;

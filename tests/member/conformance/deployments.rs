@@ -266,16 +266,19 @@ async fn compare(deployments: &[Deployment]) {
 }
 
 #[tokio::test]
+#[ignore = "needs network namespaces"]
 async fn the_settings_of_deployment_tools_start_the_same_member_as_on_etcd() {
     compare(&TOOLS).await;
 }
 
 #[tokio::test]
+#[ignore = "needs network namespaces"]
 async fn repeated_flags_empty_values_and_yaml_start_the_same_member_as_on_etcd() {
     compare(&ADDITIONS).await;
 }
 
 #[tokio::test]
+#[ignore = "needs network namespaces"]
 async fn a_listener_on_all_addresses_serves_each_family_that_the_host_has() {
     const BOTH_FAMILIES: &[&str] = &["http://192.0.2.1:2379", "http://[::1]:2379"];
     let no_ipv6 = "echo 1 >/proc/sys/net/ipv6/conf/all/disable_ipv6";
@@ -322,6 +325,7 @@ async fn a_listener_on_all_addresses_serves_each_family_that_the_host_has() {
 /// The system connects to each of the host's addresses from that same address, which is not in the certificate of the member
 /// that connects.
 #[tokio::test]
+#[ignore = "needs network namespaces"]
 async fn members_on_a_host_with_two_addresses_accept_each_other_with_set_member_local_addr() {
     for (kind, on) in [
         (Kind::Etcd, true),

@@ -4,13 +4,14 @@
 use std::process::Command;
 use std::thread;
 
-use keystead_tests::{Kind, Server, oracle, skip_unless_long};
+use keystead_tests::{Kind, Server, both_kinds, oracle, skip_unless_long};
 
 #[test]
+#[ignore = "needs etcd"]
 fn go_locks_elections_transactions_and_watches_survive_restarts() {
     // Both run at the same time, because the program waits for leases most of the time.
     thread::scope(|scope| {
-        for kind in [Kind::Etcd, Kind::Keystead] {
+        for kind in both_kinds() {
             if let Some(server) = Server::prepare(kind, &[], &[]) {
                 scope.spawn(move || check(&server, &format!("http://{}", server.address())));
             }
@@ -19,6 +20,7 @@ fn go_locks_elections_transactions_and_watches_survive_restarts() {
 }
 
 #[test]
+#[ignore = "only in the long run"]
 fn the_go_client_works_over_a_unix_socket() {
     if skip_unless_long() {
         return;

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use http::Request;
 use keystead_tests::{
-    FrameClient, Kind, Server, eventually, free_address, header_field, http, on_both,
+    FrameClient, Kind, Server, both_kinds, eventually, free_address, header_field, http, on_both,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpStream, UnixStream};
@@ -34,7 +34,7 @@ fn plain_authority() -> Vec<u8> {
 
 #[tokio::test]
 async fn any_authority_is_served_on_ports_and_socket_files() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in both_kinds() {
         let Some(mut server) = Server::start(kind, &[], &[]).await else {
             continue;
         };

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use http::Request;
 use keystead_tests::{
-    Kind, Server, Session, free_address, http, mask_json, on_both, on_both_with, post,
+    Server, Session, both_kinds, free_address, http, mask_json, on_both, on_both_with, post,
 };
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -354,7 +354,7 @@ async fn streams_send_one_line_per_message() {
 #[tokio::test]
 async fn separate_ports_for_http_and_metrics_serve_nothing_else() {
     let (http_port, metrics_port) = (free_address(), free_address());
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in both_kinds() {
         let flags = [
             "--listen-client-http-urls",
             &format!("http://{http_port}"),

@@ -7,7 +7,7 @@ use keystead_proto::etcdserverpb::{
     AlarmRequest, CompactionRequest, DefragmentRequest, DowngradeRequest, HashKvRequest,
     HashRequest, PutRequest, SnapshotRequest, StatusRequest,
 };
-use keystead_tests::{Session, Unary, eventually, on_both};
+use keystead_tests::{Session, Unary, both_kinds, eventually, on_both};
 
 use super::requests::{compact, delete, delete_range, everything, get, grant, op, put, txn};
 
@@ -287,10 +287,10 @@ async fn alarm_requests_without_a_kind_behave_as_in_etcd() {
 #[tokio::test]
 async fn exceeding_the_quota_raises_the_alarm_and_compaction_frees_space() {
     let quota = ["--quota-backend-bytes", "1048576"];
-    let etcd = keystead_tests::Server::start(keystead_tests::Kind::Etcd, &quota, &[]).await;
-    let keystead = keystead_tests::Server::start(keystead_tests::Kind::Keystead, &quota, &[]).await;
-    for server in [etcd, keystead].into_iter().flatten() {
-        let kind = server.kind();
+    for kind in both_kinds() {
+        let Some(server) = keystead_tests::Server::start(kind, &quota, &[]).await else {
+            continue;
+        };
         let mut s = Session::new(server);
         let value = "v".repeat(100 * 1024);
         let mut refused = None;

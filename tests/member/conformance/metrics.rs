@@ -78,6 +78,7 @@ async fn scrape(kind: Kind) -> Option<BTreeMap<String, Family>> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_families_of_etcd_are_reported_with_their_types_texts_and_labels() {
     let ours = scrape(Kind::Keystead)
         .await

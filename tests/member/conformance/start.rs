@@ -6,9 +6,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use keystead_tests::{Kind, Server, oracle};
-
-const BOTH: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
+use keystead_tests::{Kind, Server, both_kinds, optional_oracle, oracle};
 
 /// Starts a server that must exit with an error. Returns its exit code and its log. `None` if `kind` is etcd and etcd
 /// is not installed.
@@ -122,7 +120,7 @@ async fn invalid_settings_are_refused_with_the_exit_code_and_message_of_etcd() {
         ),
         ("--config-file=none.yml", 1, "open none.yml: "),
     ];
-    for kind in BOTH {
+    for kind in both_kinds() {
         for (argument, code, sentence) in flags {
             let Some((ended, log)) = refused(kind, &[argument], &[]).await else {
                 break;
@@ -171,7 +169,7 @@ fn from_file(kind: Kind, directory: &Path, options: &str) -> Option<Server> {
 
 /// The output of an etcdctl command.
 fn etcdctl(endpoint: &str, words: &[&str]) -> Option<String> {
-    let output = Command::new(oracle("etcdctl")?)
+    let output = Command::new(optional_oracle("etcdctl")?)
         .args(["--endpoints", endpoint, "--command-timeout=20s"])
         .args(words)
         .output()
@@ -203,7 +201,7 @@ client-transport-security:
   client-cert-auth: false
 no-such-option: 5
 ";
-    for kind in BOTH {
+    for kind in both_kinds() {
         let directory = tempfile::tempdir().expect("a directory");
         let Some(mut server) = from_file(kind, directory.path(), options) else {
             continue;
@@ -230,6 +228,7 @@ no-such-option: 5
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_sample_configuration_of_etcd_starts_etcd_and_keystead() {
     let Some(sample) = oracle("etcd.conf.yml.sample") else {
         return;
@@ -242,7 +241,7 @@ async fn the_sample_configuration_of_etcd_starts_etcd_and_keystead() {
             "listen-peer-urls: http://localhost:0",
         )
         .replace("http://localhost:2379", "CLIENT");
-    for kind in BOTH {
+    for kind in both_kinds() {
         let directory = tempfile::tempdir().expect("a directory");
         let Some(mut server) = from_file(kind, directory.path(), &options) else {
             continue;
@@ -255,7 +254,7 @@ async fn the_sample_configuration_of_etcd_starts_etcd_and_keystead() {
 
 #[tokio::test]
 async fn a_configuration_file_with_a_value_of_the_wrong_type_is_refused() {
-    for kind in BOTH {
+    for kind in both_kinds() {
         for option in [
             "max-txn-ops: many",
             "name: [m1]",
@@ -280,7 +279,7 @@ async fn a_configuration_file_with_a_value_of_the_wrong_type_is_refused() {
 
 #[tokio::test]
 async fn a_unix_socket_is_replaced_after_a_crash_and_removed_after_a_stop() {
-    for kind in BOTH {
+    for kind in both_kinds() {
         let directory = tempfile::tempdir().expect("a directory");
         let socket = directory.path().join("etcd:2379");
         let url = format!("unix://{}", socket.display());
@@ -314,7 +313,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[tokio::test]
 async fn the_service_manager_is_told_of_the_start_through_a_file_or_an_abstract_socket() {
-    for kind in BOTH {
+    for kind in both_kinds() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("notify").display().to_string();
         for (name, address) in [

@@ -10,7 +10,8 @@ use keystead_proto::etcdserverpb::watch_client::WatchClient;
 use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::*;
 use keystead_tests::{
-    Cluster, Kind, Server, Session, Unary, eventually, keep_alive_as, on_both_with, oracle,
+    Cluster, Kind, Server, Session, Unary, both_kinds, eventually, keep_alive_as, on_both_with,
+    oracle,
 };
 use tonic::transport::Channel;
 use tonic::{Code, Status};
@@ -128,6 +129,7 @@ async fn token_of(s: &Session, name: &str, password: &str) -> Result<String, Sta
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn signed_tokens_of_etcd_and_keystead_are_interchangeable() {
     if oracle("etcd").is_none() {
         return;
@@ -277,7 +279,7 @@ async fn a_token_outlives_restarts_until_its_password_changes() {
 
 #[tokio::test]
 async fn a_token_is_valid_on_every_member() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in both_kinds() {
         let Some(cluster) = Cluster::start(kind, 3, &CHEAP).await else {
             continue;
         };

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use keystead_tests::{Kind, Server, Unary as _, free_address};
+use keystead_tests::{Kind, Server, Unary as _, free_address, uses_oracle};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
 };
@@ -119,7 +119,9 @@ async fn a_collector_gets_the_same_spans_from_both_servers() {
         .await
         .expect("only etcd may be missing");
     assert!(ours[1].contains("in the client's trace: true"), "{ours:#?}");
-    if let Some(etcd) = spans(Kind::Etcd).await {
+    if uses_oracle()
+        && let Some(etcd) = spans(Kind::Etcd).await
+    {
         assert_eq!(ours, etcd);
     }
 }

@@ -14,7 +14,7 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{
     AlarmRequest, AlarmType, CompactionRequest, MemberRemoveRequest, PutRequest, RangeRequest,
 };
-use keystead_tests::{Cluster, Kind, Unary, eventually, kinds, oracle};
+use keystead_tests::{Cluster, Kind, Unary, eventually, kinds, optional_oracle};
 use tonic::{Code, Status};
 
 /// The value that the test writes, and what it changes this value to on one member's disk.
@@ -174,7 +174,7 @@ async fn etcdctl(cluster: &Cluster, member: usize, arguments: &[&str]) -> Option
         .map(|&argument| argument.to_owned())
         .collect();
     let output = tokio::task::spawn_blocking(move || {
-        let mut command = Command::new(oracle("etcdctl")?);
+        let mut command = Command::new(optional_oracle("etcdctl")?);
         command.args(["--command-timeout=60s", "--endpoints", &endpoint]);
         Some(
             command

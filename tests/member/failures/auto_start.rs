@@ -123,6 +123,7 @@ async fn a_dropped_member_keeps_its_data_instead_of_joining_the_recovered_one() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn a_member_that_lists_only_itself_joins_the_cluster_that_dials_it() {
     // On a loaded machine, the leader may not dial within the time for which the member listens.
     if skip_unless_long() {

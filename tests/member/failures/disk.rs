@@ -32,6 +32,7 @@ async fn cluster_on_disks() -> Option<(Vec<LossyDirectory>, Cluster)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_leader_with_a_slow_disk_stays_leader() {
     let Some((disks, cluster)) = cluster_on_disks().await else {
         return;
@@ -63,6 +64,7 @@ async fn a_leader_with_a_slow_disk_stays_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_follower_with_a_slow_disk_delays_no_write_and_serves_current_reads() {
     let Some((disks, cluster)) = cluster_on_disks().await else {
         return;
@@ -93,6 +95,7 @@ const WRITERS: usize = 6;
 /// The store is flushed often and its disk syncs immediately. The disk of the log syncs slowly and loses unsynced data
 /// at a power cut. If a flush passed the synced log, the store would contain entries that the log has lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_log_on_a_slower_disk_than_the_store_survives_power_cuts_of_all_members() {
     let arguments = [&TIMING[..], &TINY_LIMITS].concat();
     let disks: Option<Vec<_>> = (0..3).map(|_| LossyDirectory::mount()).collect();

@@ -22,6 +22,7 @@ fn mixed_cluster(scheme: &str, flags: &[&str]) -> Option<[Server; 2]> {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_new_member_says_that_the_other_side_is_etcd() {
     let dir = tempfile::tempdir().expect("a directory");
     let authority = Authority::new(dir.path(), "authority");
@@ -52,6 +53,7 @@ async fn a_new_member_says_that_the_other_side_is_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_running_member_says_that_etcd_connects() {
     let Some([mut etcd, mut keystead]) = mixed_cluster("http", &[]) else {
         return;
@@ -63,6 +65,7 @@ async fn a_running_member_says_that_etcd_connects() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_member_that_cannot_join_logs_what_failed() {
     let Some([etcd, mut keystead]) = mixed_cluster("http", &[]) else {
         return;

@@ -32,6 +32,7 @@ async fn a_lease_can_be_renewed_through_any_member() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn a_new_leader_restarts_the_ttl_of_every_lease() {
     // The server's `lease::reaper` and the simulation test this in virtual time.
     if skip_unless_long() {
@@ -65,6 +66,7 @@ async fn a_new_leader_restarts_the_ttl_of_every_lease() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_leases() {
     // The server's `lease::checkpointer` and the simulation test this in virtual time.
     if skip_unless_long() {

@@ -40,6 +40,7 @@ enum Fault {
 macro_rules! tests {
     ($($name:ident: $fault:ident,)*) => {$(
         #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+        #[ignore = "needs root and FUSE"]
         async fn $name() {
             let leads = (Fault::$fault as u8).is_multiple_of(2);
             check(Fault::$fault, leads).await;

@@ -107,16 +107,19 @@ async fn leader_is_replaced(disk_name: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_leader_whose_log_hangs_is_replaced_and_not_ready() {
     leader_is_replaced("log").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_leader_whose_store_hangs_is_replaced_and_not_ready() {
     leader_is_replaced("store").await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_single_member_whose_disk_hangs_is_not_ready_even_if_no_client_writes() {
     let Some(mut member) = OnLossyDisk::prepare(&[]) else {
         return;

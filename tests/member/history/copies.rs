@@ -108,6 +108,7 @@ async fn a_standby_and_a_restored_backup_have_the_authors_and_a_plain_snapshot_h
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_standby_of_etcd_says_when_it_copied_a_revision() {
     let Some(source) = Server::etcd().await else {
         return;

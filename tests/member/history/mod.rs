@@ -12,13 +12,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, Range};
-use keystead_tests::{Kind, Server, eventually, keystead};
+use keystead_tests::{Server, both_kinds, eventually, keystead};
 use serde_json::Value;
 use tokio::process::{Child, Command};
 
 /// Runs a test on a new server of each kind.
 async fn on_each(arguments: &[&str], test: impl AsyncFn(&Server)) {
-    for kind in [Kind::Keystead, Kind::Etcd] {
+    for kind in both_kinds() {
         if let Some(server) = Server::start(kind, arguments, &[]).await {
             test(&server).await;
         }

@@ -52,6 +52,7 @@ async fn responding(proxy: SocketAddr) -> BTreeSet<String> {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn haproxy_follows_a_service_with_its_weights() {
     if skip_unless_long() {
         return;

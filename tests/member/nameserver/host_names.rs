@@ -37,6 +37,7 @@ async fn resolves(nameserver: &Nameserver, name: &str, address: [u8; 4]) {
 }
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn a_host_name_resolves_behind_every_forwarder_and_follows_its_address() {
     let hosts = "10.7.7.7 db.test\nfd00::7 db.test\n10.7.7.8 my_web.test\n";
     let (Some(dig), Some(upstream)) = (Dig::installed(), Forwarder::upstream(hosts).await) else {

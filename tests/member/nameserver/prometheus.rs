@@ -58,6 +58,7 @@ async fn the_targets_have_the_labels_of_their_endpoints() {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn prometheus_finds_a_target_and_scrapes_it() {
     if skip_unless_long() {
         return;

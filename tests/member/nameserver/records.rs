@@ -68,6 +68,7 @@ const ABSENCES: &[(&str, &[&str])] = &[
 ];
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn services_have_records_and_other_names_have_negative_answers() {
     let Some(dig) = Dig::installed() else { return };
     on_each(async |server| {
@@ -100,6 +101,7 @@ async fn services_have_records_and_other_names_have_negative_answers() {
 }
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn an_address_is_served_while_one_of_its_registrations_lives() {
     let Some(dig) = Dig::installed() else { return };
     on_each(async |server| {
@@ -132,6 +134,7 @@ async fn an_address_is_served_while_one_of_its_registrations_lives() {
 }
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn what_dns_cannot_serve_is_reported() {
     let Some(dig) = Dig::installed() else { return };
     on_each(async |server| {

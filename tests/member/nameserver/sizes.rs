@@ -13,6 +13,7 @@ use super::transport::add_many;
 use super::{add, client};
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_large_service_resolves_behind_every_forwarder() {
     if skip_unless_long() {
         return;
@@ -62,6 +63,7 @@ async fn addresses_are_not_truncated_for_short_or_long_names() {
 }
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn a_limited_answer_has_each_address_in_turn_and_srv_has_all() {
     let Some(dig) = Dig::installed() else { return };
     let server = Server::keystead().await;

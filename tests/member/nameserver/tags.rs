@@ -29,6 +29,7 @@ const ANSWERS: &[(&str, &[&str])] = &[
 ];
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn a_tag_has_a_name_unless_a_nested_service_has_it() {
     let Some(dig) = Dig::installed() else { return };
     on_each(async |server| {
@@ -73,6 +74,7 @@ async fn a_tag_has_a_name_unless_a_nested_service_has_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs dig"]
 async fn an_endpoint_in_maintenance_has_no_record_and_is_a_target_while_it_runs() {
     let Some(dig) = Dig::installed() else { return };
     let server = Server::keystead().await;

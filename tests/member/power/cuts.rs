@@ -23,6 +23,7 @@ const START: Duration = Duration::from_millis(80);
 const START_CUT_ONE_IN: u64 = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_power_cut_under_load_loses_no_acknowledged_write() {
     let Some(mut member) = OnLossyDisk::prepare(&TINY_LIMITS) else {
         return;
@@ -66,6 +67,7 @@ async fn a_power_cut_under_load_loses_no_acknowledged_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_power_cut_during_the_first_start_of_a_member_loses_no_acknowledged_write() {
     let lives = times("KEYSTEAD_FIRST_CUTS", FIRST_CUTS, LONG_FIRST_CUTS);
     let mut random = Random::new(seed());

@@ -21,16 +21,19 @@ const OPERATIONS: u64 = 400;
 const LOAD: Duration = Duration::from_millis(300);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn an_io_error_loses_no_acknowledged_write() {
     fail_and_check(Errno::EIO, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_disk_that_is_full_for_a_moment_loses_no_acknowledged_write() {
     fail_and_check(Errno::ENOSPC, false).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
 async fn a_full_disk_loses_no_acknowledged_write() {
     fail_and_check(Errno::ENOSPC, true).await;
 }

@@ -24,6 +24,7 @@ const LAST_WITHDRAWAL: Duration = Duration::from_secs(25);
 const RELEASE: &str = r#"a "b"; } # 'c' \ {{ env "HOME" }}"#;
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_rolling_deploy_and_the_maintenance_of_a_host_lose_no_request() {
     if skip_unless_long() {
         return;

@@ -68,6 +68,7 @@ async fn a_health_socket_that_cannot_be_created_does_not_stop_the_member() {
 }
 
 #[tokio::test]
+#[ignore = "needs a PID namespace"]
 async fn a_command_exits_on_sigterm_as_pid_1() {
     const UNSHARE: [&str; 4] = ["--map-root-user", "--pid", "--fork", "--kill-child"];
     let probe = Command::new("unshare")

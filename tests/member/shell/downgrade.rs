@@ -1,6 +1,6 @@
 //! `keystead downgrade` beside that of etcdctl.
 
-use keystead_tests::{Server, keystead, oracle};
+use keystead_tests::{Server, keystead, optional_oracle};
 use tokio::process::Command;
 
 use super::finish;
@@ -10,7 +10,7 @@ async fn downgrade_prints_what_etcdctl_prints() {
     let server = Server::keystead().await;
     let endpoint = format!("--endpoints={}", server.address());
     let mut transcripts = Vec::new();
-    for program in [keystead()].into_iter().chain(oracle("etcdctl")) {
+    for program in [keystead()].into_iter().chain(optional_oracle("etcdctl")) {
         let mut transcript = Vec::new();
         for line in [
             "validate",

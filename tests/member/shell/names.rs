@@ -92,6 +92,7 @@ async fn values_that_etcd_refuses_are_refused_in_its_words() {
 }
 
 #[tokio::test]
+#[ignore = "needs dpkg-deb"]
 async fn only_the_second_debian_package_takes_the_place_of_etcd() {
     if Command::new("dpkg-deb").output().await.is_err() {
         return skip("dpkg-deb is missing, so no Debian package can be built");

@@ -64,10 +64,13 @@ async fn loses_members(kind: Kind, product: &str) {
 #[tokio::test]
 async fn status_follows_the_loss_of_a_quorum() {
     let release = format!("Keystead {}", env!("CARGO_PKG_VERSION"));
-    tokio::join!(
-        loses_members(Kind::Keystead, &release),
-        loses_members(Kind::Etcd, "etcd 3.")
-    );
+    loses_members(Kind::Keystead, &release).await;
+}
+
+#[tokio::test]
+#[ignore = "needs etcd"]
+async fn status_follows_the_loss_of_etcds_quorum() {
+    loses_members(Kind::Etcd, "etcd 3.").await;
 }
 
 #[tokio::test]

@@ -216,6 +216,7 @@ async fn a_full_error_output_does_not_stop_a_command() {
 }
 
 #[tokio::test]
+#[ignore = "needs script"]
 async fn a_program_reads_the_terminal_and_is_suspended_with_its_command() {
     if Command::new("script").arg("-V").output().await.is_err() {
         return skip("util-linux's `script` is missing, so there is no terminal");

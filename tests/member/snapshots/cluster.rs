@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use keystead_proto::etcdserverpb::RangeRequest;
-use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead, oracle};
+use keystead_tests::{Cluster, Kind, TINY_LIMITS, Unary, keystead, optional_oracle};
 use tempfile::TempDir;
 
 use super::{restore, save};
@@ -46,7 +46,7 @@ async fn a_lost_cluster_is_recovered_from_one_file() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_that_etcdutl_has_restored_form_a_cluster_with_the_others() {
-    if let Some(etcdutl) = oracle("etcdutl") {
+    if let Some(etcdutl) = optional_oracle("etcdutl") {
         recover_with([&etcdutl, &etcdutl, &keystead()]).await;
     }
 }

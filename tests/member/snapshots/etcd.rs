@@ -19,6 +19,7 @@ const STEPS: u64 = 100;
 const LONG_PROGRAMS: u64 = 30;
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn data_of_etcd_move_to_keystead_and_back() {
     let first = seed();
     for seed in first..first + times("KEYSTEAD_PROGRAMS", 1, LONG_PROGRAMS) {
@@ -105,6 +106,7 @@ async fn add_users(s: &mut Session) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_bumped_revision_gives_the_same_responses_as_in_etcd() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;
@@ -134,6 +136,7 @@ async fn a_bumped_revision_gives_the_same_responses_as_in_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn the_data_of_a_killed_etcd_are_refused_until_they_are_complete() {
     // Writes stay in etcd's log until the database is written.
     let Some(etcd) = Server::start(Kind::Etcd, &["--backend-batch-interval=1h"], &[]).await else {

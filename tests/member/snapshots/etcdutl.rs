@@ -73,6 +73,7 @@ async fn compact_physically(s: &mut Session, revision: i64) {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn commands_print_what_those_of_etcdutl_print() {
     let (Some(etcd), Some(real)) = (Server::etcd().await, oracle("etcdutl")) else {
         return;

@@ -9,6 +9,7 @@ use keystead_tests::{Deployment, output_of, skip};
 const SERVICE: u32 = 65534;
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn offline_commands_keep_the_owner_of_the_directory() {
     let outside = tempfile::tempdir().expect("a directory");
     // The tests may run as the service's user, who cannot give a file to the group of root.

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use keystead_tests::{Kind, Server, Session, keystead, oracle};
+use keystead_tests::{Kind, Server, Session, keystead, optional_oracle, oracle};
 
 use super::{restore, save};
 use crate::conformance::requests::{get, put};
@@ -49,7 +49,10 @@ async fn removing_the_directory_member_wipes_the_member() {
 
 #[tokio::test]
 async fn a_restored_directory_member_that_is_moved_in_is_served() {
-    for program in [Some(keystead()), oracle("etcdutl")].into_iter().flatten() {
+    for program in [Some(keystead()), optional_oracle("etcdutl")]
+        .into_iter()
+        .flatten()
+    {
         let (mut s, file) = with_snapshot().await;
         let restored = restore_elsewhere(&program, s.server(), &file, &[]);
         let member = member_directory(s.server());
@@ -64,6 +67,7 @@ async fn a_restored_directory_member_that_is_moved_in_is_served() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcdutl_may_restore_the_log_into_a_directory_of_its_own() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;
@@ -78,6 +82,7 @@ async fn etcdutl_may_restore_the_log_into_a_directory_of_its_own() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn files_of_etcdutl_that_are_copied_beside_the_members_are_refused() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;
@@ -95,6 +100,7 @@ async fn files_of_etcdutl_that_are_copied_beside_the_members_are_refused() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restored_directory_on_which_etcd_has_run_is_refused() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;

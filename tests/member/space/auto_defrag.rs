@@ -38,6 +38,7 @@ async fn an_idle_member_gives_back_the_space_of_deleted_keys() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_member_without_room_for_the_copy_waits_for_room_and_raises_no_alarm() {
     let Some(disk) = SmallDisk::tmpfs(64) else {
         return;
@@ -58,6 +59,7 @@ async fn a_member_without_room_for_the_copy_waits_for_room_and_raises_no_alarm()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     let Some(directory) = LossyDirectory::mount() else {
         return;

@@ -55,6 +55,7 @@ async fn a_cluster_from_init_accepts_writes_again_when_every_member_has_room() {
 }
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn the_alarm_stays_until_the_disk_has_room_for_the_reserve() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;

@@ -6,11 +6,13 @@ use keystead_tests::{Cluster, Kind, Server, SmallDisk, Unary, eventually};
 use super::{KEYS, LIMITS, NO_SPACE, alarms, compact, delete_range, put, range};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn disks_that_fill_together_raise_the_alarm_and_recover() {
     fill_and_recover([40, 40, 40]).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs root"]
 async fn disks_that_fill_one_after_another_raise_the_alarm_with_the_second_and_recover() {
     let written_mib = fill_and_recover([24, 48, 72]).await;
     assert!(written_mib.is_none_or(|it| it > 24), "{written_mib:?}");

@@ -14,7 +14,7 @@ use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, DefragmentRequest, RangeResponse,
 };
-use keystead_tests::{Server, SmallDisk, Unary, is_long, oracle};
+use keystead_tests::{Server, SmallDisk, Unary, is_long, optional_oracle};
 use rustix::fs::{IFlags, ioctl_getflags};
 use tonic::Code;
 
@@ -37,6 +37,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 const KEYS: usize = 32;
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn a_member_on_a_full_disk_keeps_its_data_and_accepts_writes_after_space_was_freed() {
     if let Some(disk) = SmallDisk::tmpfs(40) {
         fill_and_recover(&disk).await;
@@ -55,6 +56,7 @@ async fn a_member_on_a_full_copy_on_write_disk_keeps_its_data_and_accepts_writes
 
 /// New files inherit the flag of their directory. Without it, space that was reserved for the log does not stay reserved.
 #[tokio::test]
+#[ignore = "needs root and mkfs.btrfs"]
 async fn copy_on_write_is_off_for_the_log_and_the_store() {
     let Some(disk) = SmallDisk::btrfs() else {
         return;
@@ -161,7 +163,7 @@ async fn revisions(server: &Server) -> Vec<i64> {
 
 /// Disarms all alarms, with etcdctl if it is installed.
 async fn disarm(server: &Server) {
-    if let Some(etcdctl) = oracle("etcdctl") {
+    if let Some(etcdctl) = optional_oracle("etcdctl") {
         let mut command = Command::new(etcdctl);
         command.args(["--endpoints", &server.address().to_string()]);
         let output = command.args(["alarm", "disarm"]).output();

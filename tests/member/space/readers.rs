@@ -21,6 +21,7 @@ const VALUE_BYTES: usize = 200_000;
 const SNAPSHOT_TURNS: usize = 16;
 
 #[tokio::test]
+#[ignore = "needs root"]
 async fn stalled_snapshots_take_no_room_and_are_ended_before_the_disk_is_full() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use http::Request;
-use keystead_tests::{FrameClient, Issued, Kind, free_address, mask_json};
+use keystead_tests::{FrameClient, Issued, Kind, both_kinds, free_address, mask_json};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
@@ -14,7 +14,7 @@ use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
-use super::{BOTH, Secured, start};
+use super::{Secured, start};
 
 async fn connect(address: SocketAddr, ca: &str, client: &Issued) -> TlsStream<TcpStream> {
     let certificate = |path: &str| CertificateDer::from_pem_file(path).expect("a certificate");
@@ -75,7 +75,7 @@ async fn encrypted_ports_serve_http_requests_over_http2() {
     let ca = &secured.authority.ca;
     let (root, unnamed) = (secured.authority.issue("root"), secured.authority.issue(""));
     let mut transcripts = Vec::new();
-    for kind in BOTH {
+    for kind in both_kinds() {
         let metrics = free_address();
         let metrics_url = format!("https://{metrics}");
         let mut flags = secured.flags_with_client_auth();

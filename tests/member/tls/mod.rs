@@ -15,12 +15,10 @@ mod users;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, Identity, Tls};
-use keystead_tests::{Authority, Issued, Kind, Server, keystead, oracle};
+use keystead_tests::{Authority, Issued, Kind, Server, keystead, optional_oracle};
 use tempfile::TempDir;
 use tokio::process::Command;
 
-/// For the tests that compare the responses of both servers.
-const BOTH: [Kind; 2] = [Kind::Etcd, Kind::Keystead];
 /// The time limit of calls that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -61,7 +59,7 @@ fn client(server: &Server, ca: &str, identity: Option<&Issued>) -> Client {
 
 /// Runs etcdctl, or `keystead` if that is missing, and returns its output. `None` if it fails.
 async fn etcdctl(server: &Server, certificates: &[&str], words: &[&str]) -> Option<String> {
-    let mut command = Command::new(oracle("etcdctl").unwrap_or_else(keystead));
+    let mut command = Command::new(optional_oracle("etcdctl").unwrap_or_else(keystead));
     command
         .arg(format!("--endpoints=https://{}", server.address()))
         .args(["--command-timeout=60s", "--dial-timeout=60s"])

@@ -1,8 +1,8 @@
 //! Users that are identified by their client certificate.
 
-use keystead_tests::Issued;
+use keystead_tests::{Issued, both_kinds};
 
-use super::{BOTH, Secured, etcdctl, start};
+use super::{Secured, etcdctl, start};
 
 #[tokio::test]
 async fn a_call_without_a_token_runs_as_the_user_in_the_common_name() {
@@ -11,7 +11,7 @@ async fn a_call_without_a_token_runs_as_the_user_in_the_common_name() {
     let (root, worker) = (issue("root"), issue("worker"));
     let (unknown, unnamed) = (issue("unknown"), issue(""));
     let mut transcripts = Vec::new();
-    for kind in BOTH {
+    for kind in both_kinds() {
         let ca = &secured.authority.ca;
         let Some(server) = start(kind, &secured.flags_with_client_auth(), ca, Some(&root)).await
         else {

@@ -239,6 +239,7 @@ async fn the_streams_of_a_deleted_user_end_but_not_after_a_new_password() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn on_etcd_the_command_says_what_is_missing() {
     let Some(etcd) = Server::etcd().await else {
         return;

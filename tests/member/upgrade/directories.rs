@@ -9,7 +9,7 @@ use keystead_tests::{Server, keystead, output_of};
 #[tokio::test]
 async fn the_directories_of_earlier_releases_open_whole_below_member() {
     for commit in ["7da7f94", "2611bff", "c6b9220"] {
-        let archive = format!("member/upgrade/directories/{commit}.tar.gz");
+        let archive = format!("../tests/member/upgrade/directories/{commit}.tar.gz");
         let archive = Path::new(env!("CARGO_MANIFEST_DIR")).join(archive);
         let recorded = tempfile::tempdir().expect("a directory");
         output(

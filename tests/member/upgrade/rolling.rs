@@ -27,7 +27,8 @@ fn release(commit: &str) -> Option<PathBuf> {
         skip("only the long run builds the earlier release");
         return None;
     }
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/build-earlier");
+    let script =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/member/upgrade/build-earlier");
     let built = block_in_place(|| Command::new(script).arg(commit).output());
     let built = built.expect("the script runs");
     let errors = String::from_utf8_lossy(&built.stderr);
@@ -36,6 +37,7 @@ fn release(commit: &str) -> Option<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn the_last_release_is_upgraded_and_rolled_back_under_writes() {
     let provided = std::env::var_os("KEYSTEAD_EARLIER_BIN").map(PathBuf::from);
     if let Some(earlier) = provided.or_else(|| release(LAST_RELEASE)) {
@@ -44,6 +46,7 @@ async fn the_last_release_is_upgraded_and_rolled_back_under_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn a_release_of_the_first_format_can_return_until_the_format_rises() {
     let Some(earlier) = release(FIRST_FORMAT_RELEASE) else {
         return;

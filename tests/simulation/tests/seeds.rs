@@ -43,6 +43,7 @@ fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
 }
 
 #[test]
+#[ignore = "only in the long run"]
 fn many_seeds_keep_the_rules_and_reach_every_situation() {
     if skip_unless_long() {
         return;

@@ -11,7 +11,7 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use std::{env, fs, thread};
 
-use keystead_harness::{build_oracle, oracle};
+use keystead_harness::{build_oracle, is_test, oracle};
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
 use rustix::process::Signal;
@@ -422,28 +422,39 @@ fn flags(
         .collect()
 }
 
-/// The tested binary: `KEYSTEAD_BIN`, or the one of the running program's profile, or else the release build.
+/// The tested binary: `KEYSTEAD_BIN`, or else the one that Cargo has built with the running program.
+///
+/// # Panics
+/// In a test whose commands would inherit the settings for a developer's own cluster.
 pub fn keystead() -> PathBuf {
-    if let Some(chosen) = env::var_os("KEYSTEAD_BIN").map(PathBuf::from) {
+    for (name, _) in env::vars_os().filter(|_| is_test()) {
+        let is_setting =
+            name.as_encoded_bytes().starts_with(b"ETCDCTL_") || name == "KEYSTEAD_PROFILE";
+        assert!(
+            !is_setting,
+            "unset {}: it may name a cluster that the tests must not touch",
+            name.display()
+        );
+    }
+
+    if let Some(chosen) = ["KEYSTEAD_BIN", "CARGO_BIN_EXE_keystead"]
+        .into_iter()
+        .find_map(env::var_os)
+    {
         // A path must also work in another directory. A bare name is looked up in PATH.
         let absolute = path::absolute(&chosen).ok().filter(|it| it.is_file());
-        return absolute.unwrap_or(chosen);
+        return absolute.unwrap_or(chosen.into());
     }
-    // Tests run from target/PROFILE/deps, and `keystead-testbed` from target/PROFILE.
+    // Older versions of Cargo set that variable only for the compiler.
     let here = env::current_exe().expect("the running program has a path");
     let profile = here.ancestors().skip(1).find(|it| !it.ends_with("deps"));
-    let profile = profile.expect("the running program is in a directory");
-    let candidates = [
-        profile.join("keystead"),
-        profile.with_file_name("release").join("keystead"),
-    ];
-    let built = candidates.iter().find(|path| path.exists());
-    built.cloned().unwrap_or_else(|| {
-        panic!(
-            "{} is missing: cargo build -p keystead",
-            candidates[0].display()
-        )
-    })
+    let built = profile.expect("it is in a directory").join("keystead");
+    assert!(
+        built.exists(),
+        "{} is missing: cargo build",
+        built.display()
+    );
+    built
 }
 
 fn tail(log: &str) -> String {

@@ -13,14 +13,14 @@ use crate::harness::tiny;
 
 /// The environment variable that gives the process its store.
 const DIR: &str = "KEYSTEAD_TEST_FLUSHES_IN";
-const VICTIM: &str = "kill::process_that_flushes_until_it_is_killed";
+const VICTIM: &str = "kill::subprocess_that_flushes_until_it_is_killed";
 const KEYS: u64 = 7;
 const KILLS: u32 = 24;
 
 /// Runs in the process. Entry n writes its number to `last` and to one of a few other keys, and is flushed alone.
 #[test]
 #[ignore = "the test below runs it in a separate process"]
-fn process_that_flushes_until_it_is_killed() {
+fn subprocess_that_flushes_until_it_is_killed() {
     let dir = PathBuf::from(env::var_os(DIR).expect("the test below sets it"));
     let Opened {
         mut writer,

@@ -44,6 +44,7 @@ fn holds(store: &Store, key: &[u8]) -> bool {
 }
 
 #[test]
+#[ignore = "needs FUSE"]
 fn flushed_data_survives_a_power_failure_even_in_a_new_store() {
     for seed in 0..SEEDS {
         let at = tempfile::tempdir().expect("a directory");
@@ -71,6 +72,7 @@ fn flushed_data_survives_a_power_failure_even_in_a_new_store() {
 }
 
 #[test]
+#[ignore = "needs FUSE"]
 fn a_first_start_interrupted_by_a_power_failure_can_be_repeated() {
     let at = tempfile::tempdir().expect("a directory");
     let dir = at.path().to_owned();
@@ -99,6 +101,7 @@ fn a_first_start_interrupted_by_a_power_failure_can_be_repeated() {
 }
 
 #[test]
+#[ignore = "needs FUSE"]
 fn a_flush_that_is_retried_after_an_io_error_is_logged_and_needs_no_dropped_page() {
     let at = tempfile::tempdir().expect("a directory");
     let mut outcomes = Vec::new();

@@ -162,6 +162,7 @@ fn a_full_store_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_full_disk_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
     // The log's segments, and the ballast with them, have their full size at once or grow to it.
     for wal_first_segment_bytes in [MIB, MIB / 64] {
@@ -182,6 +183,7 @@ fn a_full_disk_raises_the_alarm_and_recovers_after_deletes_and_compaction() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
@@ -220,6 +222,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_start_without_space_for_the_log_is_refused_and_succeeds_once_there_is_space() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
@@ -270,6 +273,7 @@ fn a_start_in_a_running_members_directory_leaves_its_ballast() {
 }
 
 #[test]
+#[ignore = "needs root"]
 fn a_log_without_space_for_its_next_segment_waits_for_it() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;

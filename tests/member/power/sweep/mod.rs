@@ -30,12 +30,14 @@ const LIMITS: [&str; 5] = [
 ];
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_first_start_leaves_a_directory_that_starts() {
     let empty = tempfile::tempdir().expect("a directory");
     sweep_start(empty.path(), &Data::default()).await;
 }
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_start_loses_no_data() {
     let (mut server, data) = filled().await;
     server.kill();
@@ -47,9 +49,10 @@ async fn a_failed_start_loses_no_data() {
 }
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_migration_of_an_earlier_release_loses_no_data() {
-    let archive =
-        Path::new(env!("CARGO_MANIFEST_DIR")).join("member/upgrade/directories/2611bff.tar.gz");
+    let archive = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../tests/member/upgrade/directories/2611bff.tar.gz");
     let unpacked = tempfile::tempdir().expect("a directory");
     let mut tar = Command::new("tar");
     assert!(succeeds(
@@ -66,6 +69,7 @@ async fn a_failed_migration_of_an_earlier_release_loses_no_data() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_failed_conversion_of_what_etcdutl_restored_loses_no_data() {
     let Some(etcdutl) = oracle("etcdutl") else {
         return;
@@ -84,6 +88,7 @@ async fn a_failed_conversion_of_what_etcdutl_restored_loses_no_data() {
 }
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_checkpoint_loses_no_data() {
     let arguments = ["--checkpoint-interval=50ms"];
     sweep_running(&arguments, async |server, directory, data| {
@@ -100,6 +105,7 @@ async fn a_failed_checkpoint_loses_no_data() {
 }
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_defragmentation_loses_no_data() {
     sweep_running(&[], async |server, _, _| {
         DefragmentRequest {}.send(server.channel()).await.is_ok()
@@ -108,6 +114,7 @@ async fn a_failed_defragmentation_loses_no_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+#[ignore = "needs FUSE"]
 async fn a_failed_installation_of_a_snapshot_loses_no_data() {
     const FOLLOWER: usize = 2;
     let Some(mut directory) = LossyDirectory::mount() else {
@@ -148,6 +155,7 @@ async fn a_failed_installation_of_a_snapshot_loses_no_data() {
 }
 
 #[tokio::test]
+#[ignore = "needs FUSE"]
 async fn a_failed_restore_is_complete_or_can_be_repeated() {
     let (source, data) = filled().await;
     let file = save(&source);

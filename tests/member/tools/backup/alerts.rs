@@ -15,6 +15,7 @@ const RULES: &str = concat!(
 );
 
 #[tokio::test]
+#[ignore = "needs promtool"]
 async fn an_agent_that_has_stored_nothing_raises_one_alert() {
     let destination = Destination::new();
     let recorder = destination

@@ -40,6 +40,7 @@ fn set_clock(destination: &Destination, offset: &str) {
 }
 
 #[tokio::test]
+#[ignore = "needs libfaketime"]
 async fn a_clock_that_was_a_month_ahead_removes_nothing_and_hides_no_lag() {
     let Some(destination) = place_with_clock() else {
         return;

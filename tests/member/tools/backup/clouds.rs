@@ -29,6 +29,7 @@ async fn a_backup_in_google_cloud_storage_is_continued_restored_and_trimmed() {
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_backup_in_azure_is_continued_restored_and_trimmed() {
     let program = env::var_os("KEYSTEAD_AZURITE").map(PathBuf::from);
     let Some(program) = program.or_else(|| is_long().then(install)?) else {

@@ -16,7 +16,7 @@ async fn a_backup_in_the_first_layout_is_restored_continued_and_trimmed() {
     let destination = Destination::new();
     let archive = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/member/tools/backup/first-layout.tar.gz"
+        "/../tests/member/tools/backup/first-layout.tar.gz"
     );
     let mut tar = Command::new("tar");
     let unpacked = output_of(

@@ -3,11 +3,9 @@
 use std::process::Command;
 use std::slice;
 
-use keystead_tests::{Kind, Server, eventually, free_address, keystead, output_of};
+use keystead_tests::{Kind, Server, both_kinds, eventually, free_address, keystead, output_of};
 
 use super::{Destination, assert_says, keys, member_flags, write};
-
-const KINDS: [Kind; 2] = [Kind::Keystead, Kind::Etcd];
 
 /// Runs a command until it succeeds and prints `expected`.
 async fn command(server: &Server, line: &str, expected: &str) {
@@ -37,7 +35,7 @@ fn both(one: &Server, other: &Server) -> String {
 
 #[tokio::test]
 async fn an_agent_follows_a_planned_promotion_or_says_that_it_cannot() {
-    for kind in KINDS {
+    for kind in both_kinds() {
         let Some(source) = Server::start(kind, &[], &[]).await else {
             continue;
         };
@@ -90,6 +88,7 @@ async fn an_agent_follows_a_forced_promotion_and_does_not_go_back() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_restore_leaves_out_the_alarms_that_stopped_an_etcd() {
     let Some(etcd) = Server::etcd().await else {
         return;
@@ -110,7 +109,7 @@ async fn a_restore_leaves_out_the_alarms_that_stopped_an_etcd() {
 
 #[tokio::test]
 async fn a_restored_cluster_with_another_id_continues_the_backup() {
-    tokio::join!(restore_twice(Kind::Keystead), restore_twice(Kind::Etcd));
+    futures::future::join_all(both_kinds().map(restore_twice)).await;
 }
 
 /// Restores one state directly, and then through a snapshot file.
@@ -143,7 +142,7 @@ async fn restore_twice(kind: Kind) {
 
 #[tokio::test]
 async fn two_clusters_with_one_id_cannot_share_a_backup_location() {
-    tokio::join!(keep_apart(Kind::Keystead), keep_apart(Kind::Etcd));
+    futures::future::join_all(both_kinds().map(keep_apart)).await;
 }
 
 async fn keep_apart(kind: Kind) {

@@ -18,6 +18,7 @@ const IDENTITIES: &str = r#"{"identities": [{
 }]}"#;
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_backup_in_s3_outlasts_a_stalled_server() {
     let Some(s3) = Seaweed::prepare() else {
         return skip("only the long run installs SeaweedFS, with micromamba");

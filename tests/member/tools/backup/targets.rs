@@ -163,6 +163,7 @@ async fn revisions_rise_when_one_state_is_restored_again() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_cluster_and_an_etcd_start_from_a_backup() {
     let (destination, source) = (Destination::new(), Server::keystead().await);
     let recorder = destination.recording(&source, &[]).await;

@@ -27,6 +27,7 @@ async fn attach(s: &mut Session, key: &str, lease: i64) -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn leases_follow_the_source_whenever_they_begin_and_end() {
     let Some((mut s, mut consumer)) = start().await else {
         return;
@@ -56,6 +57,7 @@ async fn leases_follow_the_source_whenever_they_begin_and_end() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_feed_continues_at_the_compacted_revision_but_not_before_it() {
     let Some((_s, mut consumer)) = start().await else {
         return;
@@ -76,6 +78,7 @@ async fn a_feed_continues_at_the_compacted_revision_but_not_before_it() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_revision_that_is_larger_than_a_batch_arrives_whole() {
     let Some((mut s, mut consumer)) = start().await else {
         return;
@@ -91,6 +94,7 @@ async fn a_revision_that_is_larger_than_a_batch_arrives_whole() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_refresh_has_everything_from_before_an_alarm() {
     let Some((mut s, mut consumer)) = start().await else {
         return;
@@ -117,6 +121,7 @@ async fn a_refresh_has_everything_from_before_an_alarm() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_feed_that_is_far_behind_needs_a_snapshot_which_proves_its_history() {
     let Some(server) = Server::start(Kind::Etcd, &["--unsafe-no-fsync"], &[]).await else {
         return;

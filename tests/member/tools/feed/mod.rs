@@ -10,13 +10,14 @@ use std::time::Duration;
 use keystead_client::Compact;
 use keystead_feed::{FeedError, GapReason, Source, end};
 use keystead_proto::internal::RecordKind;
-use keystead_tests::{Cluster, Kind, Link, Random, Server, Session, eventually, seed, times};
+use keystead_tests::{
+    Cluster, Kind, Link, Random, Server, Session, both_kinds, eventually, seed, times,
+};
 use tokio::time::timeout;
 
 use crate::conformance::programs::Program;
 use consumer::{Consumer, client, write};
 
-const KINDS: [Kind; 2] = [Kind::Keystead, Kind::Etcd];
 const STEPS: u64 = 300;
 const LONG_PROGRAMS: u64 = 30;
 
@@ -25,7 +26,7 @@ async fn a_consumer_of_a_random_program_ends_equal_to_its_source() {
     let first = seed();
     for seed in first..first + times("KEYSTEAD_PROGRAMS", 1, LONG_PROGRAMS) {
         println!("program of KEYSTEAD_SEED={seed}");
-        for kind in KINDS {
+        for kind in both_kinds() {
             if let Some(server) = Server::start(kind, &[], &[]).await {
                 follow_program(Session::new(server), seed).await;
             }
@@ -76,7 +77,7 @@ async fn follow_program(mut s: Session, seed: u64) {
 
 #[tokio::test]
 async fn a_feed_continues_while_leaders_die_and_members_are_cut_off() {
-    for kind in KINDS {
+    for kind in both_kinds() {
         let Some(mut cluster) = Cluster::start(kind, 3, &[]).await else {
             continue;
         };
@@ -125,7 +126,7 @@ async fn a_feed_continues_while_leaders_die_and_members_are_cut_off() {
 
 #[tokio::test]
 async fn a_feed_begins_exactly_after_a_snapshot_that_was_taken_under_load() {
-    for kind in KINDS {
+    for kind in both_kinds() {
         let Some(server) = Server::start(kind, &[], &[]).await else {
             continue;
         };
@@ -165,7 +166,7 @@ async fn a_feed_begins_exactly_after_a_snapshot_that_was_taken_under_load() {
 
 #[tokio::test]
 async fn a_source_that_was_replaced_under_the_same_cluster_id_needs_a_snapshot() {
-    for kind in KINDS {
+    for kind in both_kinds() {
         let Some(mut server) = Server::start(kind, &[], &[]).await else {
             continue;
         };
@@ -192,7 +193,7 @@ async fn a_source_that_was_replaced_under_the_same_cluster_id_needs_a_snapshot()
 
 #[tokio::test]
 async fn a_feed_needs_the_role_root_for_as_long_as_it_runs() {
-    for kind in KINDS {
+    for kind in both_kinds() {
         let Some(server) = Server::start(kind, &["--bcrypt-cost", "4"], &[]).await else {
             continue;
         };

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use keystead_tests::{Kind, eventually, http, oracle, output_of, post};
+use keystead_tests::{both_kinds, eventually, http, optional_oracle, output_of, post};
 
 use super::site::{Site, put};
 
@@ -15,7 +15,7 @@ async fn term(site: &Site) -> u64 {
 
 #[tokio::test]
 async fn the_term_of_a_cluster_id_never_goes_back() {
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in both_kinds() {
         let Some(mut source) = Site::primary(kind, 1, &[]).await else {
             continue;
         };
@@ -63,7 +63,7 @@ async fn only_the_primary_gives_its_members_to_clients_that_may_take_them_as_end
         assert!(listed.contains(other.endpoint(0)), "{listed}");
         assert!(other.run(0, &["member", "list"]).await.status.success());
 
-        let Some(etcdctl) = oracle("etcdctl") else {
+        let Some(etcdctl) = optional_oracle("etcdctl") else {
             return;
         };
         let both = format!("--endpoints={},{}", other.endpoint(0), primary.endpoint(0));

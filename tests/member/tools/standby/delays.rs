@@ -113,6 +113,7 @@ async fn a_source_rejects_an_abort_that_arrives_after_a_forced_promotion() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn etcd_is_corrected_after_a_delayed_request_to_stop_or_to_continue() {
     let Some((etcd, trap, standby)) = trapped(Kind::Etcd).await else {
         return;

@@ -26,6 +26,7 @@ async fn a_standby_of_one_member_has_all_of_keystead_after_kills_and_a_gap() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_standby_of_one_member_has_all_of_etcd_after_kills_and_a_gap() {
     run_programs(Kind::Etcd, 1).await;
 }
@@ -36,6 +37,7 @@ async fn a_standby_of_three_members_has_all_of_keystead_after_kills_and_a_gap() 
 }
 
 #[tokio::test]
+#[ignore = "only in the long run"]
 async fn a_standby_of_three_members_has_all_of_etcd_after_kills_and_a_gap() {
     if skip_unless_long() {
         return;

@@ -25,6 +25,7 @@ const CONFIG_MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const OBJECTS: usize = 30;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn kube_apiserver_moves_from_etcd_without_a_restart() {
     if skip_unless_long() {
         return;
@@ -89,6 +90,7 @@ async fn kube_apiserver_moves_from_etcd_without_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn kube_apiserver_becomes_ready_with_56_mb_of_secrets_on_a_member_with_512_mib() {
     const SECRETS: usize = 1400;
     if skip_unless_long() {

@@ -4,7 +4,9 @@
 use std::time::Instant;
 
 use keystead_client::{Client, Error, Header, KeyRange, Permission};
-use keystead_tests::{Authority, Kind, Relay, eventually, is_long, oracle, skip_unless_long};
+use keystead_tests::{
+    Authority, Kind, Relay, both_kinds, eventually, is_long, oracle, skip_unless_long,
+};
 use tempfile::TempDir;
 use tokio::process::Command;
 
@@ -31,33 +33,38 @@ enum Route {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn clients_that_list_both_clusters_migrate_from_etcd() {
     let members = if is_long() { 3 } else { 1 };
     move_clients(Kind::Etcd, members, Login::Certificate, Route::BothClusters).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn clients_with_passwords_migrate_from_etcd_through_a_proxy() {
     let members = if is_long() { 3 } else { 1 };
     move_clients(Kind::Etcd, members, Login::SimpleToken, Route::Proxy).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "only in the long run"]
 async fn clients_with_signed_tokens_may_list_both_clusters() {
     if skip_unless_long() {
         return;
     }
-    for kind in [Kind::Etcd, Kind::Keystead] {
+    for kind in both_kinds() {
         move_clients(kind, 3, Login::SignedToken, Route::BothClusters).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn clients_leave_a_demoted_keystead_that_keeps_running() {
     move_clients(Kind::Keystead, 1, Login::Certificate, Route::BothClusters).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs etcd"]
 async fn the_keepalives_of_a_busy_go_client_find_the_primary() {
     let Some(program) = oracle("concurrency") else {
         return;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use keystead_client::Compact;
-use keystead_tests::{Kind, eventually, keep_alive};
+use keystead_tests::{Kind, both_kinds, eventually, keep_alive};
 
 use super::site::{Site, put};
 
@@ -23,7 +23,7 @@ async fn renew(site: &Site, lease: i64) -> i64 {
 
 #[tokio::test]
 async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
-    for kind in [Kind::Keystead, Kind::Etcd] {
+    for kind in both_kinds() {
         let Some(mut source) = Site::primary(kind, 1, &[]).await else {
             continue;
         };
@@ -47,7 +47,7 @@ async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
 
 #[tokio::test]
 async fn a_standby_remembers_that_its_source_has_lost_data_until_an_operator_decides() {
-    for kind in [Kind::Keystead, Kind::Etcd] {
+    for kind in both_kinds() {
         let Some(mut source) = Site::primary(kind, 1, &[]).await else {
             continue;
         };
@@ -80,6 +80,7 @@ async fn a_standby_remembers_that_its_source_has_lost_data_until_an_operator_dec
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_standby_of_etcd_keeps_the_writes_that_its_forced_sibling_lacks() {
     let Some(mut etcd) = Site::primary(Kind::Etcd, 1, &[]).await else {
         return;
@@ -102,6 +103,7 @@ async fn a_standby_of_etcd_keeps_the_writes_that_its_forced_sibling_lacks() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn equal_data_are_promoted_after_bumps_and_a_compaction_at_the_last_revision() {
     let Some(mut etcd) = Site::primary(Kind::Etcd, 1, &[]).await else {
         return;

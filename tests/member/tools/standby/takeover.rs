@@ -95,6 +95,7 @@ async fn a_demotion_can_be_undone_without_a_jump_of_the_revision() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_lease_lasts_while_its_holder_renews_it_at_the_old_etcd() {
     const TTL: Duration = Duration::from_secs(30);
     let Some(source) = Site::primary(Kind::Etcd, 1, &[]).await else {

@@ -7,6 +7,7 @@ use keystead_tls::{Acceptor, Connector, Handshakes, KeyPair, Settings, Socket};
 use tokio::net::{TcpListener, TcpStream};
 
 #[test]
+#[ignore = "needs root"]
 fn a_pattern_matches_any_name_of_the_address() {
     let hosts = tempfile::NamedTempFile::new().expect("a file");
     fs::write(&hosts, "127.0.0.1 localhost m0.members.test\n").expect("written");
@@ -23,13 +24,13 @@ fn a_pattern_matches_any_name_of_the_address() {
     if !with_hosts("true").is_ok_and(|output| output.status.success()) {
         return keystead_harness::skip("cannot mount a file over /etc/hosts");
     }
-    let output = with_hosts("\"$1\" --ignored").expect("it runs");
+    let output = with_hosts("\"$1\" --ignored subprocess_").expect("it runs");
     assert!(output.status.success(), "{output:?}");
 }
 
 #[tokio::test]
 #[ignore = "the test above runs it with its own hosts file"]
-async fn only_the_pattern_of_the_second_name_is_accepted() {
+async fn subprocess_accepts_only_the_pattern_of_the_second_name() {
     for (domain, expected) in [("members.test", true), ("others.test", false)] {
         let directory = tempfile::tempdir().expect("a directory");
         let file = directory.path().join("both.pem");

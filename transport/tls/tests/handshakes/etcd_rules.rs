@@ -32,6 +32,7 @@ const CAUSES: [&str; 10] = [
 ];
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn certificates_and_keys_are_judged_as_by_etcd() {
     let cases = times("KEYSTEAD_CERTIFICATES", 800, 30_000);
     let Some(tally) = compare(cases, &[], &ON_PURPOSE).await else {
@@ -45,6 +46,7 @@ async fn certificates_and_keys_are_judged_as_by_etcd() {
 }
 
 #[tokio::test]
+#[ignore = "needs etcd"]
 async fn a_damaged_extension_that_etcd_refuses_is_refused() {
     let cases = times("KEYSTEAD_CERTIFICATES", 200, 30_000);
     let on_purpose = [&ON_PURPOSE[..], &["is malformed"]].concat();

@@ -1,0 +1,4 @@
+//! The testbed itself.
+
+mod binary;
+mod faults;

@@ -1,0 +1,5 @@
+//! Real handshakes.
+
+mod etcd_rules;
+mod peer_address;
+mod revocation;

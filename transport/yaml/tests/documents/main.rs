@@ -1,0 +1,4 @@
+//! Whole documents.
+
+mod independent_parser;
+mod reading;
