@@ -155,6 +155,7 @@ fn clients_outlast_a_rolling_upgrade_while_dns_is_slow_or_down() {
 
 #[test]
 fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
+    fastrand::seed(0);
     for topology in [Topology::MemberList, Topology::ChangingName] {
         for (lookup_time, limit) in [(secs(0), secs(1)), (secs(5), secs(9))] {
             in_virtual_time(async {
@@ -190,6 +191,7 @@ fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
 
 #[test]
 fn resolvers_leave_streams_for_keepalives_and_calls() {
+    fastrand::seed(0);
     for (max_streams, resolvers, connections) in [(100, 120, 2), (4, 10, 4), (1, 3, 6)] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::GrpcProxy, Login::None, WAN);
@@ -218,6 +220,7 @@ fn resolvers_leave_streams_for_keepalives_and_calls() {
 
 #[test]
 fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
+    fastrand::seed(0);
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
         let lock = deployment.client().lock("x");
@@ -235,6 +238,7 @@ fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
 
 #[test]
 fn logins_that_a_proxy_gives_to_a_silent_member_cost_no_lock() {
+    fastrand::seed(0);
     in_virtual_time(async {
         let deployment = network::deploy(Topology::GrpcProxy, Login::Password, WAN);
         deployment.change(|state| state.listed = vec![1]);
