@@ -55,6 +55,8 @@ async fn a_member_with_another_token_or_initial_cluster_reports_a_cluster_id_mis
         for member in [0, 1] {
             cluster.member(member).launch();
         }
+        // A member that bootstraps before the others respond stops later, with another message.
+        cluster.ready().await;
         for (flag, value) in [
             ("--initial-cluster-token", "another"),
             ("--initial-cluster", shorter),
