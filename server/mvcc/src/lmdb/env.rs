@@ -452,7 +452,13 @@ impl Snapshot {
 
     /// The entries of one small table, in key order.
     pub(crate) fn table(&self, table: Table) -> Result<Vec<(Bytes, Bytes)>, StorageError> {
+        // A damaged key that sorts too low makes the search skip it, and the entries before it.
         let prefix = [table.0];
+        let before = self.env.tables.get_lower_than(&self.txn, &prefix);
+        if let Some((key, stored)) = before.map_err(|error| self.env.error(error))? {
+            self.env.checked_value(key, stored)?;
+        }
+
         let mut entries = Vec::new();
         let range = (Bound::Included(&prefix[..]), Bound::Unbounded);
         for found in self.env.tables.range(&self.txn, &range)? {

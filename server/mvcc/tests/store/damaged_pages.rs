@@ -115,6 +115,22 @@ fn a_lost_page_of_a_table_counts_as_damage() {
 }
 
 #[test]
+fn a_damaged_key_that_sorts_before_its_table_is_not_skipped() {
+    let closed = Closed::new();
+    let mut content = closed.intact.clone();
+    for (at, key) in closed.intact.windows(8).enumerate() {
+        content[at] ^= u8::from(key == b"\x01lease00");
+    }
+    let opened = closed
+        .open_with(&content)
+        .expect("the start does not read it");
+    assert!(matches!(
+        opened.store.table(Table(1)),
+        Err(ReadError::Storage(StorageError::DamagedTable { .. }))
+    ));
+}
+
+#[test]
 fn a_truncated_file_is_refused_and_left_as_it_is() {
     let closed = Closed::new();
     for size_bytes in (0..closed.intact.len()).step_by(rustix::param::page_size() / 2) {

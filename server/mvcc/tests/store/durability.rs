@@ -222,6 +222,10 @@ fn a_flipped_bit_in_a_row_is_detected_when_it_is_read() {
 fn a_flipped_bit_in_a_table_is_detected_when_it_is_read() {
     let mut harness = Harness::new(tiny());
     harness.set(Table(1), b"lease", Some(b"to live: 60"));
+    // The damaged entry could be the first of the next table, but not of a later one.
+    for table in [2, 15] {
+        harness.set(Table(table), b"other", Some(b"value"));
+    }
     harness.put("key", "value");
     harness.flush(0);
     let dir = harness.dir;
@@ -242,7 +246,7 @@ fn a_flipped_bit_in_a_table_is_detected_when_it_is_read() {
         sentence.contains("table 1") && sentence.contains("env-00000001"),
         "{sentence}"
     );
-    assert!(store.table(Table(15)).expect("sound").is_empty());
+    assert_eq!(store.table(Table(15)).expect("sound").len(), 1);
 }
 
 #[test]
