@@ -3,11 +3,13 @@
 use std::ffi::OsString;
 
 use clap::Args;
+use keystead_client::QueueStatus;
 use serde_json::json;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::{Context, bytes};
 use crate::output::coordination::{queue_json, queue_text};
+use crate::terminal::notice;
 
 /// Shows the state of a work queue, releases a claim, or moves dead letters back
 #[derive(Args)]
@@ -50,6 +52,9 @@ impl Queue {
             )
         } else {
             let status = queue.status().await?;
+            if status == QueueStatus::default() {
+                notice("the queue is empty, or no producer uses exactly this name");
+            }
             (queue_text(&status), queue_json(&status))
         };
         context.printer.text_or_json(&text, &json)

@@ -13,6 +13,7 @@ use tokio::time::sleep;
 use super::guard::Guard;
 use super::queue_entry::{
     LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, front_of, remove_key,
+    removed_while_waiting,
 };
 use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
@@ -30,6 +31,9 @@ use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 use crate::wait_queue::position::QueuePosition;
 use crate::wait_queue::turns::Turn;
+
+/// A shorter wait for a permit costs no watch of its own.
+const LONG_WAIT: Duration = Duration::from_secs(2);
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -216,6 +220,7 @@ impl Acquisition {
             place => tokio::select! {
                 owns = self.wait(guard.entry(), place, &mut turn) => owns,
                 loss = self.session.validity().lost() => Err(session_lost(loss)),
+                true = self.is_removed(&guard), if self.permits > 1 => Err(removed_while_waiting()),
                 () = reply.closed() => return,
             },
         };
@@ -233,6 +238,13 @@ impl Acquisition {
                 let _ = reply.send(not_acquired.map(|_| None));
             }
         }
+    }
+
+    /// A waiter that does not follow its queue watches its own key, which an operator may delete.
+    async fn is_removed(&self, guard: &Guard) -> bool {
+        sleep(LONG_WAIT).await;
+        Box::pin(guard.watch_key()).await;
+        !guard.held() && self.session.usable().is_ok()
     }
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.

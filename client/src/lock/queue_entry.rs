@@ -26,7 +26,7 @@ use crate::session_state::Loss;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, ranges};
 use crate::wait_queue::position::{Contender, Front, QueuePosition};
-use crate::wait_queue::turns::Turn;
+use crate::wait_queue::turns::{Turn, Watches};
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
 /// seconds; the rest allows for a member that was paused.
@@ -42,7 +42,7 @@ pub(crate) struct QueueEntry {
     pub(super) session: Arc<SessionHandle>,
     pub(super) name: Name,
     pub(crate) key: Bytes,
-    pub(super) create_revision: i64,
+    pub(crate) create_revision: i64,
     /// The prefix of the keys that compete with it.
     pub(super) contenders: Bytes,
     /// The entry owns the lock when fewer than this many contenders are older.
@@ -68,7 +68,11 @@ impl QueueEntry {
     ) -> Result<()> {
         turn.wait(self.create_revision, self.session.validity().lease())
             .await;
-        if self.is_contender() {
+        turn.watches
+            .take_if(|it| it.create_revision > self.create_revision || it.permits < self.permits);
+        if turn.watches.is_some() {
+            place = QueuePosition::FarBehind;
+        } else if self.is_contender() {
             place = self.place_in(&turn.front);
         }
 
@@ -78,11 +82,10 @@ impl QueueEntry {
                 QueuePosition::Owner => return Ok(()),
                 QueuePosition::Gone => return Err(removed_while_waiting()),
                 QueuePosition::Behind => self.follow(&mut turn.front).await,
-                QueuePosition::FarBehind { keys, revision } => {
-                    let deleted = until_any_deleted(&self.client, keys, revision + 1).await;
-                    deleted.map(|()| QueuePosition::Unknown)
+                QueuePosition::FarBehind => {
+                    turn.any_deleted().await.map(|()| QueuePosition::Unknown)
                 }
-                QueuePosition::Unknown => self.read_place(turn.is_shared(), &mut turn.front).await,
+                QueuePosition::Unknown => self.read_place(turn).await,
             };
             place = match next {
                 Ok(place) => {
@@ -106,7 +109,7 @@ impl QueueEntry {
     pub(super) async fn owns_now(&self) -> Result<bool> {
         let mut failures = 0;
         loop {
-            match self.read_place(false, &mut Front::default()).await {
+            match self.read_place(&mut Turn::new(Arc::default())).await {
                 Ok(QueuePosition::Gone) => return Err(removed_while_waiting()),
                 Ok(place) => return Ok(place == QueuePosition::Owner),
                 Err(error) if is_transient(&error) => failures += 1,
@@ -132,8 +135,8 @@ impl QueueEntry {
     }
 
     /// Reads the older entries and the entry itself at one revision, so that an entry whose lease ended while it waited
-    /// never counts as the owner. `with_newer` also reads ahead for the client's next waiters.
-    async fn read_place(&self, with_newer: bool, front: &mut Front) -> Result<QueuePosition> {
+    /// never counts as the owner. It also reads ahead for the client's next waiters.
+    async fn read_place(&self, turn: &mut Turn) -> Result<QueuePosition> {
         let own = Range {
             keys_only: self.permits == 1,
             ..Range::new(KeyRange::key(self.key.clone()))
@@ -142,7 +145,7 @@ impl QueueEntry {
             max_create_revision: self.create_revision - 1,
             ..contenders(&self.contenders, self.permits, Order::Descending)
         };
-        let newer = with_newer.then(|| Range {
+        let newer = turn.is_shared().then(|| Range {
             min_create_revision: self.create_revision + 1,
             ..contenders(&self.contenders, self.permits, Order::Ascending)
         });
@@ -160,16 +163,24 @@ impl QueueEntry {
         }
         if !older.more {
             let entries = older.kvs.iter().rev().chain(&own.kvs).chain(&newer.kvs);
-            *front = front_of(entries, revision);
-            return Ok(self.place_in(front));
+            turn.front = front_of(entries, revision);
+            return Ok(self.place_in(&turn.front));
         }
 
         // The entries directly ahead would take all permits, so one of them must leave first. A release therefore wakes
         // no more clients than there are permits.
         let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
-        let own = (self.permits > 1).then_some(&self.key);
-        let keys = nearest.chain(own).cloned().collect();
-        Ok(QueuePosition::FarBehind { keys, revision })
+        let deleted = until_any_deleted(
+            self.client.clone(),
+            nearest.cloned().collect(),
+            revision + 1,
+        );
+        turn.watches = Some(Watches {
+            create_revision: self.create_revision,
+            permits: self.permits,
+            any_deleted: Box::pin(deleted),
+        });
+        Ok(QueuePosition::FarBehind)
     }
 
     /// The place that follows from `front`. For a reader, that must have all older writers.
@@ -291,7 +302,7 @@ pub(super) fn remove_key(
     });
 }
 
-fn removed_while_waiting() -> Error {
+pub(super) fn removed_while_waiting() -> Error {
     lost("its key was removed while it waited")
 }
 

@@ -26,11 +26,11 @@ pub(crate) async fn until_deleted(client: &Client, keys: KeyRange, revision: i64
 
 /// Like [`until_deleted`], with a watch for each of `keys`.
 pub(super) async fn until_any_deleted(
-    client: &Client,
+    client: Client,
     keys: Vec<Bytes>,
     revision: i64,
 ) -> Result<()> {
-    let wait = |key| Box::pin(until_deleted(client, KeyRange::key(key), revision));
+    let wait = |key| Box::pin(until_deleted(&client, KeyRange::key(key), revision));
     let mut waits = Vec::from_iter(keys.into_iter().map(wait));
     poll_fn(|context| {
         let mut polls = waits.iter_mut().map(|wait| wait.as_mut().poll(context));

@@ -225,6 +225,43 @@ fn a_semaphore_serves_the_tasks_of_all_clients_in_order_and_uses_all_permits() {
 }
 
 #[test]
+fn waiters_far_back_inherit_their_watches_and_notice_the_removal_of_their_keys() {
+    without_faults(async |cluster| {
+        (0..100).for_each(|it| {
+            cluster
+                .shared
+                .write(|store| store.set(format!("x/dead{it}"), ""))
+        });
+        let semaphore = Cluster::client(0).semaphore("x", NonZeroU32::new(40).expect("not zero"));
+        together((0..30).map(async |number| {
+            sleep(secs(number) / 10).await;
+            assert!(matches!(semaphore.try_acquire_for(secs(1)).await, Ok(None)));
+        }))
+        .await;
+        assert_eq!(cluster.shared.traffic.lock().watches, 40);
+
+        let remove_newest = async {
+            sleep(secs(1)).await;
+            let newest = cluster
+                .store()
+                .keys
+                .values()
+                .max_by_key(|kv| kv.create_revision)
+                .cloned();
+            cluster
+                .shared
+                .write(|store| store.unset(newest.expect("it waits").key));
+            sleep(secs(3)).await;
+        };
+        tokio::select! {
+            removed = semaphore.acquire() => assert!(removed.is_err()),
+            removed = semaphore.acquire() => assert!(removed.is_err()),
+            () = remove_newest => panic!("it still waits"),
+        }
+    });
+}
+
+#[test]
 fn reader_writer_locks_keep_their_invariants() {
     check([Role::Reader, Role::Writer]);
 }

@@ -148,6 +148,48 @@ fn a_cancelled_claim_is_no_attempt() {
 }
 
 #[test]
+fn an_undelivered_claim_is_refunded_if_its_session_or_client_closes_first() {
+    without_faults(async |cluster| {
+        let client = Cluster::client(0);
+        client
+            .queue("jobs")
+            .enqueue("item")
+            .await
+            .expect("no faults");
+        let undelivered = async |ttl| {
+            let item = client
+                .queue("jobs")
+                .with_ttl(ttl)
+                .claim()
+                .await
+                .expect("no faults");
+            item.set_delivered(false);
+            item
+        };
+
+        let item = undelivered(secs(20)).await;
+        cluster
+            .shared
+            .write(|store| store.revoke(item.lease()))
+            .expect("it exists");
+        drop(item);
+        sleep(secs(1)).await;
+
+        let item = undelivered(secs(30)).await;
+        let (stopped, ()) = tokio::join!(client.end_sessions(), async {
+            sleep(secs(1)).await;
+            assert!(item.held());
+            drop(item);
+        });
+        stopped.expect("no faults");
+        assert_eq!(
+            client.queue("jobs").claim().await.map(|it| it.deliveries()),
+            Ok(1)
+        );
+    });
+}
+
+#[test]
 fn the_delay_of_a_deleted_item_hides_no_other_item() {
     without_faults(async |cluster| {
         let (queue, mut items) = (Cluster::client(0).queue("jobs"), Vec::new());
@@ -163,6 +205,8 @@ fn the_delay_of_a_deleted_item_hides_no_other_item() {
         cluster.shared.write(|store| store.unset(item_key(1)));
         items[0].unlock().await.expect("no faults");
         assert_eq!(queue.claim().await.expect("no faults").id(), items[0].id());
+        let is_orphan = |key: &Bytes| key.windows(19).any(|it| it == items[1].id().as_bytes());
+        assert!(!cluster.store().keys.keys().any(is_orphan));
     });
 }
 

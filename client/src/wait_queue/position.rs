@@ -28,8 +28,8 @@ pub(crate) enum QueuePosition {
     Gone,
     /// It waits, and the [`Front`] has all older entries.
     Behind,
-    /// It waits in a long queue. One of `keys` must be deleted after `revision` first.
-    FarBehind { keys: Vec<Bytes>, revision: i64 },
+    /// It waits in a long queue. One of the entries directly ahead must be deleted first.
+    FarBehind,
     /// It must be read.
     Unknown,
 }

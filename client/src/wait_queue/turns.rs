@@ -2,7 +2,7 @@
 //!
 //! Every task has its own key, so requests are served in order across clients. But no entry gets a
 //! permit before an older one does. So the later tasks of a client sleep, and each inherits the
-//! [`Front`] from the one before.
+//! [`Front`] or the watches of the one before.
 
 use std::collections::BTreeMap;
 use std::mem::take;
@@ -11,6 +11,8 @@ use std::sync::Arc;
 use tokio::sync::Notify;
 
 use super::position::Front;
+use crate::channel::Boxed;
+use crate::error::Result;
 use crate::mutex::Mutex;
 
 /// The acquisitions of one semaphore that a client has in progress.
@@ -24,6 +26,14 @@ struct Waiters {
     /// By the create revision and the lease of their keys. A restore may repeat a revision.
     queued: BTreeMap<(i64, i64), Arc<Notify>>,
     front: Front,
+    watches: Option<Watches>,
+}
+
+/// The watches of a waiter far back in the queue, on as many older entries as it has permits.
+pub(crate) struct Watches {
+    pub(crate) create_revision: i64,
+    pub(crate) permits: usize,
+    pub(crate) any_deleted: Boxed<'static, Result<()>>,
 }
 
 /// One acquisition. Dropping it passes the turn on.
@@ -33,6 +43,7 @@ pub(crate) struct Turn {
     pub(crate) is_alone: bool,
     place: Option<(i64, i64)>,
     pub(crate) front: Front,
+    pub(crate) watches: Option<Watches>,
 }
 
 impl Turn {
@@ -47,6 +58,7 @@ impl Turn {
             is_alone,
             place: None,
             front: Front::default(),
+            watches: None,
         }
     }
 
@@ -59,9 +71,20 @@ impl Turn {
         }
 
         let mut waiters = self.turns.0.lock();
+        self.watches = waiters.watches.take();
         if waiters.front.revision > self.front.revision {
             self.front = take(&mut waiters.front);
         }
+    }
+
+    /// Waits for the watches. They stay open for the next waiter if this one gives up.
+    pub(crate) async fn any_deleted(&mut self) -> Result<()> {
+        let Some(watches) = &mut self.watches else {
+            return Ok(());
+        };
+        let deleted = watches.any_deleted.as_mut().await;
+        self.watches = None;
+        deleted
     }
 
     /// Whether other acquisitions may inherit the front.
@@ -74,8 +97,9 @@ impl Drop for Turn {
     fn drop(&mut self) {
         let mut waiters = self.turns.0.lock();
         waiters.count -= 1;
+        waiters.watches = self.watches.take().or(waiters.watches.take());
         if waiters.count == 0 {
-            waiters.front = Front::default();
+            *waiters = Waiters::default();
         } else if self.front.revision > waiters.front.revision {
             waiters.front = take(&mut self.front);
         }

@@ -60,7 +60,7 @@ async fn an_operator_inspects_a_queue_releases_a_claim_and_moves_dead_letters_ba
             assert_eq!(queue.dequeue().await, Ok(item.into()));
         }
         let again = queue.claim().await.expect("an item");
-        assert_eq!((again.id(), again.deliveries()), (dead.id(), 1));
+        assert_eq!((again.value(), again.deliveries()), (dead.value(), 1));
     })
     .await;
 }

@@ -18,7 +18,7 @@ use super::search::{Goal, Search};
 use super::store::{Redemption, Store, prevents_claims};
 use crate::backoff::CONTENTION;
 use crate::channel::closed;
-use crate::error::{Kind, Result};
+use crate::error::{Error, Kind, Result};
 use crate::lease::session_source::SessionSource;
 use crate::session_state::Loss;
 
@@ -132,26 +132,22 @@ async fn dispatch(mut store: Store, calls: Arc<watch::Sender<Calls>>, needs_clai
     if let SessionSource::Own(_) = store.session_source {
         store.session_source = SessionSource::default();
     }
-    let mut dispatcher = Dispatcher {
-        store: &store,
-        calls: &calls,
-        needs_claims,
-        ticket: None,
-        may_join: true,
-        is_polling: calls.borrow().was_in_vain,
-        lost_races: 0,
-    };
 
-    let mut changes = calls.subscribe();
-    while changes.wait_for(|it| !it.waiting.is_empty()).await.is_ok() {
-        if let Err(error) = Box::pin(dispatcher.step()).await {
-            dispatcher.ticket = None;
-            calls.send_modify(|it| {
-                for call in take(&mut it.waiting).into_values() {
-                    let _ = call.send(Err(error.clone()));
-                }
-            });
-        }
+    loop {
+        let dispatcher = Dispatcher {
+            store: &store,
+            calls: &calls,
+            needs_claims,
+            ticket: None,
+            may_join: true,
+            is_polling: calls.borrow().was_in_vain,
+            lost_races: 0,
+        };
+        let error = dispatcher.run().await;
+
+        // The cause may be the first call's TTL. Any other cause fails the calls one by one.
+        calls.send_modify(|it| drop(it.pop_before(u64::MAX).map(|call| call.send(Err(error)))));
+        store.session_source = SessionSource::default();
     }
 }
 
@@ -169,6 +165,16 @@ struct Dispatcher<'a> {
 }
 
 impl Dispatcher<'_> {
+    async fn run(mut self) -> Error {
+        let mut changes = self.calls.subscribe();
+        loop {
+            drop(changes.wait_for(|it| !it.waiting.is_empty()).await);
+            if let Err(error) = Box::pin(self.step()).await {
+                return error;
+            }
+        }
+    }
+
     /// Offers items, joins the line, or waits for a change of the queue.
     async fn step(&mut self) -> Result<()> {
         if let Some(ticket) = &self.ticket {

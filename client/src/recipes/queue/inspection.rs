@@ -133,22 +133,19 @@ pub(super) async fn redrive(store: &Store) -> Result<u64> {
         let claims = KeyRange::prefix(dead.lock_of(&item.key));
         let is_unclaimed = Compare::missing(Bytes::new()).over(claims);
 
-        for key in [layout.item(dead.id_of(&item.key)), layout.fresh_key()] {
-            let when = [
-                unchanged(&item),
-                is_unclaimed.clone(),
-                Compare::missing(key.clone()),
-            ];
-            let txn = Txn::when(when).then([
-                Op::Put(Put::new(key, letter.value.clone())),
-                Op::Delete(Delete::new(dead.counter_and_refund_of(&item.key))),
-                delete(&item.key),
-            ]);
-            if client.txn(txn).await?.succeeded {
-                moved += 1;
-                break;
-            }
-        }
+        // With its old id it would lie among the delayed items, where consumers are slow to find it.
+        let key = layout.fresh_key();
+        let txn = Txn::when([
+            unchanged(&item),
+            is_unclaimed,
+            Compare::missing(key.clone()),
+        ])
+        .then([
+            Op::Put(Put::new(key, letter.value)),
+            Op::Delete(Delete::new(dead.counter_and_refund_of(&item.key))),
+            delete(&item.key),
+        ]);
+        moved += u64::from(client.txn(txn).await?.succeeded);
     }
     Ok(moved)
 }

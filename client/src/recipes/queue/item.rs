@@ -18,6 +18,8 @@ use crate::channel::closed;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::lock::guard::Guard;
 use crate::lock::queue_entry::lost;
+use crate::mutex::Mutex;
+use crate::session::task::Obligation;
 
 /// An item that this consumer has [claimed](crate::Queue::claim). It stays in the queue, hidden from other consumers,
 /// until it is acknowledged. It becomes available again if this value is dropped or its session is lost.
@@ -30,7 +32,8 @@ pub struct ClaimedItem {
     claim: Guard,
     id: String,
     deliveries: u64,
-    is_delivered: AtomicBool,
+    /// Set until the item reaches the application. A shutdown waits for its refund.
+    undelivered: Mutex<Option<Obligation>>,
 }
 
 debug_fields!(ClaimedItem, |it| id: it.id, deliveries: it.deliveries);
@@ -58,7 +61,7 @@ impl ClaimedItem {
             item: claim.item,
             claim: claim.guard,
             deliveries: claim.deliveries,
-            is_delivered: AtomicBool::new(false),
+            undelivered: Mutex::new(Some(store.client.sessions().ledger().unsettled())),
         }
     }
 
@@ -66,7 +69,8 @@ impl ClaimedItem {
     /// undelivered item does not count as an attempt.
     #[doc(hidden)]
     pub fn set_delivered(&self, is_delivered: bool) {
-        self.is_delivered.store(is_delivered, Ordering::Relaxed);
+        let ledger = self.store.client.sessions().ledger();
+        *self.undelivered.lock() = (!is_delivered).then(|| ledger.unsettled());
     }
 
     /// The id of the item, which is the last part of its key. It is the same in every delivery.
@@ -133,7 +137,8 @@ impl ClaimedItem {
     /// # Errors
     /// See [`LockGuard::unlock`](crate::LockGuard::unlock).
     pub async fn unlock(&self) -> Result<()> {
-        match self.is_delivered.load(Ordering::Relaxed) {
+        let is_delivered = self.undelivered.lock().is_none();
+        match is_delivered {
             true => self.claim.release().await,
             false => self.finish(Fate::Undelivered).await,
         }
@@ -153,7 +158,7 @@ impl ClaimedItem {
 
 impl Drop for ClaimedItem {
     fn drop(&mut self) {
-        if !*self.is_delivered.get_mut() {
+        if self.undelivered.get_mut().is_some() {
             self.finish_in_background(Fate::Undelivered);
         }
     }

@@ -138,6 +138,13 @@ impl Layout {
         KeyRange::between(counter.clone(), [&counter[..], b"0"].concat())
     }
 
+    /// The key of the item that a counter or a refund refers to.
+    pub(super) fn counted_item(&self, key: &[u8]) -> Option<Bytes> {
+        let rest = key.strip_prefix(&self.counters().key[..])?;
+        let item = self.item(rest.strip_suffix(b"/-").unwrap_or(rest));
+        self.id(&item).is_some().then_some(item)
+    }
+
     pub(super) fn counters(&self) -> KeyRange {
         KeyRange::prefix(self.counter_of(&self.items))
     }

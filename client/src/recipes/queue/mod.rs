@@ -113,6 +113,7 @@ impl Queue {
     /// # Errors
     /// `PermissionDenied`: the user may not read the items, the claims or the dead letters.
     pub async fn status(&self) -> Result<QueueStatus> {
+        self.check_is_not_own_dead_letter()?;
         inspection::status(&self.0).await
     }
 
@@ -126,7 +127,7 @@ impl Queue {
     }
 
     /// Appends the unclaimed dead letters to this queue in their order, and returns how many. Each
-    /// move is atomic. An item keeps its id unless that is in use, and gets all its attempts again.
+    /// move is atomic. An item gets a new id, and all its attempts again.
     ///
     /// # Errors
     /// See [`Client::txn`]. Some items may have moved, and another call moves the rest.

@@ -256,6 +256,29 @@ impl<'a> Search<'a> {
         self.write_if_allowed(txn).await
     }
 
+    /// Deletes the counters and delays of deleted items, so that later searches can trust the counts.
+    async fn remove_orphans(&self, items: &[KeyValue]) -> Result<()> {
+        let Store { client, layout, .. } = self.store;
+        let items: HashSet<_> = items.iter().map(|kv| &kv.key).collect();
+        let counters = client.range(keys_only(layout.counters())).await?.kvs;
+        let counted = counters
+            .iter()
+            .filter_map(|kv| layout.counted_item(&kv.key));
+
+        // A few in each search, because its caller waits.
+        let orphans = Vec::from_iter(counted.filter(|it| !items.contains(it)).take(PAGE as usize));
+        for item in orphans {
+            let keys = [
+                layout.counter_and_refund_of(&item),
+                KeyRange::key(layout.delay_of(&item)),
+            ];
+            let deletes = keys.map(|keys| Op::Delete(Delete::new(keys)));
+            self.write_if_allowed(Txn::when([Compare::missing(item)]).then(deletes))
+                .await?;
+        }
+        Ok(())
+    }
+
     async fn write_if_allowed(&self, txn: Txn) -> Result<()> {
         match self.store.client.txn(txn).await {
             Err(error) if !prevents_claims(&error) => Err(error),
@@ -287,7 +310,8 @@ impl<'a> Search<'a> {
                 Some(end_of_window) => key.min(Bytes::copy_from_slice(end_of_window)),
                 None => key,
             });
-        let (mut limit, mut may_bisect) = (PAGE + goal.items as i64, true);
+        let mut limit = PAGE + goal.items as i64;
+        let (mut may_bisect, mut is_verifying) = (true, false);
         loop {
             let reads = self.reads(items.clone(), floor.as_ref(), limit);
             let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
@@ -315,11 +339,14 @@ impl<'a> Search<'a> {
             // The claim of a deleted item offsets a returned item in the counts. Both have counters.
             let is_certain = floor.is_none() || highest.is_none_or(|it| self.counters <= it.count);
             let is_complete = !page.more && known == page.kvs.len();
+            if is_complete && is_verifying && items.max_mod_revision == 0 {
+                self.remove_orphans(&page.kvs).await?;
+            }
             if !found.free.is_empty() || (is_complete && is_certain) {
                 return Ok(found);
             }
             if is_complete {
-                floor = None;
+                (floor, is_verifying) = (None, true);
                 limit = limit.saturating_add(claims_below.count);
             } else {
                 limit = limit.saturating_mul(PAGE);

@@ -234,6 +234,10 @@ impl Store {
             failures = failures.saturating_add(1);
             sleep(ATTEMPTS.after(failures)).await;
         };
+
+        if let (Fate::Undelivered, Ok(false), Some(claim)) = (fate, &finished, &claim) {
+            self.refund_lost_claim(item, claim).await;
+        }
         if finished == Ok(true) && matches!(fate, Fate::DeadLetter) {
             tracing::warn!(key = ?item.key, "an item has used all its attempts and was moved to the dead-letter queue");
         }
@@ -243,6 +247,18 @@ impl Store {
             None => {}
         }
         finished
+    }
+
+    /// A caller that is cancelled often closes its session at once. The claim is refunded unless
+    /// the item has had another. No claim serves as the receipt, so this is tried only once.
+    async fn refund_lost_claim(&self, item: &KeyValue, claim: &QueueEntry) {
+        let counter = self.layout.counter_of(&item.key);
+        let is_last = Compare::mod_revision(counter, Relation::Less, claim.create_revision + 1);
+        let refund = Op::Put(Put::new(self.layout.refund_of(&item.key), ""));
+        let txn = Txn::when([unchanged(&item.into()), is_last]).then([refund]);
+        if let Err(error) = self.client.txn(txn).await {
+            tracing::debug!(%error, "a cancelled claim counts as an attempt");
+        }
     }
 
     /// The transaction of [`Store::finish`]. If its conditions fail, it reads the item and the claim.
