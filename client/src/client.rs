@@ -10,6 +10,7 @@ use prost::Message;
 use crate::background::{Executor, Tasks};
 use crate::channel::{Boxed, Channel, Rpc};
 use crate::error::{Code, Error, Kind, Result};
+use crate::mutex::Mutex;
 use crate::namespace::Namespace;
 use crate::once_slots::Slots;
 use crate::options::{CallOptions, ConnectOptions, Pem};
@@ -47,6 +48,7 @@ pub struct Client {
     queue_watches: Arc<QueueWatches>,
     shared_states: Arc<SharedStates>,
     slots: Arc<Slots>,
+    foreign_keys: Arc<Mutex<Vec<Bytes>>>,
     /// For the client of an election: how often the sessions had been ended when that was created.
     epoch: Option<u64>,
 }
@@ -87,6 +89,7 @@ impl Client {
             queue_watches: Arc::default(),
             shared_states: Arc::default(),
             slots: Arc::default(),
+            foreign_keys: Arc::default(),
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
             call: options.call,
@@ -265,6 +268,11 @@ impl Client {
     /// The slots that record which `once` transactions have run.
     pub(crate) fn slots(&self) -> &Slots {
         &self.slots
+    }
+
+    /// The keys, with their namespace, that have recently blocked a lock to which they do not belong.
+    pub(crate) fn foreign_keys(&self) -> &Mutex<Vec<Bytes>> {
+        &self.foreign_keys
     }
 
     /// This process, as its locks and registrations describe it.

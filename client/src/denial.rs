@@ -91,7 +91,8 @@ fn collect(txn: &TxnRequest, all: &mut Vec<String>) {
     }
 }
 
-fn describe(key: &Bytes, end: &Bytes) -> String {
+/// The keys from `key` to `end`, in words.
+pub(crate) fn describe(key: &Bytes, end: &Bytes) -> String {
     let first = String::from_utf8_lossy(key);
     match &end[..] {
         [] => format!("the key {first:?}"),

@@ -259,6 +259,14 @@
 #[macro_use]
 extern crate keystead_failpoints;
 
+/// Logs a warning that needs a change to the application or its configuration. Python, C and C++ print these records to
+/// stderr if the application has not configured logging, so a routine failure must never be one.
+macro_rules! mistake {
+    ($($record:tt)+) => {
+        tracing::warn!(target: concat!(module_path!(), "::mistake"), $($record)+)
+    };
+}
+
 /// Implements `Debug` with the fields that identify a handle. Values and credentials are left out.
 macro_rules! debug_fields {
     ($type:ident, |$it:ident| $($name:ident: $value:expr),+) => {

@@ -83,7 +83,7 @@ fn check() -> bool {
         (backlog.checked, backlog.stalled_secs, give_up)
     });
     if stalled_secs == STALL_SECS {
-        logs::warn(&format!(
+        logs::mistake(&format!(
             "a callback or coroutine has blocked the library's callback thread for {STALL_SECS} s while others wait; \
              start its calls asynchronously, or move its work to another thread"
         ));

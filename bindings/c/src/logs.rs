@@ -10,7 +10,7 @@ use keystead_facade::logs::{self, Severity};
 use keystead_facade::mutex::Mutex;
 use keystead_facade::{Result, runtime};
 
-use crate::arguments::numbered;
+use crate::arguments::{numbered, optional_text};
 use crate::error::{ks_error, now};
 use crate::exit::{self, Permit};
 
@@ -56,8 +56,9 @@ thread_local! {
     static IS_LOG_THREAD: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. Without a callback, or after NULL, the
-/// library logs nothing. When this function returns, an earlier callback no longer runs on another thread.
+/// Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. After NULL the library logs nothing.
+/// Until this function is called, it prints programming mistakes to stderr, each once. When this function returns, an earlier callback no
+/// longer runs on another thread.
 ///
 /// The callback runs on a thread of its own. If it falls behind, records are dropped and a warning counts them. A forked child keeps it.
 #[unsafe(no_mangle)]
@@ -78,6 +79,7 @@ pub unsafe extern "C" fn ks_set_log(
             })),
         };
         LOGGER.store(logger);
+        logs::silence();
         if !IS_LOG_THREAD.get() {
             THREAD.with(|thread| drop(thread.logging.lock()));
         }
@@ -87,9 +89,20 @@ pub unsafe extern "C" fn ks_set_log(
     unsafe { now(error, false, set) }
 }
 
+/// Logs `message` as a programming mistake: see `ks_set_log`. It is for wrappers of this library, such as the C++ headers.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_log_mistake(message: *const c_char) {
+    // SAFETY: `message` is NULL or a text, as the header says.
+    let log =
+        || unsafe { optional_text(message) }.map(|it| it.iter().for_each(|it| logs::mistake(it)));
+    // SAFETY: the error may be NULL.
+    unsafe { now(std::ptr::null_mut(), (), log) }
+}
+
 /// Starts this process's log thread if the application has a callback.
 pub(crate) fn start() -> Result<()> {
     if LOGGER.load().is_none() {
+        logs::subscribe();
         return Ok(());
     }
     THREAD.with(|thread| {

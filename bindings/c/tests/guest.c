@@ -205,6 +205,25 @@ static void connect_and_expect_a_record(void) {
     }
 }
 
+static void make_mistakes(void) {
+    int ends[2], terminal = dup(STDERR_FILENO);
+    check(pipe(ends) == 0 && dup2(ends[1], STDERR_FILENO) >= 0);
+    ks_client *own = connect_below(endpoint, "");
+    ok(ks_register(own, t("mistaken"), "0.0.0.0:80", NULL, 0));
+    ok(ks_register(own, t("mistaken"), "0.0.0.0:80", NULL, 0));
+    check(ks_set_log(NULL, NULL, 0, &error));
+    ks_log_mistake("this is not printed");
+
+    struct pollfd printed = {.fd = ends[0], .events = POLLIN};
+    int ready = poll(&printed, 1, LIMIT_MS);
+    dup2(terminal, STDERR_FILENO);
+    char text[1024] = "";
+    check(ready == 1 && read(ends[0], text, sizeof text - 1) > 0);
+    check(strstr(text, "0.0.0.0:80") != NULL && strchr(text, '\n')[1] == 0);
+}
+
+static void a_mistake_reaches_stderr_once_until_logging_is_configured(void) { in_child(make_mistakes); }
+
 static void the_log_callback_hears_of_connections_also_in_a_child(void) {
     static ks_log_level debug = KS_LOG_LEVEL_DEBUG, errors = KS_LOG_LEVEL_ERROR;
     check(!ks_set_log(count_record, &debug, 99, &error) && failed_with(KS_ERROR_KIND_INVALID_ARGUMENT));
@@ -232,6 +251,7 @@ int main(void) {
     RUN_TEST(a_signal_does_not_end_a_wait);
     RUN_TEST(a_thread_is_cancelled_only_outside_the_library);
     RUN_TEST(the_stack_that_the_header_names_is_enough);
+    RUN_TEST(a_mistake_reaches_stderr_once_until_logging_is_configured);
     RUN_TEST(the_log_callback_hears_of_connections_also_in_a_child);
     free_all();
     ks_free(server);

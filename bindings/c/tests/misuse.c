@@ -230,7 +230,7 @@ static void *random_result(void) {
     case 40: return ks_server_endpoint(any(), &error);
     case 41: return ks_server_pid(any()), NULL;
     case 42: return ks_server_stop(any(), &error), ks_server_kill(any(), &error), ks_server_restart(any(), &error), NULL;
-    case 43: return ks_set_log(chance(2) ? ignore_record : NULL, NULL, small(), &error), NULL;
+    case 43: return ks_log_mistake(NULL), ks_set_log(chance(2) ? ignore_record : NULL, NULL, small(), &error), NULL;
     case 44: return ks_registration_state(any()), NULL;
     case 45: return ks_registration_failure(any(), &error);
     case 46: return ks_resolver_pick_weighted(any(), &error);

@@ -12,7 +12,7 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::lock::{Guard, Held, SessionChoice, not_free, with_session_choice};
+use crate::lock::{Guard, Held, SessionChoice, blocked, with_session_choice};
 use crate::prefetch::{Prefetch, Reservation};
 use crate::session::Session;
 
@@ -59,7 +59,7 @@ impl Election {
                 Some(Duration::ZERO) => election.try_campaign(value).await?,
                 Some(limit) => election.try_campaign_for(value, limit).await?,
             };
-            let leadership = won.ok_or_else(|| not_free(&this.name, limit))?;
+            let leadership = won.ok_or_else(|| blocked(&this.client, &this.name, limit))?;
             Ok(Guard::new(&this.client, Held::Leadership(leadership)))
         })
     }

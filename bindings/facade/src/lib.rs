@@ -38,6 +38,7 @@ mod job;
 mod kv;
 mod lock;
 pub mod logs;
+mod mistakes;
 mod notifier;
 pub mod platform;
 mod prefetch;

@@ -89,7 +89,8 @@ impl Lock {
                 Some(Duration::ZERO) => lock.try_lock().await?,
                 Some(limit) => lock.try_lock_for(limit).await?,
             };
-            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+            held_if_free(&this.client, guard)
+                .ok_or_else(|| blocked(&this.client, &this.name, limit))
         })
     }
 
@@ -112,6 +113,18 @@ pub(crate) fn not_free(name: &Bytes, limit: Option<Duration>) -> Error {
         return Error::lock_timeout(format!("{name:?} was not free"));
     }
     Error::lock_timeout(format!("{name:?} was not free within {limit:?}"))
+}
+
+/// Like [`not_free`], with the key that blocked the lock if that is not a holder's.
+pub(crate) fn blocked(client: &Client, name: &Bytes, limit: Option<Duration>) -> Error {
+    let mut error = not_free(name, limit);
+    if let Some(key) = client.get().ok().and_then(|it| it.foreign_key(name)) {
+        let key = String::from_utf8_lossy(&key);
+        error.message += &format!(
+            ": the key {key:?} below its name counts as a holder; rename the lock or that key"
+        );
+    }
+    error
 }
 
 pub(crate) fn held_if_free(client: &Client, guard: Option<LockGuard>) -> Option<Guard> {

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use std::ffi::c_int;
 use std::fmt::{self, Write};
 use std::io;
-use std::sync::Once;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
 use keystead_client::mutex::{Condvar, Mutex};
@@ -16,6 +16,8 @@ use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
 use crate::fork::OnePerProcess;
+use crate::mistakes;
+pub use crate::mistakes::is_new_mistake;
 use crate::notifier::Notifier;
 
 /// The queue's limit. Connections that open and close log a few records a second, so this lasts for minutes.
@@ -30,7 +32,7 @@ pub struct LogRecord {
     pub at: SystemTime,
     /// The message, followed by the event's fields as `name=value`.
     pub message: String,
-    /// The module that logged it.
+    /// The module that logged it, followed by `::mistake` for a programming mistake.
     pub module: &'static str,
     /// The number of records that were dropped before this one because the queue was full.
     pub lost_before: u64,
@@ -52,6 +54,9 @@ pub enum Severity {
 /// The queue of this process. A forked child starts with an empty one.
 static WAITING: OnePerProcess<Waiting> = OnePerProcess::new();
 
+static IS_COLLECTING: AtomicBool = AtomicBool::new(false);
+static IS_SILENCED: AtomicBool = AtomicBool::new(false);
+
 #[derive(Default)]
 struct Waiting {
     queue: Mutex<Queue>,
@@ -70,10 +75,23 @@ struct Queue {
 /// Starts to collect the client's log records for [`next`]. Calling it again does nothing. If the process already has a global `tracing`
 /// subscriber, that one stays and no records are collected.
 pub fn collect() {
-    static SET: Once = Once::new();
-    SET.call_once(|| {
+    IS_COLLECTING.store(true, Ordering::Relaxed);
+    subscribe();
+}
+
+/// Starts to receive the client's log records. Until [`collect`] or [`silence`] is called, programming mistakes go to stderr and other
+/// records are dropped.
+pub fn subscribe() {
+    // Not a `Once`, for which a child that is forked meanwhile would wait for ever.
+    static IS_SET: AtomicBool = AtomicBool::new(false);
+    if !IS_SET.swap(true, Ordering::Relaxed) {
         let _ = tracing::subscriber::set_global_default(LogCollector);
-    });
+    }
+}
+
+/// Keeps programming mistakes off stderr.
+pub fn silence() {
+    IS_SILENCED.store(true, Ordering::Relaxed);
 }
 
 /// Blocks until there is a record and returns it. After [`end`] it returns the remaining records, then `None`.
@@ -123,6 +141,11 @@ pub fn warn(message: &str) {
     tracing::warn!("{message}");
 }
 
+/// Logs a programming mistake that a binding has detected.
+pub fn mistake(message: &str) {
+    tracing::warn!(target: concat!(module_path!(), "::mistake"), "{message}");
+}
+
 fn put(record: LogRecord) {
     WAITING.with(|waiting| {
         let mut queue = waiting.queue.lock();
@@ -165,9 +188,14 @@ impl Subscriber for LogCollector {
     }
 
     fn event(&self, event: &Event<'_>) {
-        let mut message = Message::default();
-        event.record(&mut message);
         let metadata = event.metadata();
+        if !IS_COLLECTING.load(Ordering::Relaxed) {
+            if metadata.target().ends_with("::mistake") && !IS_SILENCED.load(Ordering::Relaxed) {
+                mistakes::print(&Message::of(event));
+            }
+            return;
+        }
+
         put(LogRecord {
             severity: match *metadata.level() {
                 Level::ERROR => Severity::Error,
@@ -176,7 +204,7 @@ impl Subscriber for LogCollector {
                 _ => Severity::Debug,
             },
             at: SystemTime::now(),
-            message: message.text + &message.fields,
+            message: Message::of(event),
             module: metadata.target(),
             lost_before: 0,
         });
@@ -200,6 +228,14 @@ impl Subscriber for LogCollector {
 struct Message {
     text: String,
     fields: String,
+}
+
+impl Message {
+    fn of(event: &Event<'_>) -> String {
+        let mut message = Message::default();
+        event.record(&mut message);
+        message.text + &message.fields
+    }
 }
 
 impl Visit for Message {

@@ -12,7 +12,9 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::lock::{Guard, Held, SessionChoice, held_if_free, not_free, with_session_choice};
+use crate::lock::{
+    Guard, Held, SessionChoice, blocked, held_if_free, not_free, with_session_choice,
+};
 use crate::session::Session;
 
 /// A reader-writer lock by name.
@@ -112,7 +114,8 @@ impl RwLock {
                 Some(Duration::ZERO) => rwlock.try_read().await?,
                 Some(limit) => rwlock.try_read_for(limit).await?,
             };
-            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+            held_if_free(&this.client, guard)
+                .ok_or_else(|| blocked(&this.client, &this.name, limit))
         })
     }
 
@@ -135,7 +138,8 @@ impl RwLock {
                 Some(Duration::ZERO) => rwlock.try_write().await?,
                 Some(limit) => rwlock.try_write_for(limit).await?,
             };
-            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+            held_if_free(&this.client, guard)
+                .ok_or_else(|| blocked(&this.client, &this.name, limit))
         })
     }
 

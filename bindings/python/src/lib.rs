@@ -89,6 +89,12 @@ mod _native {
         keystead_facade::logs::warn(message);
     }
 
+    /// Whether to show a programming mistake with this message. It is true at most once for each.
+    #[pyfunction]
+    fn is_new_mistake(message: &str) -> bool {
+        keystead_facade::logs::is_new_mistake(message)
+    }
+
     /// Blocks until there is a log record and returns it: level of `logging`, time in seconds, module, message, and the number of records
     /// dropped before it. Returns None after `end_records`.
     #[pyfunction]

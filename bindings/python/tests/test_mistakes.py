@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import inspect
+import subprocess
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -185,3 +187,44 @@ def test_a_call_outside_asyncio_names_what_it_needs(other):
         # This is how trio and curio start a coroutine.
         with pytest.raises(RuntimeError, match="needs a running event loop of asyncio"):
             call.send(None)
+
+
+MISTAKES = """
+import sys, keystead
+client = keystead.Client(sys.argv[1], namespace=sys.argv[2], lazy=True, deadline=60)
+client.put("orders/1042", "x")
+for _ in range(2):
+    client.register("a", "a:1", check=keystead.Check(lambda: typo, timeout=60)).withdraw()
+    client.register("a", "a:1", check=lambda: False).withdraw()
+    client.register("a", "0.0.0.0:80").withdraw()
+    client.register("a/", "a:1").withdraw()
+    client.try_lock("orders")
+"""
+
+
+def test_each_mistake_reaches_stderr_once_without_logging(member, prefix):
+    command = [sys.executable, "-c", MISTAKES, member.endpoint, prefix]
+    stderr = subprocess.run(command, capture_output=True, text=True, check=True, timeout=180).stderr
+    assert [stderr.count(it) for it in ["NameError", "0.0.0.0:80", "with a slash", "orders/1042"]] == [1] * 4, stderr
+    assert stderr.count("keystead: ") == 4, stderr
+
+
+@pytest.mark.parametrize("timeout", [0, "10ms"])
+def test_a_timeout_names_the_data_key_that_blocks_the_lock(other, timeout):
+    other.put("orders/1042", "x")
+    with pytest.raises(keystead.LockTimeout, match='the key "orders/1042"'):
+        other.lock("orders").lock(timeout)
+    other.delete("orders/1042")
+    with other.lock("orders"), pytest.raises(keystead.LockTimeout, match=r"was not free$"):
+        other.lock("orders").lock(0)
+
+
+def test_a_candidate_reports_the_exception_of_its_function(other):
+    with other.election("e").lead("me", lambda *_: 1 / 0) as candidate:
+        until(lambda: (error := candidate.error) and isinstance(error.__cause__, ZeroDivisionError), "error")
+
+
+def test_a_key_outside_a_cache_is_reported_with_the_cached_range(other):
+    with other.cache(prefix="config/") as cache, pytest.raises(keystead.InvalidArgument) as raised:
+        cache.get("color")
+    assert 'it has the prefix "config/", not the key "color"; pass whole keys' in str(raised.value)

@@ -27,6 +27,7 @@ use tonic::Code;
 use crate::channel::Effect;
 use crate::client::Client;
 use crate::deadline;
+use crate::denial::describe;
 use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::watch::Watch;
@@ -297,9 +298,11 @@ impl Cache {
         if self.keys().covers(keys) {
             return Ok(());
         }
-        Err(Error::invalid(
-            "the keys are outside the range of the cache",
-        ))
+        let [asked, cached] = [keys, self.keys()].map(|it| describe(&it.key, &it.end));
+        Err(Error::invalid(format!(
+            "the keys are outside the range of the cache: it has {cached}, not {asked}; pass whole keys, including \
+             their prefix, or cache a wider range"
+        )))
     }
 
     /// Waits for the keys. The default deadline ends that wait only if they have stopped arriving.

@@ -139,7 +139,7 @@ impl Reflector {
                 .is_some_and(|it| is_refusal(&it))
         {
             let keys = &self.watcher.watch().keys.key;
-            tracing::warn!(?keys, %error, "a cache or resolver is stale, because the server refuses it; retrying");
+            mistake!(?keys, %error, "a cache or resolver is stale, because the server refuses it; retrying");
         }
         self.contents.set_interruption(Some(error));
     }

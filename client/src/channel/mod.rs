@@ -501,7 +501,7 @@ fn warn_of_plain_text(options: &ConnectOptions, pem: &Pem) {
     let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some() || !pem.is_empty();
     let is_bare = |it: &&String| !it.contains("://") && !it.starts_with("unix:");
     if let Some(endpoint) = options.endpoints.iter().find(is_bare).filter(|_| has_tls) {
-        tracing::warn!(
+        mistake!(
             endpoint,
             "an endpoint without a scheme is not encrypted, although TLS is configured; write https:// before it"
         );

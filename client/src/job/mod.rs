@@ -169,7 +169,7 @@ impl Job {
             return Err(Error::invalid("a job needs a name"));
         }
         if let Some(warning) = self.schedule_warning(tick) {
-            tracing::warn!(target: "keystead_client::job::schedule", "{warning}");
+            tracing::warn!(target: "keystead_client::job::schedule::mistake", "{warning}");
         }
         let claimed = protocol::start(&self.client, &self.definition, tick).await;
         let claimed = claimed.map_err(|error| self.name_key(error))?;

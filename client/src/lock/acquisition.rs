@@ -335,13 +335,8 @@ impl Acquisition {
     /// Logs what makes this request wait for a reason that its caller cannot expect.
     fn warn_of_conflicts(&self, entries: &[KeyValue]) {
         let lock = &self.contenders;
-        if let Some(KeyValue { key, .. }) = entries.iter().find(|kv| !is_entry(lock, &kv.key)) {
-            tracing::warn!(
-                ?lock,
-                ?key,
-                "a key below the name of a lock counts as its holder; rename the lock or that key"
-            );
-        }
+        self.client.record_foreign_key(lock, entries);
+
         let mut stated = entries.iter().filter_map(|kv| stated_permits(&kv.value));
         if let Some(other) = stated.find(|it| *it != self.permits && self.permits > 1) {
             tracing::warn!(
@@ -406,16 +401,4 @@ impl Acquisition {
             results,
         }))
     }
-}
-
-/// Whether `key` has the form of an entry in the queue below `prefix`: a lease or a time, in a reader-writer lock after
-/// `read/` or `write/`.
-fn is_entry(prefix: &[u8], key: &[u8]) -> bool {
-    let own = key.strip_prefix(prefix).unwrap_or(key);
-    let own = own
-        .strip_prefix(b"read/")
-        .or(own.strip_prefix(b"write/"))
-        .unwrap_or(own);
-    own.iter()
-        .all(|byte| byte.is_ascii_hexdigit() || *byte == b'-')
 }

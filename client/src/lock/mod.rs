@@ -5,6 +5,7 @@
 //! operator take a lock away.
 
 pub(crate) mod acquisition;
+mod foreign_key;
 pub(crate) mod guard;
 pub(crate) mod handover;
 pub(crate) mod list;

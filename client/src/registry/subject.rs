@@ -38,14 +38,14 @@ impl Subject {
             return Err(too_deep());
         }
         if subject.service.ends_with(b"/") {
-            tracing::warn!(
+            mistake!(
                 service = ?subject.service,
                 "the name of a service ends with a slash, so exact resolvers of the name without it skip this endpoint"
             );
         }
         let Endpoint { address, .. } = &subject.endpoint;
         if subject.endpoint.location() == Err(BadAddress::NoHost) && !address.starts_with('/') {
-            tracing::warn!(
+            mistake!(
                 service = ?subject.service,
                 address,
                 "a registered address has no host that others can connect to; register the host's own address"

@@ -229,7 +229,7 @@ impl RegistrationTask {
             tracing::debug!(key = ?self.subject.key(), %error, "could not update a registration; retrying");
         } else {
             self.warned = true;
-            tracing::warn!(key = ?self.subject.key(), %error, "the server refused to update a registration; retrying");
+            mistake!(key = ?self.subject.key(), %error, "the server refused to update a registration; retrying");
         }
         self.failures = self.failures.saturating_add(1);
         sleep(ATTEMPTS.after(self.failures)).await;

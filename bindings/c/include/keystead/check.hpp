@@ -124,6 +124,7 @@ private:
         std::mutex running;
         std::function<bool()> passes;
         std::string reason;
+        bool has_thrown = false;
     };
 
     static const char* run(void* user) noexcept {
@@ -133,10 +134,14 @@ private:
             return shared.passes && shared.passes() ? nullptr : "the check returned false";
         } catch (const std::exception& error) {
             shared.reason = error.what();
-            return shared.reason.c_str();
         } catch (...) {
-            return "the check threw an exception";
+            shared.reason = "the check threw an exception";
         }
+
+        if (!std::exchange(shared.has_thrown, true)) {
+            ks_log_mistake(("a health check threw an exception: " + shared.reason).c_str());
+        }
+        return shared.reason.c_str();
     }
 
     static void release(void* user) noexcept { delete static_cast<std::shared_ptr<Shared>*>(user); }

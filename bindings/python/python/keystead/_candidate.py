@@ -45,7 +45,7 @@ class CandidateMethods:
     @property
     def error(self) -> KeysteadError | None:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
-        candidate was last elected. Sends no request.
+        candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
         """
         return self._error
 
@@ -76,11 +76,20 @@ class CandidateMethods:
             with _background.logging_failure(f"the function for {self._what} raised an exception; resigning"):
                 try:
                     yield
-                except LockLost:
-                    if leadership.held:
+                except Exception as error:
+                    if leadership.held or not isinstance(error, LockLost):
+                        self._error = _as_keystead_error(error)
                         raise
         finally:
             self._leadership = None
+
+
+def _as_keystead_error(error: Exception) -> KeysteadError:
+    if isinstance(error, KeysteadError):
+        return error
+    wrapped = KeysteadError(f"the leader's function raised {error!r}")
+    wrapped.__cause__ = error
+    return wrapped
 
 
 class Candidate(CandidateMethods, Blocking):

@@ -13,7 +13,7 @@ import traceback
 from collections.abc import Callable
 from typing import Any
 
-from . import _green
+from . import _green, _log
 from ._errors import Closed, Forked
 from ._event_loop import running_loop
 from ._modes import OnLoop, wait
@@ -155,6 +155,9 @@ def _call(function: Callable[[], object]) -> object:
 def _reason(result: object) -> str | None:
     """Why a result or an exception fails the check. None if it passes."""
     if isinstance(result, BaseException):
+        # A slow check is no mistake in its code.
+        if not isinstance(result, TimeoutError):
+            _log.mistake("a health check raised an exception", result)
         return "".join(traceback.format_exception_only(result)).strip()
     if inspect.iscoroutine(result):
         result.close()

@@ -16,8 +16,6 @@ from . import _forks, _green, _native
 logger = logging.getLogger("keystead")
 # Keeps Python from printing warnings to stderr in programs that have not set up logging.
 logger.addHandler(logging.NullHandler())
-# These records are the only sign of a job that drops runs, so they are shown in such programs too.
-_SCHEDULE_WARNINGS = "keystead_client::job::schedule"
 _starting = threading.Lock()
 # Held while the thread passes on records.
 _running: "threading.Lock | None" = None
@@ -63,11 +61,18 @@ def end() -> None:
         _take(_native.try_next_record)
 
 
-def failure(message: str, error: BaseException) -> None:
+def failure(message: str, error: BaseException, level: int = logging.ERROR) -> None:
     """Logs an exception that no caller can get. In an application that has not set up logging, it goes to stderr."""
-    logger.error(message, exc_info=error)
+    logger.log(level, message, exc_info=error)
     if _has_no_handler():
         print(f"keystead: {message}\n", *traceback.format_exception(error), sep="", end="", file=sys.stderr)
+
+
+def mistake(message: str, error: BaseException) -> None:
+    """Like `failure`, but as a warning, and only once for each type of exception and place that raises it."""
+    places = [(frame.f_code.co_filename, line) for frame, line in traceback.walk_tb(error.__traceback__)]
+    if logger.isEnabledFor(logging.WARNING) and _native.is_new_mistake(ascii((type(error), places))):
+        failure(message, error, logging.WARNING)
 
 
 def _has_no_handler() -> bool:
@@ -108,7 +113,7 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
     record.relativeCreated += (at - record.created) * 1000
     record.created, record.msecs = at, at % 1 * 1000
     logger.handle(record)
-    if module == _SCHEDULE_WARNINGS and _has_no_handler():
+    if module.endswith("::mistake") and _has_no_handler() and not logger.filters and _native.is_new_mistake(message):
         print(f"keystead: {message}", file=sys.stderr)
 
 

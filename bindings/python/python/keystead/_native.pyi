@@ -336,6 +336,9 @@ def keep_records() -> None:
 def warn(message: str) -> None:
     """Queues a warning among the client's log records."""
 
+def is_new_mistake(message: str) -> bool:
+    """Whether to show a programming mistake with this message. It is true at most once for each."""
+
 def next_record() -> tuple[int, float, str, str, int] | None:
     """Blocks until there is a log record: level, time in seconds, module, message, number of records dropped before
     it. Returns None after `end_records`.

@@ -35,7 +35,8 @@ public class Cache private constructor(
     public operator fun get(key: Bytes): KeyValue? {
         val found = contents.get(key)
         if (found == null && key !in keys) {
-            throw KeysteadException(ErrorKind.INVALID_ARGUMENT, "$key is outside the keys of the cache", code = 3)
+            val advice = "pass whole keys, including their prefix, or cache a wider range"
+            throw KeysteadException(ErrorKind.INVALID_ARGUMENT, "$key is outside the keys of the cache, $keys; $advice", code = 3)
         }
         return found
     }
