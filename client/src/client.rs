@@ -51,6 +51,8 @@ pub struct Client {
     foreign_keys: Arc<Mutex<Vec<Bytes>>>,
     /// For the client of an election: how often the sessions had been ended when that was created.
     epoch: Option<u64>,
+    /// See [`Client::with_offline_start`].
+    pub(crate) starts_offline: bool,
 }
 
 debug_fields!(Client, |it| endpoints: it.endpoints(), namespace: it.namespace);
@@ -95,6 +97,7 @@ impl Client {
             call: options.call,
             settings: Arc::new(settings),
             epoch: None,
+            starts_offline: false,
         })
     }
 
@@ -115,6 +118,7 @@ impl Client {
         Ok(Client {
             namespace: self.namespace.clone(),
             call: self.call,
+            starts_offline: self.starts_offline,
             ..Client::new(settings)?
         })
     }

@@ -144,6 +144,15 @@ pub(crate) fn is_refusal(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::Unauthenticated)
 }
 
+/// Whether only a change to the application, its credentials or its permissions can end the failure.
+pub(crate) fn is_rejection(error: &Error) -> bool {
+    let is_final = matches!(
+        error.kind,
+        Kind::InvalidArgument | Kind::TooLarge | Kind::Closed
+    );
+    (is_final || is_refusal(error)) && !error.retryable
+}
+
 impl fmt::Display for Error {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.outcome.tell(f, &self.message, &self.endpoint)

@@ -284,6 +284,7 @@ macro_rules! debug_fields {
 // The order of the groups is that of the client's methods in rustdoc.
 mod connect;
 mod kv;
+mod offline_start;
 mod txn;
 mod watcher;
 

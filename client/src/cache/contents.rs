@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::CacheView;
 use super::subscription::Inbox;
-use crate::error::{Error, Result};
+use crate::error::{Code, Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::mutex::RwLock;
 use crate::watch::notice::{Event, EventKind};
@@ -96,6 +96,32 @@ impl Contents {
         }
     }
 
+    /// Like [`Contents::read`], for a caller that needs the keys.
+    ///
+    /// # Errors
+    /// Also `Unavailable`: they have not been loaded.
+    pub(super) fn read_loaded<T>(&self, read: impl FnOnce(View<'_>) -> T) -> Result<T> {
+        self.read(|view| match &view.0.interruption {
+            Some(cause) if view.revision() == 0 => Err(Error {
+                retryable: true,
+                ..Error::local(
+                    Kind::Unavailable,
+                    Code::Unavailable,
+                    format!("not loaded yet: {cause}"),
+                )
+            }),
+            _ => Ok(read(view)),
+        })?
+    }
+
+    /// Records why the keys are missing, unless they have just arrived.
+    pub(super) fn start_offline(&self, cause: Error) {
+        let mut state = self.state.write();
+        if state.revision == 0 {
+            state.interruption.get_or_insert(cause);
+        }
+    }
+
     pub(super) fn position(&self) -> Position {
         *self.position.borrow()
     }
@@ -109,9 +135,9 @@ impl Contents {
         self.state.read().interruption.clone()
     }
 
-    /// Registers `inbox` for all further changes and returns the current keys, which are empty before the first state
-    /// is loaded.
-    pub(super) fn subscribe(&self, inbox: &Arc<Inbox>) -> Result<CacheView> {
+    /// Registers `inbox` for all further changes and returns the current keys. Before they are loaded, it returns `None`
+    /// and wakes `inbox` later.
+    pub(super) fn subscribe(&self, inbox: &Arc<Inbox>) -> Result<Option<CacheView>> {
         let mut state = self.state.write();
         if let Some(error) = &state.ended {
             return Err(error.clone());
@@ -124,11 +150,15 @@ impl Contents {
         {
             inboxes.push(Arc::downgrade(inbox));
         }
+        if state.revision == 0 {
+            return Ok(None);
+        }
+
         inbox.empty();
-        Ok(CacheView {
+        Ok(Some(CacheView {
             revision: state.revision,
             kvs: state.keys.by_key.values().cloned().collect(),
-        })
+        }))
     }
 
     /// Applies the changes of one revision. Returns the size of the keys in bytes. Does nothing once the cache has
@@ -160,6 +190,14 @@ impl Contents {
         if state.ended.is_some() {
             return;
         }
+        if state.revision == 0 {
+            state
+                .inboxes
+                .iter()
+                .filter_map(Weak::upgrade)
+                .for_each(|inbox| inbox.wake());
+        }
+
         let before = std::mem::replace(&mut state.keys, keys);
         let changes = before.difference(&state.keys, revision);
         state.revision = revision;

@@ -122,7 +122,8 @@ impl CacheView {
 }
 
 impl Client {
-    /// Caches `keys`. They have been loaded when this method returns.
+    /// Caches `keys`. They have been loaded when this method returns, except after an
+    /// [offline start](Client::with_offline_start): reads then fail with `Unavailable` until they are.
     ///
     /// # Errors
     /// `PermissionDenied`: the user may not read the keys. `TooLarge`: they exceed 256 MiB. `Unavailable`,
@@ -152,7 +153,11 @@ impl Client {
             read_index: ReadIndex::default(),
             reflector,
         }));
-        cache.first_load().await?;
+
+        if let Err(cause) = self.unless_offline(cache.first_load()).await {
+            cache.reflector().watcher().start_offline(cause.clone())?;
+            cache.reflector().contents().start_offline(cause);
+        }
         Ok(cache)
     }
 }
@@ -165,7 +170,10 @@ impl Cache {
     pub fn get(&self, key: impl Into<Bytes>) -> Result<Option<KeyValue>> {
         let key = KeyRange::key(key);
         self.check_covered(&key)?;
-        self.0.reflector.contents().read(|keys| keys.get(&key.key))
+        self.0
+            .reflector
+            .contents()
+            .read_loaded(|keys| keys.get(&key.key))
     }
 
     /// Returns the keys within `keys`. Makes no call to the server.
@@ -174,7 +182,7 @@ impl Cache {
     /// `InvalidArgument`: the cache does not cover all of `keys`. Otherwise the error with which the cache has ended.
     pub fn range(&self, keys: KeyRange) -> Result<CacheView> {
         self.check_covered(&keys)?;
-        self.0.reflector.contents().read(|view| CacheView {
+        self.0.reflector.contents().read_loaded(|view| CacheView {
             revision: view.revision(),
             kvs: view.range(&keys),
         })
@@ -185,7 +193,7 @@ impl Cache {
     /// # Errors
     /// The error with which the cache has ended.
     pub fn len(&self) -> Result<usize> {
-        self.0.reflector.contents().read(|view| view.len())
+        self.0.reflector.contents().read_loaded(|view| view.len())
     }
 
     /// Whether the cache has no keys. Makes no call to the server.
@@ -276,13 +284,12 @@ impl Cache {
         &self.0.reflector
     }
 
-    /// The number of changes to the keys that readers could observe.
+    /// The number of changes to the keys that readers could observe. Waits until the keys are loaded.
     ///
     /// # Errors
     /// The error with which the cache has ended.
-    pub(crate) fn version(&self) -> Result<u64> {
-        let contents = self.0.reflector.contents();
-        contents.read(|_| contents.position().version)
+    pub(crate) async fn version(&self) -> Result<u64> {
+        Ok(self.0.wait(|_| true).await?.version)
     }
 
     /// Waits until [`Cache::version`] exceeds `version`.

@@ -127,7 +127,7 @@ impl Subscription {
             return Ok(None);
         }
         if behind {
-            return Ok(Some(CacheNotice::State(contents.subscribe(&self.inbox)?)));
+            return Ok(contents.subscribe(&self.inbox)?.map(CacheNotice::State));
         }
         let applied = self.inbox.pop();
         if applied.is_none() {

@@ -460,6 +460,16 @@ impl Channel {
         Ok((stream, origin))
     }
 
+    /// Waits until every endpoint has failed, and returns why. The caller's own requests must cause the attempts.
+    pub(crate) async fn outage(&self) -> Error {
+        Error::new(self.balancer.outage().await, Effect::Read, "")
+    }
+
+    /// Logs that something has started without the cluster.
+    pub(crate) fn report_offline_start(&self, cause: &Error) {
+        self.balancer.report_offline_start(&cause.message);
+    }
+
     /// For a caller that opens its stream again after each failure.
     pub(crate) fn pacer(&self) -> Pacer {
         Pacer::new(self.balancer.clone())

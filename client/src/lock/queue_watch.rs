@@ -99,7 +99,7 @@ impl Task {
             on_gap: OnGap::Fail,
             ..Watch::new(keys)
         };
-        let watcher = client.watch(deletions).await?;
+        let watcher = client.watch_online(deletions).await?;
         self.log.send_replace(Log::Watching {
             since: watcher.lag().revision,
             latest: VecDeque::new(),

@@ -68,7 +68,7 @@ async fn until(client: &Client, watch: Watch) -> Result<()> {
 }
 
 async fn wait_for_event(client: &Client, watch: Watch) -> Result<()> {
-    let watcher = client.watch(watch).await?;
+    let watcher = client.watch_online(watch).await?;
     while let Some(notice) = watcher.next().await? {
         if matches!(notice, Notice::Events { .. }) {
             break;

@@ -45,7 +45,7 @@ impl LazyWatch {
                     start_revision,
                     ..Watch::new(self.keys.clone())
                 };
-                let created = client.watch(watch).await;
+                let created = client.watch_online(watch).await;
                 if !created.as_ref().is_err_and(is_transient) {
                     self.missed_from = None;
                 }

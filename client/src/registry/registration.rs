@@ -14,9 +14,9 @@ use super::entry::{CheckFailure, to_raw};
 use super::raw_endpoint::RawEndpoint;
 use super::state::RegistrationState;
 use super::subject::Subject;
-use super::task::RegistrationTask;
+use super::task::{RegistrationTask, Start};
 use crate::client::Client;
-use crate::error::{Error, Kind, Outcome, Result};
+use crate::error::{Error, Kind, Outcome, Result, is_rejection};
 use crate::lease::session_source::DEFAULT_TTL;
 use crate::mutex::Mutex;
 use crate::session::task::session_lost;
@@ -53,6 +53,7 @@ impl Register {
 pub struct Registration {
     key: Bytes,
     limit: Duration,
+    start: watch::Receiver<Start>,
     states: watch::Receiver<RegistrationState>,
     verdicts: watch::Receiver<Verdict>,
     maintenance: watch::Receiver<Option<CheckFailure>>,
@@ -82,7 +83,7 @@ impl Client {
     ///
     /// # Errors
     /// `InvalidArgument`: the address is empty. See also [`Client::grant`] and [`Client::put_with`]. After an error
-    /// nothing remains registered.
+    /// nothing remains registered. See also [`Client::with_offline_start`].
     pub async fn register(
         &self,
         service: impl Into<Bytes>,
@@ -152,11 +153,11 @@ impl Client {
             Some(check) => Verdict::of(check.run().await),
             None => Verdict::Healthy,
         });
-        let (publisher, states) = watch::channel(RegistrationState::Lost(Loss::Revoked));
+        let (publisher, states) = watch::channel(RegistrationState::Lost(Loss::Expired));
         let (marked, maintenance) = watch::channel(None);
         let (keep, dropped) = oneshot::channel();
         let (withdrawn, withdrawal) = watch::channel(None);
-        let (first, registered) = oneshot::channel();
+        let (first, mut start) = watch::channel(None);
         let task = RegistrationTask::new(
             self.clone(),
             subject,
@@ -177,14 +178,25 @@ impl Client {
         let registration = Registration {
             key,
             limit: self.call_options().deadline,
+            start: start.clone(),
             states,
             verdicts,
             maintenance,
             keep: Mutex::new(Some(keep)),
             withdrawal,
         };
-        let registered = registered.await;
-        registered.unwrap_or_else(|_| Err(session_lost(Loss::Revoked)))?;
+
+        let started = start
+            .wait_for(Option::is_some)
+            .await
+            .ok()
+            .and_then(|it| it.clone());
+        match started.ok_or_else(|| session_lost(Loss::Revoked))? {
+            Err(cause) if self.starts_offline && !is_rejection(&cause) => {
+                self.channel().report_offline_start(&cause)
+            }
+            started => started?,
+        }
         Ok(registration)
     }
 }
@@ -225,6 +237,27 @@ impl Registration {
                 Some(_) => closed("the registration was withdrawn"),
                 None => closed(CLIENT_CLOSED),
             })
+    }
+
+    /// After an [offline start](Client::with_offline_start), why the cluster has not accepted the registration yet.
+    pub fn start_error(&self) -> Option<Error> {
+        self.start.borrow().clone()?.err()
+    }
+
+    /// After an [offline start](Client::with_offline_start), waits until the cluster has accepted the registration.
+    ///
+    /// # Errors
+    /// The cluster rejects the user or the endpoint; the registration keeps trying. `Closed`: it has ended.
+    pub async fn started(&self) -> Result<()> {
+        let mut start = self.start.clone();
+        let is_decided = |result: &Result<()>| result.as_ref().err().is_none_or(is_rejection);
+        let decided = start
+            .wait_for(|it| it.as_ref().is_some_and(is_decided))
+            .await;
+        decided
+            .ok()
+            .and_then(|it| it.clone())
+            .ok_or_else(|| closed("the registration has ended"))?
     }
 
     /// Ends the registration and its check, and waits for the cluster's response until the deadline. After that the

@@ -167,6 +167,7 @@ impl Resolver {
     ///
     /// # Errors
     /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size limit of a cache.
+    /// `Unavailable`: they have not been loaded since an [offline start](Client::with_offline_start).
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
         self.with_decoded(|it| {
             let all = it.chosen.values().map(|entry| entry.endpoint.clone());
@@ -190,7 +191,7 @@ impl Resolver {
         self.cache.error()
     }
 
-    /// Waits until the endpoints differ from `seen`, and returns them.
+    /// Waits until the endpoints are loaded and differ from `seen`, and returns them.
     ///
     /// # Errors
     /// See [`Resolver::endpoints`].
@@ -212,7 +213,7 @@ impl Resolver {
         read: fn(&Resolver) -> Result<Arc<[T]>>,
     ) -> Result<Arc<[T]>> {
         loop {
-            let version = self.cache.version()?;
+            let version = self.cache.version().await?;
             let endpoints = read(self)?;
             if *endpoints != *seen {
                 return Ok(endpoints);
@@ -257,6 +258,9 @@ impl Resolver {
 
     /// Calls `read` with the cache's current endpoints.
     fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
+        // This fails while the keys are not loaded, which must not look like a service without endpoints.
+        self.cache.len()?;
+
         let shared = &*self.shared;
         let mut decoded = shared.decoded.lock();
         while let Some(notice) = shared.changes.take()? {

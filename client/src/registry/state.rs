@@ -14,7 +14,7 @@ pub enum RegistrationState {
         after: Option<Loss>,
     },
     /// The session was lost for this reason. The endpoint is not registered, or will disappear soon. It is being
-    /// registered again.
+    /// registered again. After an [offline start](crate::Client::with_offline_start), the reason is `Expired`.
     Lost(Loss),
     /// The endpoint is not registered because its check fails or it is in maintenance: see
     /// [`Registration::failure`](crate::Registration::failure). It returns when neither is the case.

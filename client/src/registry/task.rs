@@ -17,10 +17,13 @@ use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::deadline;
-use crate::error::{Error, Kind, Outcome, Result, is_transient};
+use crate::error::{Error, Kind, Outcome, Result, is_rejection, is_transient};
 use crate::lease::session_source::SessionSource;
 use crate::session::task::SessionHandle;
 use crate::session_state::Loss;
+
+/// The latest result of a registration's first write. `None` while the caller waits for it.
+pub(super) type Start = Option<Result<()>>;
 
 /// The task of a registration.
 pub(super) struct RegistrationTask {
@@ -31,8 +34,8 @@ pub(super) struct RegistrationTask {
     states: watch::Sender<RegistrationState>,
     /// Why an operator keeps the endpoint out of rotation.
     maintenance: watch::Sender<Option<CheckFailure>>,
-    /// The caller that waits for the first write, and its deadline.
-    first: Option<(oneshot::Sender<Result<()>>, Instant)>,
+    start: watch::Sender<Start>,
+    start_deadline: Instant,
     /// Why the last session was lost, until the endpoint is registered again.
     loss: Option<Loss>,
     /// The sessions that were lost since the last successful write. The server may still have their leases, and one of
@@ -62,10 +65,11 @@ impl RegistrationTask {
         verdicts: watch::Receiver<Verdict>,
         states: watch::Sender<RegistrationState>,
         maintenance: watch::Sender<Option<CheckFailure>>,
-        first: oneshot::Sender<Result<()>>,
+        start: watch::Sender<Start>,
     ) -> RegistrationTask {
         RegistrationTask {
-            first: Some((first, deadline::after(client.call_options().deadline))),
+            start,
+            start_deadline: deadline::after(client.call_options().deadline),
             client,
             subject,
             session_source: SessionSource::Shared(ttl),
@@ -89,11 +93,13 @@ impl RegistrationTask {
         withdrawal: watch::Sender<Option<Result<()>>>,
     ) {
         let mut claim = None;
+        let outage = end_wait_in_outage(self.client.clone(), self.start.clone());
         let requested = tokio::select! {
             biased;
             _ = keep => true,
             _ = self.keep(&mut claim) => false,
             never = checking => match never {},
+            never = outage => match never {},
         };
         self.lost_sessions.clear();
         let left = match &mut claim {
@@ -185,7 +191,7 @@ impl RegistrationTask {
             Verdict::Failing(failure) => Goal::Failing(failure),
         };
         // The caller must learn of a refusal now, and not only when the check first passes.
-        if self.first.is_some() && goal != Goal::Healthy {
+        if self.start.borrow().is_none() && goal != Goal::Healthy {
             claim.check_permission().await?;
         }
         let before = *self.states.borrow();
@@ -203,9 +209,7 @@ impl RegistrationTask {
             self.log(before, state, &verdict);
         }
         self.lost_sessions.clear();
-        if let Some((first, _)) = self.first.take() {
-            let _ = first.send(Ok(()));
-        }
+        self.start.send_replace(Some(Ok(())));
         tokio::select! {
             Ok(()) = self.verdicts.changed() => Ok(()),
             changed = claim.changed() => changed,
@@ -215,14 +219,7 @@ impl RegistrationTask {
     /// Waits before the next attempt, or breaks if there must be none.
     async fn back_off(&mut self, error: Error) -> ControlFlow<()> {
         let transient = is_transient(&error);
-        // The first write is repeated only after an unknown outcome; the channel has retried the other failures.
-        let repeats =
-            |deadline| transient && error.outcome == Outcome::Unknown && Instant::now() < deadline;
-        if let Some((first, _)) = self.first.take_if(|(_, deadline)| !repeats(*deadline)) {
-            let _ = first.send(Err(error));
-            return ControlFlow::Break(());
-        }
-        if error.kind == Kind::Closed {
+        if self.fails_start(&error) || error.kind == Kind::Closed {
             return ControlFlow::Break(());
         }
         if transient || self.warned || error.kind == Kind::LeaseNotFound {
@@ -234,6 +231,25 @@ impl RegistrationTask {
         self.failures = self.failures.saturating_add(1);
         sleep(ATTEMPTS.after(self.failures)).await;
         ControlFlow::Continue(())
+    }
+
+    /// Publishes a failure of the first write, and returns whether the caller gets it as an error.
+    fn fails_start(&self, error: &Error) -> bool {
+        let is_awaited = match *self.start.borrow() {
+            Some(Ok(())) => return false,
+            Some(Err(_)) => false,
+            None => true,
+        };
+        // The caller waits on only after an unknown outcome; the channel has retried the other failures.
+        if is_transient(error)
+            && error.outcome == Outcome::Unknown
+            && Instant::now() < self.start_deadline
+        {
+            return false;
+        }
+
+        self.start.send_replace(Some(Err(error.clone())));
+        is_awaited && (!self.client.starts_offline || is_rejection(error))
     }
 
     /// Returns whether the state has changed.
@@ -265,4 +281,16 @@ impl RegistrationTask {
             _ => {}
         }
     }
+}
+
+/// Lets the caller of an offline start return before the first write has reached its deadline.
+async fn end_wait_in_outage(client: Client, start: watch::Sender<Start>) -> Infallible {
+    let decided = async {
+        let _ = start.subscribe().wait_for(Option::is_some).await;
+        Ok(())
+    };
+    if let Err(outage) = client.unless_offline(decided).await {
+        start.send_modify(|it| _ = it.get_or_insert(Err(outage)));
+    }
+    std::future::pending().await
 }

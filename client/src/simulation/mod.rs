@@ -12,6 +12,7 @@ mod growth;
 mod grpc;
 mod line;
 mod locks;
+mod offline_start;
 mod queues;
 mod resolvers;
 mod retries;

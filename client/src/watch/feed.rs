@@ -46,7 +46,7 @@ pub(crate) struct Settings {
     pub progress: bool,
     /// End the watch at a gap instead of reading the state.
     pub fail_on_gap: bool,
-    /// Once the watch has delivered a state, a refusal interrupts it instead of ending it.
+    /// Once the watch has delivered a state or started offline, a refusal interrupts it instead of ending it.
     pub survives_refusals: bool,
 }
 
@@ -67,6 +67,8 @@ struct State {
     requested_progress: Option<i64>,
     /// The watch was on a stream once, or begins with the state and needs none.
     started: bool,
+    /// The application has the watch, although no server has accepted it.
+    started_offline: bool,
     /// `Disconnected` was delivered or is queued, and no later notice has ended that interruption.
     interruption_reported: bool,
     /// The watcher has just read the current state, so the stream task may reconnect without its backoff.
@@ -130,6 +132,7 @@ impl Feed {
             delivered: start.saturating_sub(1).max(0),
             requested_progress: None,
             started: state_first,
+            started_offline: false,
             interruption_reported: false,
             gap_closed: false,
             failure: None,
@@ -325,7 +328,8 @@ impl Feed {
         if matches!(state.phase, Phase::Ended(_)) {
             return;
         }
-        let survives = self.settings.survives_refusals && state.confirmed > 0 && is_refusal(&error);
+        let is_in_use = state.confirmed > 0 || state.started_offline;
+        let survives = self.settings.survives_refusals && is_in_use && is_refusal(&error);
         if survives && !failpoint!(EndCacheOnRefusal) {
             let refusals = state
                 .refusals
@@ -379,6 +383,23 @@ impl Feed {
             }
             changed.await;
         }
+    }
+
+    /// Lets the watch begin as one that `cause` has interrupted.
+    ///
+    /// # Errors
+    /// The error with which the watch has ended instead.
+    pub(crate) fn start_offline(&self, cause: &Error) -> Result<(), Error> {
+        let mut state = self.state.lock();
+        if let Phase::Ended(error) = &state.phase {
+            return Err(error.as_ref().unwrap_or(cause).clone());
+        }
+
+        state.started_offline = true;
+        if !std::mem::replace(&mut state.started, true) {
+            state.report_interruption(cause);
+        }
+        Ok(())
     }
 
     /// The latest error that kept the watch off a stream.

@@ -73,10 +73,20 @@ impl Client {
     /// # Errors
     /// `InvalidArgument`, `PermissionDenied`: the server refused the watch. `TooLarge`: the keys' names exceed 1 MiB.
     /// `Unavailable`, `DeadlineExceeded`: no member created the watch within the deadline. Once the watch has started,
-    /// only a refusal ends it.
+    /// only a refusal ends it. See also [`Client::with_offline_start`].
     pub async fn watch(&self, watch: Watch) -> Result<Watcher> {
         let handle = self.watches().get(self.call_options().requires_leader);
-        self.watch_on(handle, watch, false).await
+        let watcher = self.add_watch(handle, watch, false)?;
+        if let Err(cause) = self.unless_offline(watcher.started()).await {
+            watcher.start_offline(cause)?;
+        }
+        Ok(watcher)
+    }
+
+    /// Like `watch`, but never starts offline. Recipes rely on the server having created their watches.
+    pub(crate) async fn watch_online(&self, watch: Watch) -> Result<Watcher> {
+        let handle = self.watches().get(self.call_options().requires_leader);
+        self.add_watch(handle, watch, false)?.online().await
     }
 
     /// Like `watch`, for a cache: on a dedicated stream that can request progress. A later refusal only interrupts it.
@@ -84,23 +94,23 @@ impl Client {
         let handle = self
             .watches()
             .dedicated(self.call_options().requires_leader);
-        self.watch_on(handle, watch, true).await
+        self.add_watch(handle, watch, true)?.online().await
     }
 
     /// Like `watch`, on the stream that only the holders of locks use.
     pub(crate) async fn watch_as_holder(&self, watch: Watch) -> Result<Watcher> {
-        self.watch_on(self.watches().of_holders(), watch, false)
+        self.add_watch(self.watches().of_holders(), watch, false)?
+            .online()
             .await
     }
 
-    async fn watch_on(
+    fn add_watch(
         &self,
         handle: Arc<StreamHandle>,
         watch: Watch,
         survives_refusals: bool,
     ) -> Result<Watcher> {
         watch.check()?;
-        let options = self.call_options();
         let settings = Settings {
             buffer_bytes: watch.buffer_bytes(),
             progress: watch.progress,
@@ -112,25 +122,14 @@ impl Client {
             OnGap::Diff { most_keys } => Some(Mutex::new(KnownKeys::new(most_keys as usize))),
             OnGap::Reset | OnGap::Fail => None,
         };
-        let watcher = Watcher {
+        Ok(Watcher {
             client: self.clone(),
             handle,
             feed,
             watch,
             known_keys,
             resync: tokio::sync::Mutex::new(None),
-        };
-        let deadline = deadline::after(options.deadline);
-        match timeout_at(deadline, watcher.feed.started()).await {
-            Ok(Ok(())) => Ok(watcher),
-            Ok(Err(error)) => Err(watcher.explain(error)),
-            Err(_) => {
-                let failure = watcher.feed.failure();
-                Err(failure.unwrap_or_else(|| {
-                    Error::new(self.channel().timeout_failure(), Effect::Read, "")
-                }))
-            }
-        }
+        })
     }
 }
 
@@ -250,6 +249,37 @@ impl Watcher {
     /// The options with which the watch was created.
     pub fn watch(&self) -> &Watch {
         &self.watch
+    }
+
+    async fn online(self) -> Result<Watcher> {
+        self.started().await.map(|()| self)
+    }
+
+    /// Waits, until the deadline, for a server to create the watch.
+    async fn started(&self) -> Result<()> {
+        let deadline = deadline::after(self.client.call_options().deadline);
+        match timeout_at(deadline, self.feed.started()).await {
+            Ok(started) => started.map_err(|error| self.explain(error)),
+            Err(_) => {
+                let late = || Error::new(self.client.channel().timeout_failure(), Effect::Read, "");
+                Err(self.feed.failure().unwrap_or_else(late))
+            }
+        }
+    }
+
+    /// Keeps a watch whose start has failed with `cause`.
+    ///
+    /// # Errors
+    /// The client does not start offline, or the watch has ended.
+    pub(crate) fn start_offline(&self, cause: Error) -> Result<()> {
+        if !self.client.starts_offline {
+            return Err(cause);
+        }
+        self.feed
+            .start_offline(&cause)
+            .map_err(|error| self.explain(error))?;
+        self.client.channel().report_offline_start(&cause);
+        Ok(())
     }
 
     fn explain(&self, error: Error) -> Error {

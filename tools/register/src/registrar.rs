@@ -4,11 +4,9 @@
 use std::future::pending;
 use std::time::Duration;
 
-use keystead_client::{Check, Client, Error, Kind, Register, Registration, RegistrationState};
+use keystead_client::{Check, Client, Error, Register, Registration, RegistrationState};
 use tokio::time::{Instant, sleep, timeout};
 
-/// The pause between attempts at the first registration. The client itself makes the later ones.
-const RETRY_PAUSE: Duration = Duration::from_secs(1);
 /// How often to look for maintenance that begins or ends while the check fails. The state does not change then.
 const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -38,7 +36,7 @@ impl Registrar {
     ) -> Registrar {
         Registrar {
             name: register.endpoint.address.clone(),
-            client,
+            client: client.with_offline_start(),
             register,
             check,
             notify,
@@ -67,7 +65,17 @@ impl Registrar {
     /// # Errors
     /// The cluster refuses it.
     pub(super) async fn register(&mut self) -> Result<(), Error> {
-        self.registration = Some(self.register_with_retry().await?);
+        let register = self.register.clone();
+        let registration = match self.check.clone() {
+            Some(check) => self.client.register_checked(register, check).await?,
+            None => self.client.register_with(register).await?,
+        };
+        if let Some(Error { message, .. }) = registration.start_error() {
+            (self.notify)(&format!("cannot register yet, trying again: {message}"));
+        }
+
+        registration.started().await?;
+        self.registration = Some(registration);
         Ok(())
     }
 
@@ -117,28 +125,6 @@ impl Registrar {
 
     fn service(&self) -> String {
         String::from_utf8_lossy(&self.register.service).into_owned()
-    }
-
-    async fn register_with_retry(&self) -> Result<Registration, Error> {
-        let mut reported = None;
-        loop {
-            let register = self.register.clone();
-            let registered = match self.check.clone() {
-                Some(check) => self.client.register_checked(register, check).await,
-                None => self.client.register_with(register).await,
-            };
-            let error = match registered {
-                Err(error) if !is_rejection(&error) => error,
-                decided => return decided,
-            };
-            if reported.replace(error.kind) != Some(error.kind) {
-                (self.notify)(&format!(
-                    "cannot register yet, trying again: {}",
-                    error.message
-                ));
-            }
-            sleep(RETRY_PAUSE).await;
-        }
     }
 
     /// Withdraws the address, and waits if callers may have it. A withdrawal that fails counts as waiting.
@@ -197,15 +183,4 @@ impl Registrar {
             Err(error) => format!("{address} stays until its lease expires: {}", error.message),
         });
     }
-}
-
-/// Whether the error needs another command line, or another user's action, and not just time.
-fn is_rejection(error: &Error) -> bool {
-    let rejections = [
-        Kind::InvalidArgument,
-        Kind::PermissionDenied,
-        Kind::TooLarge,
-        Kind::Unauthenticated,
-    ];
-    rejections.contains(&error.kind) && !error.retryable
 }

@@ -166,7 +166,10 @@ impl Balancer {
         let limit = self.configured.dial_timeout;
         let mut dialled = timeout(limit, &mut dial).await;
         if dialled.is_err() {
-            fail(io::Error::other(format!("no response within {limit:?}")));
+            fail(io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("no response within {limit:?}"),
+            ));
             dialled = timeout(self.configured.dial_limit - limit, dial).await;
         }
         let Ok(Ok(connection)) = dialled.map(|it| it.map_err(fail)) else {
@@ -187,6 +190,9 @@ impl Balancer {
             ConnectionEvent::DialFailed,
             &text,
         );
+        if cause == Unreachable::Handshake && error.kind() != io::ErrorKind::TimedOut {
+            self.report_failed_handshake(&text);
+        }
 
         let mut state = self.state.lock();
         state.refusals = state.refusals.map(|before| {

@@ -13,6 +13,7 @@
 
 mod connecting;
 mod dials;
+mod outage;
 mod pacer;
 mod policy;
 mod pool;
@@ -109,6 +110,8 @@ struct State {
     needs_other_cluster: bool,
     demands: Vec<Weak<Demand>>,
     last_failure: Option<Failure>,
+    /// What was logged since an offline start. Empty once a connection was made.
+    offline_causes: Vec<String>,
     /// Refused connections in a row; `None` after the first connection was made.
     refusals: Option<usize>,
     closed: bool,
@@ -374,6 +377,7 @@ impl State {
     fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
         (self.last_failure, self.refusals, self.refusing) = (None, None, None);
         self.unreplaced = Weak::new();
+        self.offline_causes.clear();
         if self.policy.contains(connection.address()) && !self.closed {
             self.policy.connected(connection.address());
             self.pool.add(connection, driven_by);
