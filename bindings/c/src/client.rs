@@ -57,6 +57,9 @@ pub struct ks_connect_options {
     pub lazy: flag,
     /// A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
     pub profile: *const c_char,
+    /// Like `lazy`, and registrations, resolvers, caches and watches also start while the cluster is down. Reading a
+    /// resolver or a cache fails with `KS_ERROR_KIND_UNAVAILABLE` until it is loaded.
+    pub offline_start: flag,
 }
 
 // SAFETY: it begins with its size, and has only numbers, flags and pointers.
@@ -80,10 +83,10 @@ pub unsafe extern "C" fn ks_connect(
         let connect = connect(endpoints, &given)?;
         crate::exit::prepare();
         crate::logs::start()?;
-        Ok(facade::Client::open(
-            connect.options()?,
-            !given.lazy.is_set(),
-        ))
+
+        let offline_start = given.offline_start.is_set();
+        let open = facade::Client::open(connect.options()?, !given.lazy.is_set() && !offline_start);
+        Ok(open.map(move |client| client.with_offline_start(offline_start)))
     })
 }
 

@@ -44,6 +44,7 @@ impl Client {
         Client(Arc::new(View {
             namespace: Bytes::new(),
             call: options.call,
+            starts_offline: false,
             cached: CachedClient::empty(),
             origin: Arc::new(Origin {
                 options,
@@ -54,12 +55,18 @@ impl Client {
         }))
     }
 
-    /// Connects now instead of with the first call.
+    /// Connects now instead of with the first call, unless the client starts offline.
     ///
     /// # Errors
     /// `Unavailable`: no endpoint responded.
     pub fn connect(&self) -> Call<()> {
-        self.call(|client| async move { client.ready().await })
+        let starts_offline = self.0.starts_offline;
+        self.call(move |client| async move {
+            match starts_offline {
+                true => Ok(()),
+                false => client.ready().await,
+            }
+        })
     }
 
     /// The same client, limited to the keys that start with `prefix` within the current namespace.
@@ -73,11 +80,23 @@ impl Client {
         self.view(self.0.namespace.clone(), call)
     }
 
+    /// The same client, with or without [`client::Client::with_offline_start`].
+    pub fn with_offline_start(&self, starts_offline: bool) -> Client {
+        Client(Arc::new(View {
+            origin: self.0.origin.clone(),
+            namespace: self.0.namespace.clone(),
+            call: self.0.call,
+            starts_offline,
+            cached: CachedClient::empty(),
+        }))
+    }
+
     fn view(&self, namespace: Bytes, call: CallOptions) -> Client {
         Client(Arc::new(View {
             origin: self.0.origin.clone(),
             namespace,
             call,
+            starts_offline: self.0.starts_offline,
             cached: CachedClient::empty(),
         }))
     }
@@ -108,8 +127,9 @@ impl Client {
             ..self.0.origin.options.clone()
         };
         let (namespace, call) = (self.0.namespace.clone(), self.0.call);
+        let starts_offline = self.0.starts_offline;
         Call::new(async move {
-            let there = Client::new(options);
+            let there = Client::new(options).with_offline_start(starts_offline);
             there.0.origin.get()?;
             Ok(there.view(namespace, call))
         })

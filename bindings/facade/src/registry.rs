@@ -170,8 +170,8 @@ pub struct Resolver(Arc<ProcessLocal<client::Resolver>>);
 
 /// The state of a resolver, for a language that keeps a copy of it.
 pub struct ResolverUpdate {
-    /// See [`Resolver::endpoints`].
-    pub endpoints: Arc<[Endpoint]>,
+    /// See [`Resolver::endpoints`]. `None` until they are loaded.
+    pub endpoints: Option<Arc<[Endpoint]>>,
     /// See [`Resolver::error`].
     pub error: Option<Error>,
 }
@@ -236,11 +236,22 @@ impl Resolver {
                     changed = resolver.cache().error_changed(error.as_ref()) => drop(changed?),
                 }
             }
-            // The error first: endpoints that are read later are at least as current as it says.
-            let error = this.error();
-            let endpoints = this.endpoints()?;
-            Ok(ResolverUpdate { endpoints, error })
+            this.state()
         })
+    }
+
+    /// The endpoints and the error together. Sends no request.
+    ///
+    /// # Errors
+    /// The error with which the resolver has ended.
+    pub fn state(&self) -> Result<ResolverUpdate> {
+        // The error first: endpoints that are read later are at least as current as it says.
+        let error = self.error();
+        let endpoints = match self.endpoints() {
+            Err(unloaded) if unloaded.kind == Kind::Unavailable => None,
+            endpoints => Some(endpoints?),
+        };
+        Ok(ResolverUpdate { endpoints, error })
     }
 
     /// Waits until the resolver knows every registration that finished before this call.

@@ -18,6 +18,7 @@ pub(crate) struct View {
     pub(crate) origin: Arc<Origin>,
     pub(crate) namespace: Bytes,
     pub(crate) call: CallOptions,
+    pub(crate) starts_offline: bool,
     pub(crate) cached: CachedClient,
 }
 
@@ -44,6 +45,7 @@ impl View {
             origin,
             namespace,
             call,
+            starts_offline,
             cached,
         } = self;
         if origin.closed.load(Ordering::Relaxed) {
@@ -53,7 +55,10 @@ impl View {
             return Ok(client.clone());
         }
         let client = origin.get()?.namespace(namespace.clone());
-        let client = client.with_options(*call);
+        let mut client = client.with_options(*call);
+        if *starts_offline {
+            client = client.with_offline_start();
+        }
         cached.store(Some(Arc::new(ProcessLocal::new(client.clone()))));
         Ok(client)
     }

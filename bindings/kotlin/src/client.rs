@@ -58,5 +58,5 @@ fn open(args: &mut Arguments<'_>) -> Result<Method> {
     };
     // It connects with its first call, so this does no I/O.
     let client = Client::open(connect.options()?, false).wait(None, || false)?;
-    Ok(Method::now(client))
+    Ok(Method::now(client.with_offline_start(args.flag()?)))
 }

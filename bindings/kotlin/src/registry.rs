@@ -71,6 +71,7 @@ pub(crate) fn resolver_method(method: &str, args: &mut Arguments<'_>) -> Result<
     let resolver: Resolver = args.object()?;
     Ok(Some(match method {
         "Resolver.endpoints" => Method::now(resolver.endpoints()?),
+        "Resolver.state" => Method::now(resolver.state()?),
         "Resolver.pick" => Method::now(resolver.pick(args.variant()?)?),
         "Resolver.reportFailure" => {
             resolver.report_failure(args.str()?);

@@ -7,7 +7,10 @@ use crate::method::Method;
 
 pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Method>> {
     if method == "Watch.start" {
-        let client: Client = args.object()?;
+        let mut client: Client = args.object()?;
+        if args.flag()? {
+            client = client.with_offline_start(true);
+        }
         return Ok(Some(client.watch(watch(args)?).into()));
     }
     let watcher: Watcher = args.object()?;

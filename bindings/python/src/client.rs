@@ -15,7 +15,7 @@ impl Client {
     /// Creates a client. The call returns it.
     #[staticmethod]
     #[pyo3(signature = (endpoints, *, user, password, ca, cert, key, server_name, insecure_skip_verify, namespace, deadline,
-        requires_leader, dial_timeout, sync_interval, nameservers, profile, from_env, lazy))]
+        requires_leader, dial_timeout, sync_interval, nameservers, profile, from_env, lazy, offline_start = false))]
     #[expect(
         clippy::too_many_arguments,
         reason = "Python callers pass them by keyword"
@@ -39,6 +39,7 @@ impl Client {
         profile: Option<PathBuf>,
         from_env: bool,
         lazy: bool,
+        offline_start: bool,
     ) -> PyResult<Call> {
         let connect = Connect {
             endpoints,
@@ -60,7 +61,10 @@ impl Client {
         };
         let mut options = connect.options().map_err(refused)?;
         options.program = script(py).unwrap_or(options.program);
-        Ok(facade::Client::open(options, !lazy).into())
+        let open = facade::Client::open(options, !lazy && !offline_start);
+        Ok(open
+            .map(move |client| client.with_offline_start(offline_start))
+            .into())
     }
 
     /// The same client, limited to the keys that start with a prefix.

@@ -48,6 +48,9 @@ struct ConnectOptions {
     bool lazy = false;
     /// A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
     std::string profile{};
+    /// Like `lazy`, and registrations, resolvers, caches and watches also start while the cluster is down. Reading a
+    /// resolver or a cache fails with `ErrorKind::Unavailable` until it is loaded.
+    bool offline_start = false;
 };
 
 /// How calls behave. What is not set stays as it is.
@@ -81,6 +84,7 @@ inline ks_call* connect(const std::string& endpoints, const ConnectOptions& opti
     raw.nameservers_len = nameservers.size();
     raw.lazy = options.lazy;
     raw.profile = optional_text(options.profile);
+    raw.offline_start = options.offline_start;
     return ks_connect(options.from_env ? optional_text(endpoints) : endpoints.c_str(), &raw);
 }
 

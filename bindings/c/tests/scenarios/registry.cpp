@@ -132,3 +132,17 @@ SCENARIO(a_pick_follows_reports_weights_and_zones) {
     near.report_failure(a.address);
     expect(near.pick() == b && near.pick() == b);
 }
+
+SCENARIO(a_service_starts_before_its_cluster) {
+    Server server;
+    server.kill();
+    const Client early = server.client({.offline_start = true});
+    const Registration registration = early.register_endpoint("svc", HERE, LIMIT);
+    const Resolver resolver = early.resolve("svc");
+    const Candidate candidate = early.election("e").lead("me", [](const auto&, const auto& stop) { stop.wait(); });
+    expect(registration.state() == RegistrationState::Lost);
+    fails(ErrorKind::Unavailable, resolver.endpoints());
+
+    server.restart();
+    until([&] { return !resolver.error() && resolver.endpoints().size() == 1 && candidate.leads(); });
+}

@@ -7,7 +7,7 @@ from types import TracebackType
 from typing import Any, Self, TypeVar, overload
 
 from . import _signal_safe
-from ._errors import KeysteadError
+from ._errors import KeysteadError, Unavailable
 from ._modes import Blocking, OnLoop, Returns, awaited
 from ._native import KeyValue
 from ._reopen_after_fork import ReopenedAfterFork
@@ -104,6 +104,8 @@ class CacheMethods(ReopenedAfterFork, Mapping[bytes | Any, KeyValue]):
     def __repr__(self):
         try:
             kept = f"of {len(self)} keys"
+        except Unavailable:
+            kept = "that is not loaded"
         except KeysteadError:
             kept = "that is closed"
         return f"<{type(self).__name__} {kept}>"

@@ -60,6 +60,7 @@ class Client(ClientMethods, Blocking):
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
         lazy: bool = False,
+        offline_start: bool = False,
     ) -> None:
         """Connects to one of the endpoints, chosen at random. With `lazy=True` it connects with its first call.
 
@@ -71,6 +72,9 @@ class Client(ClientMethods, Blocking):
         reads new endpoints from the members. `profile` is a directory with endpoints and certificates, which supplies
         the options that are not given here. Without it and with `from_env=True`, KEYSTEAD_PROFILE and the environment
         variables of etcdctl, such as ETCDCTL_ENDPOINTS, supply them.
+
+        With `offline_start=True`, the client and its registrations, resolvers, caches, candidates and watches also
+        start while the cluster is down. Reading a resolver or a cache raises `Unavailable` until it is loaded.
 
         Raises `Unavailable` if no endpoint responded, `InvalidArgument` if an endpoint is not a valid URL.
         """
@@ -92,6 +96,7 @@ class Client(ClientMethods, Blocking):
             profile=profile,
             from_env=from_env,
             lazy=lazy,
+            offline_start=offline_start,
         )
         super().__init__(self._run(call))
 
@@ -226,6 +231,7 @@ class AsyncClient(ClientMethods, OnLoop):
         nameservers: Sequence[str] | None = None,
         profile: str | PathLike[str] | None = None,
         from_env: bool = False,
+        offline_start: bool = False,
     ) -> None:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.
@@ -248,6 +254,7 @@ class AsyncClient(ClientMethods, OnLoop):
             profile=profile,
             from_env=from_env,
             lazy=True,
+            offline_start=offline_start,
         )
         # This call only checks the options, so waiting for it does not block the loop.
         super().__init__(call.wait())

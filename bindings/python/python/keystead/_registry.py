@@ -14,7 +14,7 @@ from ._blocks import Site
 from ._check import CheckTask, start_thread
 from ._cleanup import cleanup_on_error, release_in_background
 from ._drop_warning import WarnsOnDrop
-from ._errors import KeysteadError
+from ._errors import KeysteadError, Unavailable
 from ._modes import Blocking, OnLoop, Opening, Returns
 from ._reopen_after_fork import ReopenedAfterFork
 from ._values import CheckFailure, Duration, Endpoint, RegistrationState, check_failure, endpoint, endpoints
@@ -190,7 +190,10 @@ class ResolverMethods(ReopenedAfterFork):
 
         Raises `DeadlineExceeded` if they did not change within `timeout` seconds, or `error` if they may be stale then.
         """
-        texts = self._native.endpoints()
+        try:
+            texts = self._native.endpoints()
+        except Unavailable:
+            texts = []
         # The native half compares texts, and another language may write the same value differently.
         if endpoints(texts) != list(seen):
             texts = [(each.address, json.dumps(each.metadata)) for each in seen]
@@ -207,6 +210,8 @@ class ResolverMethods(ReopenedAfterFork):
     def __repr__(self):
         try:
             found = f"of {len(self._native.endpoints())} endpoints"
+        except Unavailable:
+            found = "that is not loaded"
         except KeysteadError:
             found = "that is closed"
         return f"<{type(self).__name__} {found}>"

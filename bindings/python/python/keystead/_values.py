@@ -43,6 +43,7 @@ class ConnectOptions(TypedDict, total=False):
     nameservers: Sequence[str] | None
     profile: str | PathLike[str] | None
     from_env: bool
+    offline_start: bool
 
 
 class ClientOptions(ConnectOptions, total=False):

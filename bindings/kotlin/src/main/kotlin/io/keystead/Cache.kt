@@ -25,15 +25,15 @@ public class Cache private constructor(
     public val error: KeysteadException?
         get() = when {
             handle.isClosed -> KeysteadException.closed("cache")
-            else -> contents.ended ?: request("Cache.error").now { optional { error() } }
+            else -> contents.ended ?: interruption() ?: if (contents.isLoaded) null else KeysteadException.notLoaded(null)
         }
 
     /** The number of keys. */
-    public val size: Int get() = contents.size
+    public val size: Int get() = loaded().size
 
     /** A key, or null if it does not exist. */
     public operator fun get(key: Bytes): KeyValue? {
-        val found = contents.get(key)
+        val found = loaded().get(key)
         if (found == null && key !in keys) {
             val advice = "pass whole keys, including their prefix, or cache a wider range"
             throw KeysteadException(ErrorKind.INVALID_ARGUMENT, "$key is outside the keys of the cache, $keys; $advice", code = 3)
@@ -48,7 +48,7 @@ public class Cache private constructor(
     public operator fun contains(key: String): Boolean = get(key) != null
 
     /** The cached keys within [keys], all at one revision and in their order. */
-    public fun range(keys: Keys = this.keys): CacheView = contents.range(keys)
+    public fun range(keys: Keys = this.keys): CacheView = loaded().range(keys)
 
     /** Reads a key including every write that finished before this call. */
     public suspend fun getLinearizable(key: String): KeyValue? {
@@ -85,6 +85,10 @@ public class Cache private constructor(
         contents.end(KeysteadException.closed("cache"))
     }
 
+    private fun loaded() = if (contents.isLoaded) contents else throw contents.ended ?: KeysteadException.notLoaded(interruption())
+
+    private fun interruption() = request("Cache.error").now { optional { error() } }
+
     private fun request(method: String) = Request(method).long(handle.get())
 
     internal companion object {
@@ -93,7 +97,7 @@ public class Cache private constructor(
             val subscription = Handle(Request("Cache.subscribe").long(cache.get()).now { handle }, "cache")
             val contents = CacheContents(subscription)
             val opened = Cache(cache, keys, contents)
-            // The first answer has the keys.
+            // The first response has the keys, except after an offline start.
             runCatching { contents.catchUp() }.onFailure { opened.close() }.getOrThrow()
             follow(subscription, contents)
             return opened

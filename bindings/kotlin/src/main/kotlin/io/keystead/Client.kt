@@ -171,16 +171,18 @@ public class Client private constructor(
         request("Client.compact").revision(revision).flag(physical).await { Header.read(this) }
 
     /** Watches keys. The watch has started when this returns. */
-    public suspend fun openWatch(keys: Keys, options: WatchOptions.() -> Unit = {}): Watch =
-        WatchOptions(keys).apply(options).write(request("Watch.start")).await { Watch(this) }
+    public suspend fun openWatch(keys: Keys, options: WatchOptions.() -> Unit = {}): Watch = startWatch(keys, options, evenOffline = false)
+
+    private suspend fun startWatch(keys: Keys, options: WatchOptions.() -> Unit, evenOffline: Boolean): Watch =
+        WatchOptions(keys).apply(options).write(request("Watch.start").flag(evenOffline)).await { Watch(this) }
 
     /**
      * Watches keys for as long as the flow is collected. No change is lost or repeated, and every gap is an event.
      *
-     * Use [openWatch] if something depends on when the watch starts.
+     * During an outage it waits for the cluster. Use [openWatch] if something depends on when the watch starts.
      */
     public fun watch(keys: Keys, options: WatchOptions.() -> Unit = {}): Flow<WatchEvent> = flow {
-        openWatch(keys, options).use { watch -> watch.events().collect { emit(it) } }
+        startWatch(keys, options, evenOffline = true).use { watch -> watch.events().collect { emit(it) } }
     }
 
     /** Copies keys into this process and keeps the copy up to date. The keys may have [mostBytes], 256 MiB by default. */

@@ -51,6 +51,12 @@ public open class ClientOptions internal constructor() {
     /** Name servers for `srv://` endpoints, such as `10.0.0.2:53`. */
     public var nameservers: List<String> = emptyList()
 
+    /**
+     * Registrations, resolvers, caches and watches also start while the cluster is down. Reading a resolver or a cache fails with
+     * [ErrorKind.UNAVAILABLE] until it is loaded.
+     */
+    public var offlineStart: Boolean = false
+
     internal fun request(endpoints: List<String>) = Request("Client.open")
         .optional(endpoints.takeIf { it.isNotEmpty() || !fromEnv }) { texts(it) }
         .flag(fromEnv)
@@ -68,4 +74,5 @@ public open class ClientOptions internal constructor() {
         .limit(syncInterval)
         .texts(nameservers)
         .optional(profile) { text(it.toString()) }
+        .flag(offlineStart)
 }

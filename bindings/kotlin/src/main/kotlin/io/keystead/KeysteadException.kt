@@ -128,6 +128,11 @@ public open class KeysteadException @JvmOverloads constructor(
             else -> KeysteadException(kind, message, outcome, retryable, code, endpoint)
         }
 
+        fun notLoaded(cause: KeysteadException?): KeysteadException {
+            val message = listOfNotNull("not loaded yet", cause?.message).joinToString(": ")
+            return KeysteadException(ErrorKind.UNAVAILABLE, message, retryable = true, code = 14)
+        }
+
         fun closed(what: String) = KeysteadException(ErrorKind.CLOSED, "the $what was closed", code = 1)
 
         fun mismatch(found: String) =

@@ -121,14 +121,17 @@ public enum class Pick {
 /** The registered endpoints of a service, kept up to date. It ends when it is closed, or has no reference and no collector. */
 public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) : AutoCloseable {
     private val handle = Handle(reply.handle, "resolver", leak::warn)
-    private val found = MutableStateFlow(Found(read(reply.handle)))
+    private val found = MutableStateFlow(request("Resolver.state").now { readState(this) })
 
     /**
-     * All healthy endpoints, in the order of their keys. While [error] is set, these are the last known ones.
+     * All healthy endpoints, in the order of their keys. While [error] is set, these are the last known ones. Until they are loaded
+     * after an [offline start][ClientOptions.offlineStart], collectors wait and `value` fails with [ErrorKind.UNAVAILABLE].
      *
      * Closing the resolver or its client cancels the collectors. An error that the resolver cannot recover from is thrown to them.
      */
-    public val endpoints: StateFlow<List<Endpoint>> = Followed(handle, found, Found::end, Found::endpoints)
+    public val endpoints: StateFlow<List<Endpoint>> = Followed(handle, found, Found::end, { it.endpoints != null }) {
+        it.endpoints ?: throw it.end ?: KeysteadException.notLoaded(it.error)
+    }
 
     /** Why the endpoints may be stale, such as an outage or a missing permission. Null while they are current. The resolver retries. */
     public val error: StateFlow<KeysteadException?> = Followed(handle, found, Found::end) { it.end ?: it.error }
@@ -161,9 +164,9 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
 
     private fun request(method: String) = Request(method).long(handle.get())
 
-    /** [cause] identifies [error] for the native library. */
+    /** [endpoints] is null until they are loaded. [cause] identifies [error] for the native library. */
     private data class Found(
-        val endpoints: List<Endpoint>,
+        val endpoints: List<Endpoint>?,
         val error: KeysteadException? = null,
         val cause: String? = null,
         val end: KeysteadException? = null,
@@ -172,13 +175,15 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
     private companion object {
         fun read(resolver: Long) = Request("Resolver.endpoints").long(resolver).now { list { Endpoint.read(this) } }
 
+        fun readState(reply: Reply) = with(reply) { Found(optional { list { Endpoint.read(this) } }, optional { error() }, optional { text() }) }
+
         /** Must not refer to the resolver, so that an unreachable one is closed. */
         fun follow(handle: Handle, resolver: Long, found: MutableStateFlow<Found>) = handle.follow { reply ->
             if (reply == null) return@follow changeOf(resolver, found.value)
             try {
                 reply.read {
-                    val next = Found(list { Endpoint.read(this) }, optional { error() }, optional { text() })
-                    found.update { next.copy(error = if (next.cause == it.cause) it.error else next.error, end = it.end) }
+                    val next = readState(this)
+                    found.update { Found(next.endpoints ?: it.endpoints, if (next.cause == it.cause) it.error else next.error, next.cause, it.end) }
                     // The request is as large as the response, so it can exhaust the heap too.
                     changeOf(resolver, found.value)
                 }
@@ -189,6 +194,6 @@ public class Resolver internal constructor(reply: Reply, leak: Connection.Leak) 
         }
 
         private fun changeOf(resolver: Long, seen: Found) =
-            Request("Resolver.update").long(resolver).list(seen.endpoints) { it.write(this) }.optional(seen.cause) { text(it) }
+            Request("Resolver.update").long(resolver).list(seen.endpoints.orEmpty()) { it.write(this) }.optional(seen.cause) { text(it) }
     }
 }

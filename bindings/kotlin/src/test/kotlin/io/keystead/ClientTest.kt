@@ -1,9 +1,12 @@
 package io.keystead
 
 import kotlinx.coroutines.Dispatchers
+import kotlinx.coroutines.async
 import kotlinx.coroutines.cancelAndJoin
 import kotlinx.coroutines.coroutineScope
 import kotlinx.coroutines.delay
+import kotlinx.coroutines.flow.first
+import kotlinx.coroutines.flow.produceIn
 import kotlinx.coroutines.launch
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertNull
@@ -91,6 +94,31 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
         waiting.cancelAndJoin()
         signal(server.pid!!, "CONT")
         assertTrue("${slow.get("k")!!.value}" in listOf("v", "w"))
+    }
+
+    @Test
+    fun a_service_starts_before_its_cluster() = scenario {
+        val server = kind.start().closing()
+        server.client().use { it.put("k", "v") }
+        server.kill()
+        val early = server.client { offlineStart = true }.closing()
+        val registration = early.register("api", Endpoint("a:1"))
+        val (resolver, cache) = early.resolve("unused").closing() to early.cache(Keys.one("k")).closing()
+        val loaded = async { resolver.endpoints.first() }
+        // A flow needs no option.
+        val events = server.client().closing().watch(Keys.one("k")).produceIn(this)
+        assertTrue(events.receive() is WatchEvent.Disconnected)
+        assertTrue(registration.state.value is RegistrationState.Lost && loaded.isActive)
+        failure(ErrorKind.UNAVAILABLE) { resolver.endpoints.value }
+        failure(ErrorKind.UNAVAILABLE) { cache["k"] }
+
+        server.start()
+        registration.state.first { it is RegistrationState.Registered }
+        assertEquals(emptyList<Endpoint>(), loaded.await())
+        until { cache.error == null }
+        assertEquals("v", "${cache["k"]?.value}")
+        assertTrue(events.receive() is WatchEvent.Resumed)
+        events.cancel()
     }
 
     @Test

@@ -31,6 +31,11 @@ internal class CacheContents(private val subscription: Handle) {
     var ended: KeysteadException? = null
         private set
 
+    /** False after an offline start, until the first keys have arrived. */
+    @Volatile
+    var isLoaded = false
+        private set
+
     /** [byKey] may have half of a revision. */
     @Volatile
     private var applying = false
@@ -93,6 +98,7 @@ internal class CacheContents(private val subscription: Handle) {
             inOrder.keys.filter { it !in kept }.forEach(::remove)
             event.view.kvs.forEach(::put)
             revision = event.view.revision
+            isLoaded = true
         }
         is CacheEvent.Changes -> {
             event.changes.forEach { if (it.deleted) remove(it.key) else put(it.kv) }

@@ -16,16 +16,18 @@ import java.lang.ref.Reference
  * reference to it.
  *
  * @param end why the object has ended in a state, if it has. Collectors then get that exception.
+ * @param hasView whether a state can be viewed. Collectors wait for one that can.
  */
 internal class Followed<S, T>(
     private val handle: Handle,
     private val states: StateFlow<S>,
     private val end: (S) -> KeysteadException? = { null },
+    private val hasView: (S) -> Boolean = { true },
     private val view: (S) -> T,
 ) : StateFlow<T> {
     override val value: T get() = view(states.value)
 
-    override val replayCache: List<T> get() = listOf(value)
+    override val replayCache: List<T> get() = listOf(states.value).filter(hasView).map(view)
 
     override suspend fun collect(collector: FlowCollector<T>): Nothing {
         var last: Any? = this
@@ -33,9 +35,11 @@ internal class Followed<S, T>(
             currentCoroutineContext().ensureActive()
             while (true) {
                 val state = states.value
-                val next = view(state)
-                if (next != last) collector.emit(next)
-                last = next
+                if (hasView(state)) {
+                    val next = view(state)
+                    if (next != last) collector.emit(next)
+                    last = next
+                }
                 end(state)?.let { throw if (it.kind == ErrorKind.CLOSED) SourceClosed(it) else it }
                 // A collector without a dispatcher would otherwise run inside the update, and could block it and all other collectors.
                 withContext(Workers) { states.first { it != state } }

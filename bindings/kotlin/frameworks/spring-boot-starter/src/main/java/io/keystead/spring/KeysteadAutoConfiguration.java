@@ -15,6 +15,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
+import org.springframework.core.env.Environment;
 
 /** The beans of the starter. The three clients share one connection. An application's own bean of the same type takes the place of each. */
 @AutoConfiguration
@@ -24,8 +25,8 @@ import org.springframework.context.annotation.Import;
 public class KeysteadAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean
-    Client keysteadClient(KeysteadProperties properties) {
-        return properties.connect();
+    Client keysteadClient(KeysteadProperties properties, Environment environment) {
+        return properties.connect(environment);
     }
 
     @Bean(destroyMethod = "")

@@ -8,8 +8,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.convert.DurationUnit;
+import org.springframework.core.env.Environment;
 
 /**
  * The settings below {@code keystead}.
@@ -78,10 +80,16 @@ public record KeysteadProperties(
             @DefaultValue("10s") @DurationUnit(ChronoUnit.SECONDS) Duration ttl,
             @DefaultValue("2s") @DurationUnit(ChronoUnit.SECONDS) Duration drain) {}
 
+    /** Not a component of the record, whose constructor is public. */
+    static boolean startsOffline(Environment environment) {
+        return Binder.get(environment).bind(PREFIX + ".offline-start", Boolean.class).orElse(false);
+    }
+
     /** A new client. It connects with its first call. */
-    Client connect() {
+    Client connect(Environment environment) {
         return new Client(endpoints, options -> {
             options.setFromEnv(endpoints.isEmpty());
+            options.setOfflineStart(startsOffline(environment));
             profileOption(System.getenv("KEYSTEAD_PROFILE")).ifPresent(options::setProfile);
             given(user).ifPresent(options::setUser);
             given(password).ifPresent(options::setPassword);

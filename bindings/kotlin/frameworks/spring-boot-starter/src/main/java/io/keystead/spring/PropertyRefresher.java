@@ -43,7 +43,7 @@ final class PropertyRefresher implements SmartLifecycle {
 
     @Override
     public void start() {
-        client = settings.connect();
+        client = settings.connect(context.getEnvironment());
         try {
             for (var prefix : properties.prefixes()) {
                 var cache = client.async().cache(Keys.prefix(prefix)).join();

@@ -88,7 +88,7 @@ final class ServiceRegistrar implements SmartLifecycle, ApplicationListener<Avai
         var endpoint = endpoint();
         var check = Check.blocking(this::available).interval(CHECK_INTERVAL).failureThreshold(FAILURES).timeout(settings.ttl());
         registration = client.register(settings.service(), endpoint, check, settings.ttl());
-        LOG.log(Level.INFO, "Registered " + endpoint.getAddress() + " with " + settings.service());
+        LOG.log(Level.INFO, "Keeping " + endpoint.getAddress() + " registered with " + settings.service());
     }
 
     private boolean available() {

@@ -66,6 +66,20 @@ class RegistrationTest {
     }
 
     @Test
+    void an_application_starts_before_its_cluster() throws Exception {
+        try (var server = new Server().start(); var client = new Client(server.getEndpoint())) {
+            server.kill();
+            var builder = Applications.of(server, SERVICE, "keystead.offline-start=true", "keystead.registration.drain=0")
+                    .properties("keystead.registration.host=api-1", "keystead.registration.port=80");
+            try (var application = builder.run()) {
+                assertTrue(application.isRunning());
+                server.start();
+                until(() -> !client.services().isEmpty());
+            }
+        }
+    }
+
+    @Test
     void an_application_without_a_port_does_not_start(Server server) {
         var failure = assertThrows(IllegalStateException.class, () -> Applications.start(server, SERVICE, "server.address=10.0.0.1"));
         assertTrue(failure.getMessage().contains("keystead.registration.port"), failure::getMessage);
