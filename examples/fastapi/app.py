@@ -15,7 +15,7 @@ from fastapi import Depends, FastAPI, HTTPException
 
 import keystead
 
-client = keystead.AsyncClient(from_env=True)  # connects with its first call
+client = keystead.AsyncClient(from_env=True, offline_start=True)  # a worker also starts while the cluster is down
 
 
 async def healthy() -> None:

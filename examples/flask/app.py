@@ -9,7 +9,7 @@ import keystead
 
 app = Flask(__name__)
 # With --preload both are made before the fork. Each worker opens them again when it first uses them.
-client = keystead.Client(from_env=True)
+client = keystead.Client(from_env=True, offline_start=True)
 peers = client.resolve("services/counter")
 
 

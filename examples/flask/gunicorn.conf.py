@@ -10,8 +10,9 @@ worker_class = "gevent"
 
 def post_worker_init(worker: Any) -> None:
     host, port = worker.sockets[0].getsockname()[:2]
+    # An exception here would stop all of gunicorn, so a worker must also start while the cluster is down.
+    client = keystead.Client(from_env=True, offline_start=True)
     # The check runs in a green thread, so it fails while the worker is blocked.
-    client = keystead.Client(from_env=True)
     worker.registration = client.register("services/counter", f"{host}:{port}", check=lambda: worker.alive)
 
 

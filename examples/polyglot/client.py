@@ -9,7 +9,7 @@ import keystead
 
 names = {address: address.partition(":")[0] for address in sys.argv[1:]}
 with (
-    keystead.Client(from_env=True) as client,
+    keystead.Client(from_env=True, offline_start=True) as client,
     client.resolve("services/greeter", exact=True) as resolver,
     Load(resolver, names) as load,
 ):

@@ -22,10 +22,6 @@ x-application: &application
   init: true
   environment:
     ETCDCTL_ENDPOINTS: m1:2379,m2:2379,m3:2379
-  depends_on:
-    m1: { condition: service_healthy }
-    m2: { condition: service_healthy }
-    m3: { condition: service_healthy }
 
 services:
   m1:

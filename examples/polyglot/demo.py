@@ -20,7 +20,6 @@ SERVICE = "services/greeter"
 def demonstrate(stage: Stage, client: keystead.Client, drain_secs: int) -> None:
     ports = {name: stage.port() for name in ["Python", "Java", "plain"]}
     names = {f"127.0.0.1:{port}": name for name, port in ports.items()}
-    resolver = client.resolve(SERVICE, exact=True)
 
     def served_by(*expected: str) -> None:
         """Waits until the registry has just these services, and each has responded to ten more requests."""
@@ -44,6 +43,12 @@ def demonstrate(stage: Stage, client: keystead.Client, drain_secs: int) -> None:
         [sys.executable, "-m", "http.server", "--bind=127.0.0.1", f"--directory={HERE}", f"{ports['plain']}"],
     )
 
+    offline = {"python": "without the cluster", "java": "without the cluster", "plain": "cannot register yet"}
+    until("the services have started", lambda: all(stage.has_logged(*each) for each in offline.items()))
+    print("   The cluster starts only now.")
+    stage.start_cluster()
+
+    resolver = client.resolve(SERVICE, exact=True)
     with resolver, Load(resolver, names) as load:
         served_by("Python", "Java", "plain")
 
@@ -78,5 +83,5 @@ if __name__ == "__main__":
     drain_secs = parser.parse_args().drain
     # SIGTERM must end the started programs, as Ctrl-C does.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    with staged() as stage, keystead.Client(stage.endpoints) as client:
+    with staged() as stage, keystead.Client(stage.endpoints, offline_start=True) as client:
         demonstrate(stage, client, drain_secs)

@@ -42,7 +42,7 @@ class Load:
 
     def _call(self) -> None:
         while not self._stopped.wait(PAUSE_SECS):
-            while not self._stopped.is_set() and (endpoint := self._resolver.pick()):
+            while not self._stopped.is_set() and (endpoint := self._pick()):
                 outcome = self._ask(endpoint.address)
                 self._outcomes.append(outcome)
                 if outcome in (SLOW, LOST):
@@ -50,6 +50,13 @@ class Load:
                     self._resolver.report_failure(endpoint.address)
                 if outcome != SLOW:
                     break
+
+    def _pick(self) -> keystead.Endpoint | None:
+        try:
+            return self._resolver.pick()
+        except keystead.Unavailable:
+            # The resolver has started before the cluster, and is not loaded yet.
+            return None
 
     def _ask(self, address: str) -> str:
         try:

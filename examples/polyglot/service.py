@@ -31,7 +31,7 @@ host, port = sys.argv[1], int(sys.argv[2])
 check = keystead.Check(greeting, interval="500ms", timeout="1s")
 with (
     ThreadingHTTPServer((host, port), Greeter) as server,
-    keystead.Client(from_env=True) as client,
+    keystead.Client(from_env=True, offline_start=True) as client,
     client.register("services/greeter", f"{host}:{port}", check=check),
 ):
     server.serve_forever()

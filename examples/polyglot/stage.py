@@ -13,6 +13,7 @@ from typing import TypeVar
 import keystead
 
 KEYSTEAD = os.environ.get("KEYSTEAD_BIN", "keystead")
+MEMBERS = ["a", "b", "c"]
 # Generous, for a busy machine.
 LIMIT_SECS = 120
 
@@ -31,14 +32,18 @@ def until(what: str, condition: Callable[[], _T | None]) -> _T:
 
 
 class Stage:
-    """Starts the members, and then any program with their endpoints in its environment."""
+    """Starts the members and any program, in any order. Programs get the endpoints in their environment."""
 
     def __init__(self, directory: Path, cleanup: contextlib.ExitStack) -> None:
         self.directory = directory
         self._cleanup = cleanup
-        names = ["a", "b", "c"]
-        self.endpoints = [f"http://127.0.0.1:{self.port()}" for _ in names]
-        peers = {name: f"http://127.0.0.1:{self.port()}" for name in names}
+        self.endpoints = [f"http://127.0.0.1:{self.port()}" for _ in MEMBERS]
+        self._members: dict[str, subprocess.Popen[bytes]] = {}
+
+    def start_cluster(self) -> None:
+        """Starts the members, and waits for a leader."""
+        directory = self.directory
+        peers = {name: f"http://127.0.0.1:{self.port()}" for name in MEMBERS}
         cluster = ",".join(f"{name}={peer}" for name, peer in peers.items())
         self._members = {
             url: self.start(
@@ -47,7 +52,7 @@ class Stage:
                 [f"--listen-client-urls={url}", f"--advertise-client-urls={url}"],
                 [f"--listen-peer-urls={peers[name]}", f"--initial-advertise-peer-urls={peers[name]}"],
             )
-            for name, url in zip(names, self.endpoints, strict=True)
+            for name, url in zip(MEMBERS, self.endpoints, strict=True)
         }
         self.leader()
 
@@ -73,6 +78,9 @@ class Stage:
         self._cleanup.callback(process.wait)
         self._cleanup.callback(process.kill)
         return process
+
+    def has_logged(self, name: str, text: str) -> bool:
+        return text in (self.directory / f"{name}.log").read_text()
 
     def leader(self) -> subprocess.Popen[bytes]:
         """Waits until a member leads, and returns its process."""

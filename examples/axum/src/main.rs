@@ -35,7 +35,7 @@ async fn main() -> Result<(), Error> {
         .init();
     let address = std::env::args().nth(1).ok_or("usage: greeter IP:PORT")?;
     let listener = TcpListener::bind(address).await?;
-    let client = Client::connect(ConnectOptions::try_from_env()?).await?;
+    let client = Client::lazy(ConnectOptions::try_from_env()?)?.with_offline_start();
     let served = serve(&client, listener).await;
     client.shutdown().await?;
     served
@@ -72,7 +72,7 @@ async fn serve(client: &Client, listener: TcpListener) -> Result<(), Error> {
     Ok(led.and(drained)?)
 }
 
-/// Reads from memory, so it also works while the cluster is unreachable.
+/// Reads from memory, so it also works while the cluster is unreachable, once the keys have been loaded.
 async fn greet(
     State(config): State<Cache>,
     Path(name): Path<String>,

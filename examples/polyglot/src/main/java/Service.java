@@ -25,7 +25,10 @@ public class Service {
         server.start();
 
         var address = host + ":" + port;
-        var client = new Client(List.of(), options -> options.setFromEnv(true));
+        var client = new Client(List.of(), options -> {
+            options.setFromEnv(true);
+            options.setOfflineStart(true);
+        });
         var registration = client.register("services/greeter", new Endpoint(address), Check.url("http://" + address + "/"));
 
         // On SIGTERM the address leaves first. The server keeps responding to the callers that have not learned of that yet.
