@@ -15,6 +15,8 @@ PACKAGE = BINDINGS / "python/python/keystead"
 FACES = {"Blocking", "OnLoop"}
 # What the stubs use and the sources need not import, by name.
 IMPORTS = {"Any": "typing", "Coroutine": "collections.abc", "Opening": "._modes"}
+# Special methods that only report mistakes. In a stub they would hide those from type checkers.
+DIAGNOSTICS = {"__bool__", "__del__", "__getattr__"}
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
 
@@ -109,7 +111,7 @@ def _class(package: Package, name: str) -> str:
 def _is_public(owner: str, function: Function) -> bool:
     """Whether the stub has a method. It has a special method, such as `__enter__`, if that is annotated."""
     if function.name.startswith("__"):
-        return function.returns is not None and function.name != "__del__"
+        return function.returns is not None and function.name not in DIAGNOSTICS
     if not function.name.startswith("_") and function.returns is None:
         raise Refused(f"{owner}.{function.name} needs annotations, from which its stubs are made")
     return not function.name.startswith("_")
@@ -118,8 +120,9 @@ def _is_public(owner: str, function: Function) -> bool:
 def _method(function: Function, of_asyncio: bool) -> str:
     decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
     result = ast.unparse(function.returns or ast.Constant(None))
-    # `cleanup_on_error` supplies the argument `taken`, and is otherwise invisible, as is `pickled_as_call`.
-    decorators = [each for each in decorators if not each.startswith(("cleanup_on_error(", "pickled_as_call"))]
+    # `cleanup_on_error` supplies the argument `taken`, and is otherwise invisible, as are the other two.
+    invisible = ("cleanup_on_error(", "pickled_as_call", "suggests(")
+    decorators = [each for each in decorators if not each.startswith(invisible)]
     arguments = ast.unparse(function.args).replace(", taken: list[Any]", "")
     if "awaited" in decorators:
         decorators.remove("awaited")

@@ -77,6 +77,12 @@ mod _native {
         keystead_facade::fork::generation()
     }
 
+    /// The version of this package.
+    #[pyfunction]
+    fn version() -> &'static str {
+        env!("CARGO_PKG_VERSION")
+    }
+
     /// Starts to collect the client's log records for `next_record`.
     #[pyfunction]
     fn keep_records() {

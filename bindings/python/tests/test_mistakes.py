@@ -3,13 +3,15 @@
 import asyncio
 import contextlib
 import inspect
+import operator
 import subprocess
 import sys
 import threading
+import tomllib
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from servers import until
+from servers import REPOSITORY, until
 
 import keystead
 
@@ -228,3 +230,45 @@ def test_a_key_outside_a_cache_is_reported_with_the_cached_range(other):
     with other.cache(prefix="config/") as cache, pytest.raises(keystead.InvalidArgument) as raised:
         cache.get("color")
     assert 'it has the prefix "config/", not the key "color"; pass whole keys' in str(raised.value)
+
+
+@pytest.mark.parametrize("make", [lambda it: it.lock("x"), lambda it: it.rwlock("x"), lambda it: it.semaphore("x", 1)])
+def test_a_lock_that_is_tested_and_never_acquired_warns(client, make):
+    with pytest.warns(RuntimeWarning, match="was tested but never acquired") as warned:
+        bool(make(client))
+    assert lines(warned) == [inspect.currentframe().f_lineno - 1]
+
+
+def test_an_optional_lock_is_tested_without_a_warning(other, recwarn):
+    lock = other.lock("x")
+    if lock:
+        lock.acquire()
+    if lock:
+        lock.release()
+    del lock
+    assert not lines(recwarn)
+
+
+def test_a_timeout_in_the_place_of_blocking_warns(other):
+    lock = other.lock("x")
+    with pytest.warns(RuntimeWarning, match="pass timeout=2"):
+        assert lock.acquire(2)
+    lock.release()
+
+
+def test_the_names_of_other_libraries_lead_to_ours(client):
+    with pytest.raises(AttributeError, match=r"use range\(prefix="):
+        client.get_prefix("a/")
+    with pytest.raises(TypeError, match="use endpoints="):
+        type(client)(host="localhost")
+    with pytest.raises(TypeError, match="use deadline="):
+        type(client)(timeout=3)
+    with pytest.raises(TypeError, match="use timeout="):
+        client.lock("x", blocking_timeout=3)
+    for advice in keystead._foreign_names.METHODS.values():
+        assert callable(operator.attrgetter(advice.partition("(")[0])(client))
+
+
+def test_the_package_has_its_version():
+    workspace = tomllib.loads((REPOSITORY / "Cargo.toml").read_text())["workspace"]
+    assert keystead.__version__ == workspace["package"]["version"]

@@ -131,6 +131,8 @@ from ._values import (
 )
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
+__version__: str = _native.version()
+
 _native.shut_down_at_exit()
 # The log thread must end while the interpreter still runs.
 _atexit.register(_log.end)

@@ -14,6 +14,7 @@ from ._client_methods import ClientMethods
 from ._election import AsyncElection, Election
 from ._errors import CompareFailed, KeysteadError
 from ._examples import own_examples
+from ._foreign_names import CLIENT_KEYWORDS, suggests
 from ._job import AsyncJob, Job
 from ._lock import AsyncLock, Lock
 from ._modes import Blocking, OnLoop, awaited
@@ -40,6 +41,7 @@ class Client(ClientMethods, Blocking):
     _Registration, _Resolver, _Cache = Registration, Resolver, Cache
     _Maintenance, _Cluster, _Auth = Maintenance, Cluster, Auth
 
+    @suggests(CLIENT_KEYWORDS)
     def __init__(
         self,
         endpoints: str | Iterable[str] | None = None,
@@ -212,6 +214,7 @@ class AsyncClient(ClientMethods, OnLoop):
     _Registration, _Resolver, _Cache = AsyncRegistration, AsyncResolver, AsyncCache
     _Maintenance, _Cluster, _Auth = AsyncMaintenance, AsyncCluster, AsyncAuth
 
+    @suggests(CLIENT_KEYWORDS)
     def __init__(
         self,
         endpoints: str | Iterable[str] | None = None,

@@ -12,6 +12,7 @@ from ._blocks import Site
 from ._cache import Cache
 from ._check import Check, native_options
 from ._election import Election
+from ._foreign_names import LOCK_KEYWORDS, SuggestsOwnNames, suggests
 from ._guard import Guard
 from ._job import ClientJobs
 from ._kv import KvMethods
@@ -27,7 +28,7 @@ from ._values import Data, Duration, HasLease, LockQueue, Service, TimeToLive, l
 from ._watch import Watch
 
 
-class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
+class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
     """A client of one Keystead or etcd cluster.
 
     Keys, values and names are `bytes`, or `str`, which is encoded as UTF-8; results are always `bytes`. Durations are
@@ -159,6 +160,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin):
     # Locks, elections and recipes.
 
     @pickled_as_call
+    @suggests(LOCK_KEYWORDS)
     def lock(
         self,
         name: Data,

@@ -17,6 +17,7 @@ from ._drop_warning import WarnsOnDrop
 from ._errors import KeysteadError, LockLost
 from ._modes import Blocking, OnLoop, Returns, awaited, wait
 from ._native import Compare, Op, PutResult, TxnResult
+from ._truth_warning import WarnsIfOnlyTested
 from ._values import Data, Duration, HasLease, State
 
 _T = TypeVar("_T")
@@ -320,3 +321,15 @@ class GuardFactory:
     def _take_if_free(self, call, demand):
         site = Site()
         return self._run_for_guard(call, lambda native: self._Guard(native, demand, site))
+
+
+class Acquirable(GuardFactory, WarnsIfOnlyTested):
+    """A `GuardFactory` that has no other purpose than to be acquired."""
+
+    def _take(self, request: Any, demand: Any, timeout: Duration | None) -> Any:
+        self._mark_used()
+        return super()._take(request, demand, timeout)
+
+    def _take_if_free(self, call: Any, demand: Any) -> Any:
+        self._mark_used()
+        return super()._take_if_free(call, demand)

@@ -10,7 +10,7 @@ from typing import Any, TypeVar
 
 from ._blocks import Site
 from ._cleanup import cleanup_on_error
-from ._guard import AsyncGuard, Guard, GuardFactory
+from ._guard import Acquirable, AsyncGuard, Guard
 from ._held_guards import HeldGuards
 from ._modes import Returns
 from ._values import Duration
@@ -19,7 +19,7 @@ _Function = TypeVar("_Function", bound=Callable[..., Any])
 _AsyncFunction = TypeVar("_AsyncFunction", bound=Callable[..., Coroutine[Any, Any, Any]])
 
 
-class GuardedBlockMethods(GuardFactory):
+class GuardedBlockMethods(Acquirable):
     """Keeps a guard for each open block. A subclass has `_lock(timeout)`, which returns a guard."""
 
     _held_guards: HeldGuards
@@ -52,6 +52,7 @@ class GuardedBlock(contextlib.ContextDecorator):
         _refuse_generator(function, kind)
         if inspect.iscoroutinefunction(function):
             raise TypeError(f"an async function needs the {kind} of an AsyncClient: use client.aio.{kind}(...)")
+        self._mark_used()
         return super().__call__(function)
 
     def __enter__(self) -> Guard:
@@ -83,6 +84,7 @@ class GuardedBlockOnLoop(contextlib.AsyncContextDecorator):
         _refuse_generator(function, kind)
         if not inspect.iscoroutinefunction(function):
             raise TypeError(f"a function that is not async needs the {kind} of a Client: use client.sync.{kind}(...)")
+        self._mark_used()
         return super().__call__(function)
 
     async def __aenter__(self) -> AsyncGuard:

@@ -73,6 +73,7 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
 
     def _queue(self):
         """Counts the holder and the waiting clients."""
+        self._mark_used()
         return self._client.range(prefix=self._native.name + b"/", count_only=True)
 
     def _abandon_release(self, taken):
@@ -96,6 +97,8 @@ class LockMethods(GuardedBlockMethods, PickledAsCall):
             raise TypeError(
                 f"blocking must be True or False, not {type(blocking).__name__}; pass a timeout as timeout="
             )
+        if blocking and blocking is not True and timeout is None:
+            Site().place.warn(f"acquire({blocking}) means blocking=True; to limit the wait, pass timeout={blocking}")
         if blocking:
             return self._lock(None) if timeout == -1 else self.lock(timeout)
         if timeout not in (None, -1):

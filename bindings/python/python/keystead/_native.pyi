@@ -330,6 +330,9 @@ def set_threads(threads: int) -> bool:
 def forks() -> int:
     """The number of forks between the process that imported this module and the current one."""
 
+def version() -> str:
+    """The version of this package."""
+
 def keep_records() -> None:
     """Starts to collect the client's log records for `next_record`."""
 

@@ -7,7 +7,7 @@ import sys
 from typing import Any
 
 from ._deadlock import Demand
-from ._guard import AsyncGuard, Guard, GuardFactory
+from ._guard import Acquirable, AsyncGuard, Guard
 from ._guarded_block import GuardedBlock, GuardedBlockMethods, GuardedBlockOnLoop
 from ._held_guards import HeldGuards
 from ._modes import Blocking, OnLoop, Opens, Returns
@@ -15,7 +15,7 @@ from ._pickling import PickledAsCall
 from ._values import Duration
 
 
-class RwLockMethods(GuardFactory, PickledAsCall):
+class RwLockMethods(Acquirable, PickledAsCall):
     """A reader-writer lock by name: many readers or one writer, in the order of the requests."""
 
     def __init__(self, native: Any, key_space: Any) -> None:
