@@ -1,11 +1,12 @@
 """Writes the stubs of Python's classes from the annotations of their methods.
 
 The classes for threads and for asyncio, such as `Lock` and `AsyncLock`, inherit their methods from one class, `LockMethods`. A type checker
-cannot follow that, so the stub lists the methods in both, each with its own types.
+cannot follow that, so the stub lists the methods in both, each with its own types. It has the docstrings too, for editors.
 """
 
 import ast
 import re
+import runpy
 
 from .source import BINDINGS, Files, Refused, formatted
 
@@ -19,6 +20,8 @@ IMPORTS = {"Any": "typing", "Coroutine": "collections.abc", "Opening": "._modes"
 DIAGNOSTICS = {"__bool__", "__del__", "__getattr__"}
 
 Function = ast.FunctionDef | ast.AsyncFunctionDef
+
+_own_examples = runpy.run_path(str(PACKAGE / "_examples.py"))["chosen"]
 
 
 class Package:
@@ -44,6 +47,13 @@ class Package:
         """The base classes in this package, each before those that override it."""
         bases = [base for base in map(ast.unparse, reversed(self.classes[name].bases)) if base in self.classes]
         return [each for base in bases for each in [*self.ancestors(base), base]]
+
+    def docstring(self, name: str) -> str | None:
+        """The docstring of a class, which may be another's: `__doc__ = LockMethods.__doc__`."""
+        for node in self.classes[name].body:
+            if isinstance(node, ast.Assign) and ast.unparse(node.targets[0]) == "__doc__":
+                return self.docstring(ast.unparse(node.value).removesuffix(".__doc__"))
+        return ast.get_docstring(self.classes[name])
 
     def has_face(self, name: str) -> bool:
         return name in self.classes and not FACES.isdisjoint(self.ancestors(name))
@@ -92,6 +102,8 @@ def _class(package: Package, name: str) -> str:
         definition = package.classes[owner]
         bases += [ast.unparse(base) for base in definition.bases if isinstance(base, ast.Subscript)]
         own: dict[str, list[str]] = {}
+        # Overloads get the docstring of the function that follows them.
+        docstrings = {node.name: ast.get_docstring(node) for node in definition.body if isinstance(node, Function)}
         for node in definition.body:
             if isinstance(node, ast.AnnAssign) and not (attribute := ast.unparse(node.target)).startswith("_"):
                 own[attribute] = [f"{attribute}: {ast.unparse(node.annotation)}"]
@@ -102,10 +114,21 @@ def _class(package: Package, name: str) -> str:
                 method = _method(node, of_asyncio)
                 if of_asyncio and owner != name:
                     method = re.sub(r"\w+", lambda word: _twin(package, word[0]), method)
-                own.setdefault(node.name, []).append(method)
+                body = _literal(docstrings[node.name], of_asyncio) or ["..."]
+                own.setdefault(node.name, []).append("\n    ".join([method, *body]))
         members |= own
-    lines = [line for texts in members.values() for text in texts for line in text.splitlines()]
+    lines = _literal(package.docstring(name), of_asyncio)
+    lines += [line for texts in members.values() for text in texts for line in text.splitlines()]
     return f"class {name}({', '.join(bases)}):\n" + "".join(f"    {line}\n" for line in lines or ["..."])
+
+
+def _literal(docstring: str | None, of_asyncio: bool) -> list[str]:
+    """The lines of a docstring in source code, without the examples of the other face."""
+    if docstring is None:
+        return []
+    text = _own_examples(docstring, of_asyncio).replace("\\", "\\\\")
+    end = "\n" if "\n" in text or text.endswith('"') else ""
+    return f'"""{text}{end}"""'.splitlines()
 
 
 def _is_public(owner: str, function: Function) -> bool:
@@ -132,7 +155,7 @@ def _method(function: Function, of_asyncio: bool) -> str:
     result = re.sub(r"^Returns\[(.*)\]$", r"Coroutine[Any, Any, \1]" if of_asyncio else r"\1", result)
     result = re.sub(r"^Opens\[(.*)\]$", r"Opening[\1]" if of_asyncio else r"\1", result)
     head = "".join(f"@{decorator}\n" for decorator in decorators) + "async " * is_async
-    return f"{head}def {function.name}({arguments}) -> {result}: ..."
+    return f"{head}def {function.name}({arguments}) -> {result}:"
 
 
 def _twin(package: Package, word: str) -> str:

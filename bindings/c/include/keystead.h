@@ -925,6 +925,11 @@ typedef struct ks_connect_options {
    * A directory with endpoints and certificates, for what is not given here. With it, no variable is read.
    */
   const char *profile;
+  /**
+   * Like `lazy`, and registrations, resolvers, caches and watches also start while the cluster is down. Reading a
+   * resolver or a cache fails with `KS_ERROR_KIND_UNAVAILABLE` until it is loaded.
+   */
+  bool offline_start;
 } ks_connect_options;
 
 /**
@@ -3055,8 +3060,9 @@ ks_call *ks_lock_list(ks_client *client,
                              ks_bytes prefix);
 
 /**
- * Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. Without a callback, or after NULL, the
- * library logs nothing. When this function returns, an earlier callback no longer runs on another thread.
+ * Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. After NULL the library logs nothing.
+ * Until this function is called, it prints programming mistakes to stderr, each once. When this function returns, an earlier callback no
+ * longer runs on another thread.
  *
  * The callback runs on a thread of its own. If it falls behind, records are dropped and a warning counts them. A forked child keeps it.
  */
@@ -3064,6 +3070,11 @@ bool ks_set_log(ks_log_callback callback,
                 void *user,
                 int32_t level,
                 ks_error **error);
+
+/**
+ * Logs `message` as a programming mistake: see `ks_set_log`. It is for wrappers of this library, such as the C++ headers.
+ */
+void ks_log_mistake(const char *message);
 
 /**
  * Reads the status of the member that responds. Result: a `ks_status`.

@@ -83,6 +83,8 @@ struct Function {
     name: String,
     parameters: String,
     comment: String,
+    /// The comment as the header has it, without its delimiters.
+    documentation: String,
 }
 
 fn one_line(text: &str) -> String {
@@ -97,6 +99,7 @@ fn functions(header: &str) -> Vec<Function> {
             name: name.to_owned(),
             parameters: one_line(rest.split_once(");")?.0),
             comment: one_line(&comment.replace('*', "")),
+            documentation: comment.to_owned(),
         })
     });
     declared.collect()
@@ -117,7 +120,7 @@ fn result_type<'a>(function: &'a Function, all: &'a [Function]) -> Option<&'a st
 }
 
 const WAIT_HEAD: &str = r"/* Waits with typed results: ks_wait_NAME(ARGUMENTS, wait_ms, error) is ks_wait(ks_NAME(ARGUMENTS), wait_ms, error). For a call without a result
- * it returns whether the call succeeded. Include keystead.h, which describes the calls. */
+ * it returns whether the call succeeded. Include keystead.h instead of this file. */
 
 /* This file is generated from the sources in bindings/c/src. */
 
@@ -132,7 +135,7 @@ const WAIT_HEAD: &str = r"/* Waits with typed results: ks_wait_NAME(ARGUMENTS, w
 #define KS_NULL NULL
 #endif
 
-/* Runs a call like ks_wait, frees its result, and returns whether it succeeded. */
+/** Runs a call like ks_wait, frees its result, and returns whether it succeeded. */
 static inline bool ks_succeeds(ks_call *call, int64_t wait_ms, ks_error **error) {
   ks_error *failed = KS_NULL;
   ks_free(ks_wait(call, wait_ms, &failed));
@@ -149,15 +152,16 @@ static inline bool ks_succeeds(ks_call *call, int64_t wait_ms, ks_error **error)
 fn wait_header(main_header: &str) -> String {
     let all = functions(main_header);
     let waits = all.iter().map(|function| {
-        let Function { name, parameters, .. } = function;
+        let Function { name, parameters, documentation, .. } = function;
         let names = parameters.split(',').filter_map(|one| one.rsplit([' ', '*']).next());
         let arguments = names.collect::<Vec<_>>().join(", ");
         let head = format!("ks_wait_{name}({parameters}, int64_t wait_ms, ks_error **error)");
         let call = format!("(ks_{name}({arguments}), wait_ms, error)");
+        let comment = format!("\n/**{documentation}*\n * Runs `ks_{name}` and waits as `ks_wait` does.");
         match result_type(function, &all) {
-            None => format!("\nstatic inline bool {head} {{\n  return ks_succeeds{call};\n}}\n"),
+            None => format!("{comment} Returns whether it succeeded.\n */\nstatic inline bool {head} {{\n  return ks_succeeds{call};\n}}\n"),
             Some(result) => format!(
-                "\nKS_MUST_USE\nstatic inline {result} *{head} {{\n  return KS_CAST({result}, ks_wait{call});\n}}\n"
+                "{comment} Free the result with `ks_free`.\n */\nKS_MUST_USE\nstatic inline {result} *{head} {{\n  return KS_CAST({result}, ks_wait{call});\n}}\n"
             ),
         }
     });

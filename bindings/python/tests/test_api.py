@@ -1,5 +1,6 @@
 """The public methods are those of api.toml, and each has a scenario that ran."""
 
+import ast
 import inspect
 import tomllib
 
@@ -40,6 +41,16 @@ def test_a_long_lived_object_is_a_context_manager_and_its_waits_take_a_timeout(n
         assert hasattr(kind, end)
         for name in API["lifetimes"][noun]["waits"]:
             assert "timeout" in inspect.signature(getattr(kind, name)).parameters, f"{kind.__name__}.{name}"
+
+
+def test_the_stubs_have_the_docstrings_that_editors_show():
+    stubs = (REPOSITORY / "bindings/python/python/keystead").glob("*.pyi")
+    nodes = [node for stub in stubs for node in ast.parse(stub.read_text()).body]
+    for kind in nodes:
+        if isinstance(kind, ast.ClassDef) and kind.name.removeprefix("Async") in NOUNS:
+            for node in [kind, *kind.body]:
+                if not getattr(node, "name", "_").startswith("_"):
+                    assert ast.get_docstring(node), f"{kind.name}.{node.name}"
 
 
 def test_the_table_lists_every_class():

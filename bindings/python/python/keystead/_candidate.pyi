@@ -7,28 +7,46 @@ from typing import Any, Self
 from ._errors import KeysteadError
 
 class Candidate:
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
+    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """
     def __init__(
         self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
-    ) -> None: ...
+    ) -> None:
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
     @property
-    def leads(self) -> bool: ...
+    def leads(self) -> bool:
+        """Whether this candidate leads now, according to the local clock. Sends no request."""
     @property
-    def error(self) -> KeysteadError | None: ...
-    def close(self) -> None: ...
+    def error(self) -> KeysteadError | None:
+        """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
+        candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
+        """
+    def close(self) -> None:
+        """Stops the function, waits until it has returned, and leaves the election. Closing it again does nothing."""
     def __enter__(self) -> Self: ...
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None: ...
 
 class AsyncCandidate:
+    """A candidate that runs a function whenever it leads. It campaigns until it or its client is closed, also if the
+    program keeps no reference to it. As a context manager it is closed at the end of the block.
+    """
     def __init__(
         self, client: Any, request: Callable[[], Any], elected: Callable[[Any], Any], function: Any, what: str
-    ) -> None: ...
+    ) -> None:
+        """`request` returns the native call of a campaign, and `elected` turns its result into a leadership."""
     @property
-    def leads(self) -> bool: ...
+    def leads(self) -> bool:
+        """Whether this candidate leads now, according to the local clock. Sends no request."""
     @property
-    def error(self) -> KeysteadError | None: ...
-    def close(self) -> Coroutine[Any, Any, None]: ...
+    def error(self) -> KeysteadError | None:
+        """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
+        candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
+        """
+    def close(self) -> Coroutine[Any, Any, None]:
+        """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
     async def __aenter__(self) -> Self: ...
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
