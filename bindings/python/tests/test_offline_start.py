@@ -51,4 +51,6 @@ def test_a_wrong_password_is_reported_and_a_late_user_is_accepted(server, caplog
 
             with server.client(password="old", **patient) as admin:
                 admin.auth.change_password("root", "new")
-            assert resolver.changed([], timeout=60)
+            loaded = resolver.changed([], timeout=60)
+            with client.register("api", "b:1"):
+                assert len(resolver.changed(loaded, timeout=60)) == 2

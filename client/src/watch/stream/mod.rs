@@ -170,25 +170,29 @@ impl StreamHandle {
             settings,
             state_first,
         ));
-        feed.mark_queued();
-        registry.changed_feeds.push(feed.clone());
-        let was_running = std::mem::replace(&mut registry.running, true);
         drop(registry);
-        if !was_running {
+        self.notify(&feed);
+        Ok(feed)
+    }
+
+    /// Tells the task that the watcher changed `feed`. Never waits. Starts the task if the feed needs one: a refused
+    /// login ends the task, but not the watch of a cache.
+    pub(crate) fn notify(self: &Arc<Self>, feed: &Arc<Feed>) {
+        if !feed.mark_queued() {
+            return;
+        }
+
+        let needs_task = !feed.has_ended();
+        let mut registry = self.registry.lock();
+        registry.changed_feeds.push(feed.clone());
+        let starts = needs_task && !std::mem::replace(&mut registry.running, true);
+        drop(registry);
+        if starts {
             self.channel
                 .tasks()
                 .spawn(WatchStream::new(self.clone()).run());
         }
         self.changed.notify_one();
-        Ok(feed)
-    }
-
-    /// Tells the task that the watcher changed `feed`. Never waits.
-    pub(crate) fn notify(&self, feed: &Arc<Feed>) {
-        if feed.mark_queued() {
-            self.registry.lock().changed_feeds.push(feed.clone());
-            self.changed.notify_one();
-        }
     }
 
     /// Asks the server for progress, once the watch of a dedicated stream is created. Has no effect on a shared stream.
