@@ -1,4 +1,5 @@
-//! Requests that violate the rules of HTTP or gRPC. No gRPC library sends them, so these tests use h2 directly.
+//! The raw headers and trailers of responses, also to requests that violate the rules of HTTP or gRPC. gRPC libraries
+//! hide the former and do not send the latter, so these tests use h2 directly.
 
 use std::time::Duration;
 
@@ -21,8 +22,18 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 const INVALID_MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 0xff, 0xff];
 
-/// Sends one request and describes the response: HTTP status, gRPC code and message.
+/// Sends one request and describes the response: its HTTP status, and its headers and trailers in their order.
 async fn send(server: &mut Server, path: &str, headers: &[(&str, &str)], body: &[u8]) -> String {
+    send_within(TIMEOUT, server, path, headers, body).await
+}
+
+async fn send_within(
+    limit: Duration,
+    server: &mut Server,
+    path: &str,
+    headers: &[(&str, &str)],
+    body: &[u8],
+) -> String {
     let socket = TcpStream::connect(server.address())
         .await
         .expect("the port listens");
@@ -30,7 +41,7 @@ async fn send(server: &mut Server, path: &str, headers: &[(&str, &str)], body: &
         .await
         .expect("it speaks HTTP/2");
     let connection = tokio::spawn(connection);
-    let response = timeout(TIMEOUT, call(requests, path, headers, body)).await;
+    let response = timeout(limit, call(requests, path, headers, body)).await;
     connection.abort();
     response.unwrap_or_else(|_| "the stream stays open".to_owned())
 }
@@ -55,38 +66,69 @@ async fn call(
     // The server may have responded already, before the body was sent.
     stream.send_data(Bytes::copy_from_slice(body), true).ok();
     match response.await {
-        Ok(response) => describe(response).await,
+        Ok(response) => describe(response, [PUT, GRANT, STATUS].contains(&path)).await,
         Err(error) => format!("no answer: {:?}", error.reason()),
     }
 }
 
-async fn describe(response: Response<h2::RecvStream>) -> String {
+async fn describe(response: Response<h2::RecvStream>, is_unary: bool) -> String {
     let (head, mut body) = response.into_parts();
+    let mut has_data = false;
     while let Some(Ok(chunk)) = body.data().await {
+        has_data = true;
         body.flow_control()
             .release_capacity(chunk.len())
             .expect("these bytes were received");
     }
     let trailers = body.trailers().await.ok().flatten().unwrap_or_default();
-    let status = |headers: &HeaderMap| {
-        let text = |name: &str| {
-            headers
-                .get(name)
-                .and_then(|value| value.to_str().ok())
-                .map(str::to_owned)
-        };
-        text("grpc-status").map(|code| (code, text("grpc-message").unwrap_or_default()))
+
+    // Keystead sends the headers of a stream at once, and never a subtype: see docs/differences.md.
+    let end_of_headers = if is_unary || has_data { "| " } else { "" };
+    let list = |fields: &HeaderMap| {
+        String::from_iter(
+            fields
+                .iter()
+                .map(|(name, value)| format!("{name}: {value:?} ")),
+        )
     };
-    let (code, mut text) = status(&trailers)
-        .or_else(|| status(&head.headers))
-        .unwrap_or_default();
+    let mut text = [&list(&head.headers), end_of_headers, &list(&trailers)].concat();
+    for subtype in ["+proto", "+charset=utf-8"] {
+        text = text.replace(subtype, "");
+    }
+
     // Each server's decoder describes the error in its own words, so only the beginning is compared.
     for prefix in ["unmarshalling request: ", "the received message: "] {
         if let Some(at) = text.find(prefix) {
             text.truncate(at + prefix.len());
         }
     }
-    format!("HTTP {}, code {code}: {text}", head.status.as_u16())
+    format!("HTTP {}, {text}", head.status.as_u16())
+}
+
+#[tokio::test]
+async fn successful_and_refused_calls_have_the_same_headers_and_trailers() {
+    const LIMIT: Duration = Duration::from_secs(60);
+    const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
+    let calls: [(&str, &[u8]); 6] = [
+        (GRANT, b"\0\0\0\0\x05\x08\xd8\x04\x10\x07"),
+        (
+            "/v3electionpb.Election/Campaign",
+            b"\0\0\0\0\x05\x0a\x01e\x10\x07",
+        ),
+        (KEEP_ALIVE, b"\0\0\0\0\x02\x08\x07"),
+        (KEEP_ALIVE, b""),
+        (SNAPSHOT, &[0; 5]),
+        (PUT, &[0; 5]),
+    ];
+    on_both(async |session| {
+        for (path, body) in calls {
+            let response = send_within(LIMIT, session.server(), path, &[GRPC], body).await;
+            let has_succeeded = response.ends_with(r#"grpc-status: "0" grpc-message: "" "#);
+            assert_eq!(has_succeeded, path != PUT, "{path}: {response}");
+            session.note(format!("{path}: {response}"));
+        }
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -153,9 +153,11 @@ fn response_head() -> Response<()> {
     response
 }
 
+/// gRPC makes the empty message optional, but etcd sends it, and Erlang's client eetcd matches exactly this pair.
 fn ok_trailers() -> HeaderMap {
-    let mut trailers = HeaderMap::with_capacity(1);
+    let mut trailers = HeaderMap::with_capacity(2);
     trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));
+    trailers.insert(GRPC_MESSAGE, HeaderValue::from_static(""));
     trailers
 }
 
