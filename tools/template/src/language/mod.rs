@@ -1,6 +1,7 @@
 //! A template in Jinja's language, with `functions` that read the cluster, the filters of `quoting`, and the rules of
 //! `text`. Nothing here does I/O: the keys come from the caller's source.
 
+mod conversions;
 mod endpoints;
 mod functions;
 mod json;
@@ -129,6 +130,7 @@ fn environment() -> Environment<'static> {
     // With this, errors name the value that is undefined.
     environment.set_debug(true);
     text::add(&mut environment);
+    conversions::add(&mut environment);
     nesting::add(&mut environment);
     operators::add(&mut environment);
     quoting::add(&mut environment);

@@ -54,6 +54,12 @@ fn templates_see_services_and_keys() {
         ("{{ key('none', default=none) is none }} {{ (key('config/json') | fromjson).on }}", "true true"),
         ("{{ keys('config/') | list | join(' ') }} {{ keys('binary/').good }}", "color json text"),
         ("{% set a, b = 1, [2] %}{{ a + 2 }} {{ (b + b) | join }}", "3 22"),
+        ("{{ ['false', 'False\n', 'no', 'OFF', '0', '', 0, none, []] | map('bool') | unique | join }}", "false"),
+        ("{{ ['true', 'yes', 'on', '1', 'other', 2, [0]] | map('bool') | unique | join }}", "true"),
+        ("{{ '5' | int > 10 }}", "false"),
+        ("{{ key('config/color') | b64encode }} {{ 'w6\nk=\n' | b64decode }}", "cmVk é"),
+        ("{{ ' a,b '.strip().split(',')[1].upper() }} {{ key('config/color').startswith('r') }}", "B true"),
+        ("{% for k, v in keys('odd/d').items() %}{{ k }}={{ v }}{% endfor %} {{ keys('config/').get('none', 1) }}", "ollar=$HOME 1"),
         ("{{ env('KEYSTEAD_NO_SUCH_VARIABLE', default=1) }}", "1"),
         ("a\r\n  {% if true %}\r\n<b>\r\n  {% endif %}\r\n", "a\n<b>\n"),
     ];
@@ -101,6 +107,11 @@ fn an_error_names_its_line_and_says_whether_to_wait() {
         ("{{ {'a': [typo]} | yaml }}", false, "undefined"),
         ("{{ {'a': typo} | tojson }}", false, "undefined"),
         ("{% set a = 1 %}{{ a + 'b' }}", false, "+ operator"),
+        ("{{ typo | b64encode }}", false, "undefined"),
+        ("{{ '?' | b64decode }}", false, "not base64"),
+        ("{{ '/w==' | b64decode }}", false, "not UTF-8"),
+        ("{{ keys('binary/').get('bad') }}", false, "not UTF-8"),
+        ("{{ '{}'.format(none) }}", false, "use the filter"),
         ("{{ typo | join }}", false, "undefined"),
         ("{{ service('services/api') | map(attribute='adress') | join }}", false, "undefined"),
         ("{{ keys('binary/') | yaml }}", false, "not UTF-8"),
@@ -125,7 +136,7 @@ fn a_value_has_the_same_text_alone_and_in_every_operator_and_filter() {
         "V", "'' ~ V", "V ~ ''", "same(V)", "[V] | join", "['', ''] | join(V ~ '')", "[{'a': V}] | join(attribute='a')",
         "[V] | map('string') | first", "V | string", "V | lower", "V | trim", "V | e", "V | safe", "V | indent(2, false)",
         "V | replace('x', 'y')", "'x' | replace('x', V)", "'%s' | format(V)", "'%(a)s' | format(a=V)",
-        "'%(a)s' | format({'a': V, 'unused': none})", "(V | shell)[1:-1]",
+        "'%(a)s' | format({'a': V, 'unused': none})", "(V | shell)[1:-1]", "''.join([V])", "V | b64encode | b64decode",
     ];
     let start = "{% set json = key('config/json') | fromjson %}{% macro same(it) %}{{ it ~ '' }}{% endmacro %}";
     #[rustfmt::skip]
@@ -169,6 +180,7 @@ fn a_runaway_template_fails_at_its_limit() {
         doubled("'x'", "n.it + n.it", "1"),
         doubled("'x'", "[n.it, n.it] | join", "n.it"),
         doubled("'x' * 100000", "n.it | replace('x', n.it)", "n.it"),
+        doubled("'x' * 100000", "n.it.replace('x', n.it)", "n.it"),
         doubled(large, "[n.it, n.it]", "n.it"),
         doubled(large, "[n.it, n.it]", "n.it | yaml"),
         doubled(large, "[n.it, n.it]", "n.it | pprint"),

@@ -5,6 +5,7 @@ use minijinja::value::{Kwargs, Rest, ValueKind, ValueOrKwargs};
 use minijinja::{
     Environment, Error, ErrorKind, Output, State, UndefinedBehavior, Value, escape_formatter,
 };
+use minijinja_contrib::pycompat;
 
 use super::{BYTES_PER_FUEL, mistake};
 
@@ -36,6 +37,7 @@ pub(super) fn add(environment: &mut Environment) {
     }
     environment.add_filter("format", format);
     environment.add_filter("join", join);
+    environment.set_unknown_method_callback(method);
 }
 
 /// The engine has already refused undefined values, except the empty result of an `if` without `else`.
@@ -105,6 +107,24 @@ fn join(
     }
     let separator = as_text(state, separator)?;
     builtin(state, "join", &[texts.into(), separator])
+}
+
+/// Python's methods of strings, maps and lists, except where they would convert values to text by Jinja's rules.
+fn method(
+    state: &mut State,
+    value: &Value,
+    name: &str,
+    arguments: &[Value],
+) -> Result<Value, Error> {
+    match (value.kind(), name, arguments) {
+        (ValueKind::String, "join", [items]) => {
+            state.apply_filter("join", &[items.clone(), value.clone()])
+        }
+        (ValueKind::String, "format", _) => Err(mistake(
+            "there is no method `format`; use the filter, as in `'%s' | format(value)`",
+        )),
+        _ => pycompat::unknown_method_callback(state, value, name, arguments),
+    }
 }
 
 /// Strings stay as they are, and so do numbers and keyword arguments, which `format` needs.
