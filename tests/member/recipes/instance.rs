@@ -8,6 +8,7 @@ use keystead_tests::{Process, Server, eventually, keystead};
 use rustix::process::Signal;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
+use tokio::task::JoinHandle;
 
 use crate::nameserver::client;
 
@@ -15,15 +16,16 @@ pub struct Instance {
     pub address: SocketAddr,
     is_serving: Arc<AtomicBool>,
     registration: Option<Process>,
+    listening: JoinHandle<()>,
 }
 
 impl Instance {
-    /// Starts an instance and registers it. Its port stays open until the test ends.
+    /// Starts an instance and registers it. Its port stays open until it is killed or the test ends.
     pub async fn start(server: &Server, address: SocketAddr) -> Instance {
         let listener = TcpListener::bind(address).await.expect("a free port");
         let is_serving = Arc::new(AtomicBool::new(true));
         let shared = is_serving.clone();
-        tokio::spawn(async move {
+        let listening = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
                 tokio::spawn(respond(stream, address, shared.clone()));
             }
@@ -32,6 +34,7 @@ impl Instance {
             address,
             is_serving,
             registration: None,
+            listening,
         };
         instance.register(server, "healthy").await;
         instance
@@ -62,6 +65,15 @@ impl Instance {
         let mut registration = self.registration.take().expect("it is registered");
         registration.signal(Signal::TERM);
         assert!(registration.ended().await.success());
+    }
+
+    /// Closes the port and kills `keystead register`, so that the address stays registered.
+    pub async fn kill(self) {
+        self.listening.abort();
+        self.listening.await.expect_err("it was aborted");
+
+        let mut registration = self.registration.expect("it is registered");
+        registration.stop(Signal::KILL);
     }
 
     /// A stopped instance responds with an error. Proxies would hide a refused connection by trying another instance.

@@ -14,7 +14,7 @@ use crate::nameserver::client;
 use crate::nameserver::process::Nameserver;
 use fronts::Fronts;
 use instance::Instance;
-use load::Load;
+use load::{Entrance, Load};
 
 /// The default of `keystead register` with a program.
 const DRAIN: Duration = Duration::from_secs(5);
@@ -69,6 +69,34 @@ async fn a_rolling_deploy_and_the_maintenance_of_a_host_lose_no_request() {
     instances[1].withdraw().await;
     load.reaches_only(&[]).await;
     assert!(began.elapsed() < LAST_WITHDRAWAL, "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+#[ignore = "only in the long run"]
+async fn proxies_lose_no_request_to_a_killed_instance_that_is_still_registered() {
+    if skip_unless_long() {
+        return;
+    }
+    let server = &Server::keystead().await;
+    let nameserver = Nameserver::ready(server, &[]).await;
+    let port = free_address().port();
+    let start = async |host: u8| Instance::start(server, ([127, 0, 0, host], port).into()).await;
+    let instances = [start(2).await, start(3).await];
+    let mut fronts = Fronts::start(server, &nameserver, port).await;
+    fronts
+        .entrances
+        .retain(|it| matches!(it.1, Entrance::Proxy(_)));
+    Load::start(&fronts.entrances)
+        .reaches_only(&instances)
+        .await;
+
+    // The load pauses, because no proxy can save a request that the instance has already accepted.
+    let [killed, survivor] = instances;
+    killed.kill().await;
+
+    let load = Load::start(&fronts.entrances);
+    load.reaches_only(&[survivor]).await;
+    load.assert_no_loss();
 }
 
 /// Stops an instance that has left the registry, and waits until the load goes to the `others`.
