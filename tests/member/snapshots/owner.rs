@@ -1,7 +1,7 @@
 //! Offline commands that root runs leave a member's files to the user of its service.
 
 use std::fs;
-use std::os::unix::fs::{MetadataExt as _, chown, symlink};
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, chown, symlink};
 use std::process::Command;
 
 use keystead_tests::{Deployment, output_of, skip};
@@ -33,6 +33,15 @@ async fn offline_commands_keep_the_owner_of_the_directory() {
             "{words}: {roots:?}"
         );
     };
+    let keys = [("peer.key", 0o640), ("server.key", 0o600)];
+    for (key, mode) in keys {
+        fs::set_permissions(dir.join(key), fs::Permissions::from_mode(mode)).expect(key);
+    }
+    keeps_owner("cert renew cluster --new-keys");
+    for (key, mode) in keys {
+        assert_eq!(dir.join(key).metadata().expect(key).mode() & 0o777, mode);
+    }
+
     keeps_owner("defrag --data-dir cluster/m1/data");
     keeps_owner("hashkv cluster/m1/data");
     keeps_owner("recover --config-file cluster/m1/keystead.yaml --yes");

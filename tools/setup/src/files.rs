@@ -2,7 +2,7 @@
 
 use std::fs::{self, File, Permissions};
 use std::io::{self, Write as _};
-use std::os::unix::fs::PermissionsExt as _;
+use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, fchown};
 use std::path::{Path, PathBuf};
 
 use keystead_atomic_file::{Draft, PRIVATE};
@@ -36,14 +36,30 @@ pub(crate) fn create_private_dir(dir: &Path, contents: &Contents) -> Result<()> 
     create().map_err(Error::at(dir))
 }
 
-/// Replaces a file in one step.
+/// Replaces or creates a file in one step.
 pub(crate) fn replace(file: &Path, text: &str) -> Result<()> {
     let replace = || {
         let draft = Draft::new(file, PRIVATE)?;
         fill(draft.file(), file, text)?;
+        keep_access(file, draft.file())?;
         draft.sync()?.commit()
     };
     replace().map_err(Error::at(file))
+}
+
+/// Gives `new` the owner and group of the file that it replaces, or else of its directory. Otherwise a member could not
+/// read the keys that root has written. A group that could read the old file can read the new one.
+fn keep_access(path: &Path, new: &File) -> io::Result<()> {
+    const GROUP_READS: u32 = 0o040;
+    let old = fs::metadata(path).or_else(|_| fs::metadata(parent(path)))?;
+
+    // Only root may give a file away. Any other user keeps it, and so does root on a file system without owners.
+    if fchown(new, Some(old.uid()), Some(old.gid())).is_err() || old.is_dir() {
+        return Ok(());
+    }
+
+    let mode = new.metadata()?.mode() | (old.mode() & GROUP_READS);
+    new.set_permissions(Permissions::from_mode(mode))
 }
 
 /// Gives a file the name `to` in one step, which replaces the file with that name.
