@@ -15,6 +15,7 @@ use keystead_state::Refusal;
 use prost::Message;
 
 use crate::config::AutoCompaction;
+use crate::default_retention;
 use crate::member::local_member::LocalMember;
 
 const HOUR: Duration = Duration::from_secs(60 * 60);
@@ -25,7 +26,16 @@ const SAMPLES: u32 = 10;
 
 /// Compacts on schedule, for ever.
 pub async fn run(member: Arc<LocalMember>) {
-    let Some(mut schedule) = Schedule::new(member.config.auto_compaction, Instant::now()) else {
+    let mut compaction = member.config.auto_compaction;
+    if let Some(retention) = member.config.new_cluster_retention {
+        default_retention::until_applicable(&member, retention).await;
+        compaction = AutoCompaction::Periodic(retention);
+    }
+    if let AutoCompaction::Periodic(retention) = compaction {
+        member.consensus.announce_retention(retention);
+    }
+
+    let Some(mut schedule) = Schedule::new(compaction, Instant::now()) else {
         return;
     };
     loop {

@@ -110,6 +110,9 @@ pub struct Config {
     pub watch_progress_interval: Duration,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
+    /// A package's default for periodic compaction. It applies only if this member has created its cluster, or if another
+    /// member keeps no more history than this.
+    pub new_cluster_retention: Option<Duration>,
     /// Whether the member disarms its alarm NOSPACE when it has room again.
     pub auto_disarm_nospace: bool,
     /// The etcd version that Status and `/version` report.
@@ -328,6 +331,7 @@ impl Default for Config {
             max_concurrent_streams: u32::MAX,
             watch_progress_interval: Duration::from_secs(600),
             auto_compaction: AutoCompaction::Off,
+            new_cluster_retention: None,
             auto_disarm_nospace: false,
             reported_version: REPORTED_VERSION.into(),
             commit: "",

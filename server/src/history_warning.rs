@@ -29,8 +29,9 @@ pub(crate) async fn run(member: Arc<LocalMember>) {
         let used_bytes = member.reader.store().sizes().logical_bytes;
         let is_due = used_bytes.abs_diff(measured_bytes) >= quota_bytes / STEP_PART
             || measured_at.elapsed() >= HOUR;
+        let compacts_by_default = member.consensus.retention().is_some();
         // A standby takes its compactions from its source.
-        if used_bytes <= quota_bytes / 2 || member.role() != Role::Primary {
+        if used_bytes <= quota_bytes / 2 || member.role() != Role::Primary || compacts_by_default {
             measured_bytes = 0;
             member.metrics.history_fills_quota.set(0);
         } else if is_due && let Some(total) = measure(&member).await {

@@ -15,6 +15,7 @@ mod cluster;
 mod compactor;
 pub mod config;
 mod corruption;
+mod default_retention;
 pub mod error;
 mod exporter;
 mod history_warning;

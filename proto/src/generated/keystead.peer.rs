@@ -261,6 +261,9 @@ pub struct Pong {
     /// The members that passed the probe.
     #[prost(uint64, repeated, tag = "7")]
     pub reached: ::prost::alloc::vec::Vec<u64>,
+    /// The history that the sender keeps when it leads. 0 if it has no periodic compaction, and from earlier releases.
+    #[prost(uint64, tag = "8")]
+    pub retention_ms: u64,
 }
 /// A voter's report that its leader has closed all connections and refuses new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

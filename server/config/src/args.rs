@@ -14,13 +14,17 @@ use crate::flags::{CONFIG_FILE, REPORTED_VERSION, TABLE, VERSION};
 use crate::security_settings::concerns_security;
 use crate::value::{self, Kind};
 
+/// A default for the retention that leaves the history of an existing cluster alone.
+const NEW_CLUSTER_RETENTION: &str = "KEYSTEAD_DEFAULT_NEW_CLUSTER_RETENTION";
+
 /// The environment variables with which a package changes the default of a flag. The flag's `ETCD_*` variable cannot
 /// do that, because it stops the start if the operator sets the flag too.
-const DEFAULTS: [(&str, &str); 2] = [
+const DEFAULTS: [(&str, &str); 3] = [
     (
         "KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION",
         "auto-compaction-retention",
     ),
+    (NEW_CLUSTER_RETENTION, "auto-compaction-retention"),
     (
         "KEYSTEAD_DEFAULT_AUTO_DISARM_NOSPACE",
         "auto-disarm-nospace",
@@ -249,6 +253,7 @@ fn read_defaults(
         if let (Some(text), None) = (variables.get(variable), flags.get(name)) {
             let taken = flags.take(name, text, Origin::Variable);
             taken.map_err(|_| format!("invalid value {text:?} for {variable}"))?;
+            flags.is_retention_for_new_cluster |= variable == NEW_CLUSTER_RETENTION;
         }
     }
     Ok(())
@@ -348,7 +353,9 @@ mod tests {
         let debian = include_str!("../../../packaging/debian/default-compaction");
         let compose = include_str!("../../../examples/polyglot/compose.yaml").replace('"', "");
         for (file, separator) in [(debian, "="), (&compose, ": ")] {
-            let lines = file.lines().filter(|line| line.contains("_AUTO_"));
+            let lines = file
+                .lines()
+                .filter(|line| line.contains("KEYSTEAD_DEFAULT_"));
             let packaged = Vec::from_iter(lines.filter_map(|it| it.trim().split_once(separator)));
             for (name, default, own) in [
                 ("auto-compaction-retention", "1h", "0"),

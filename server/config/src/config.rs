@@ -26,7 +26,7 @@ pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
     flags::monitoring::apply(flags, &mut config)?;
     flags::discovery::apply(flags, &mut config)?;
     flags::features::apply(flags, gates, &mut config)?;
-    config.auto_compaction = flags::auto_compaction::of(flags)?;
+    flags::auto_compaction::apply(flags, &mut config)?;
     flags::logging::apply(flags, &mut config);
     flags::http::apply(flags, &mut config)?;
     flags::auth::apply(flags, &mut config)?;

@@ -16,7 +16,7 @@ use keystead_bootstrap::{
 use keystead_raft::advice::REPLACE_MEMBER;
 use keystead_raft::{self as raft, Consensus, PeerTls};
 use keystead_state::{Limits, Refusal};
-use keystead_storage::data_dir::{DataDirError, has_set_aside};
+use keystead_storage::data_dir::{DataDirError, Marker, has_set_aside};
 use keystead_tls::{Acceptor, Handshakes, Revocations};
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
@@ -207,6 +207,10 @@ impl RunningMember {
         config.consensus.permanent_peer_urls = permanent_peer_urls(&wanted)?;
         let data_dir = config.data_dir.clone();
         let identity = bootstrap.identity;
+        let creates_cluster = match stored {
+            None => !bootstrap.initial_members.is_empty(),
+            Some(_) => Marker::Restored.is_set(&data_dir)?,
+        };
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
         let lease_clock = Arc::new(RunningClock::new(BootClock));
         let lessor = Arc::new(Lessor::new(
@@ -244,6 +248,9 @@ impl RunningMember {
             peers,
             observer.clone(),
         )?;
+        if creates_cluster && config.new_cluster_retention.is_some() {
+            Marker::Compacts.set(&data_dir)?;
+        }
         member_attributes::check_owner(&config, identity.member_id, &consensus.members())?;
         if config.users_from_certificates || reader.auth_enabled() {
             observer.peer_port.authentication_is_on();

@@ -4,6 +4,7 @@
 mod auto_defrag;
 mod auto_disarm;
 mod cluster;
+mod default_retention;
 mod readers;
 
 use std::fs::File;

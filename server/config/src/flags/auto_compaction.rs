@@ -24,11 +24,21 @@ pub const FLAGS: &[Flag] = &[
     ),
 ];
 
-/// Returns the automatic compaction to use.
+/// Sets the automatic compaction.
 ///
 /// # Errors
 /// etcd's message for an unknown mode or an invalid retention.
-pub fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
+pub fn apply(flags: &FlagSet, config: &mut Config) -> Result<(), String> {
+    match (of(flags)?, flags.is_retention_for_new_cluster) {
+        (compaction, false) => config.auto_compaction = compaction,
+        (AutoCompaction::Periodic(kept), true) => config.new_cluster_retention = Some(kept),
+        // The default is a time, which the revision mode cannot use.
+        (_, true) => {}
+    }
+    Ok(())
+}
+
+fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
     let retention = &flags.text_or_default("auto-compaction-retention");
     let to_error = |why: String| format!("error parsing CompactionRetention: {why}");
     match flags.get_or_default("auto-compaction-mode").as_str() {
@@ -59,7 +69,8 @@ pub fn of(flags: &FlagSet) -> Result<AutoCompaction, String> {
 
 /// Returns warnings about flags that have no effect with the others.
 pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
-    let is_off = config.auto_compaction == AutoCompaction::Off;
+    let is_off =
+        config.auto_compaction == AutoCompaction::Off && config.new_cluster_retention.is_none();
     flags.unused(
         is_off.then_some("auto-compaction-mode"),
         "unless --auto-compaction-retention is a number of revisions",

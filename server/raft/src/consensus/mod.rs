@@ -2,6 +2,7 @@
 
 mod connectivity;
 mod hashes;
+mod retention;
 mod start;
 pub(crate) mod tail;
 mod term;

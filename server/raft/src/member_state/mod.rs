@@ -11,6 +11,7 @@ mod suspend;
 pub(crate) mod tails;
 mod transfers;
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -54,6 +55,8 @@ pub(crate) struct MemberState {
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
+    /// The history that this member keeps when it leads, if it compacts periodically.
+    pub(crate) retention: OnceLock<Duration>,
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
     heard_leader: AtomicU64,
@@ -99,6 +102,7 @@ impl MemberState {
             faults: Faults::default(),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
+            retention: OnceLock::new(),
             tails: Tails::default(),
             begun: Instant::now(),
             heard_leader: AtomicU64::new(0),

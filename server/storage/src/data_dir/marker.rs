@@ -7,7 +7,7 @@ use keystead_platform::sync_dir;
 
 use super::error::DataDirError;
 use super::files;
-use super::names::{DAMAGED, DIVERGED, FORCED, MEMBER, REMOVED, RESTORED};
+use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, MEMBER, REMOVED, RESTORED};
 
 /// An event that a data directory records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +22,8 @@ pub enum Marker {
     Damaged,
     /// The member was removed from its cluster, and joins it again at its next start.
     Removed,
+    /// A package's default retention applies to the member's cluster.
+    Compacts,
 }
 
 impl Marker {
@@ -61,6 +63,7 @@ impl Marker {
             Self::Diverged => DIVERGED,
             Self::Damaged => DAMAGED,
             Self::Removed => REMOVED,
+            Self::Compacts => COMPACTS,
         })
     }
 }

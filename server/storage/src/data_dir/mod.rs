@@ -12,7 +12,7 @@
 //!   RESTORING/      the store while it is restored; see `restored`
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
-//!   FORCED, DIVERGED, DAMAGED, REMOVED    see `marker`
+//!   FORCED, DIVERGED, DAMAGED, REMOVED, COMPACTS    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -51,7 +51,9 @@ pub use restored::RestoredDir;
 pub use set_aside::{has_set_aside, set_aside};
 
 use layout::Layout;
-use names::{DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL};
+use names::{
+    COMPACTS, DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL,
+};
 
 /// An open data directory. It is locked until this value is dropped.
 #[derive(Debug)]
@@ -112,7 +114,15 @@ impl DataDir {
             return Err(DataDirError::InUse(path.to_owned()));
         }
         if layout == Layout::Empty {
-            for name in [INCARNATION, TOKENS, FORCED, DIVERGED, DAMAGED, REMOVED] {
+            for name in [
+                INCARNATION,
+                TOKENS,
+                FORCED,
+                DIVERGED,
+                DAMAGED,
+                REMOVED,
+                COMPACTS,
+            ] {
                 files::remove(&subdir.join(name))
                     .map_err(fail("remove a file of an earlier member"))?;
             }
