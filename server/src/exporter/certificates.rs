@@ -34,6 +34,14 @@ pub(super) fn collect(
         "Whether a changed certificate, its key, a CA file or a revocation list cannot be used (1) or is in use (0).",
         reloads.iter().map(|it| ([("file", it.file.display().to_string())], f64::from(it.has_failed))),
     );
+    families.gauges(
+        "keystead_peer_certificate_revoked",
+        "1 for each other member whose latest handshake with this one had a revoked certificate.",
+        revocations
+            .refused_members()
+            .into_iter()
+            .map(|name| ([("name", name)], 1.0)),
+    );
     families.gauge(
         "keystead_certificate_revocations",
         "Number of certificate revocations made with `keystead cert` that this member enforces.",

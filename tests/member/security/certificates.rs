@@ -95,6 +95,8 @@ async fn a_revocation_closes_connections_on_all_members_and_survives_a_restart()
             .then_some(())
     };
     eventually("the others to refuse m3", is_refused).await;
+    site.until_printed("status", "The certificate of m3 is revoked")
+        .await;
     site.run("cert renew cluster m3 --new-keys");
     site.until_served("worker", 3).await;
 }

@@ -13,6 +13,7 @@ use crate::formatting::{distinct, duration, list};
 const EXPIRY: &str = "keystead_certificate_expiry_timestamp_seconds";
 const START: &str = "keystead_certificate_start_timestamp_seconds";
 const RELOAD_FAILED: &str = "keystead_certificate_reload_failed";
+const REVOKED: &str = "keystead_peer_certificate_revoked";
 
 const RENEW: &str = "keystead cert renew DIRECTORY   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
@@ -39,6 +40,28 @@ pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     expiries
         .chain(cluster.members.iter().filter_map(failed_reload))
         .collect()
+}
+
+/// Whether a member is cut off because another one refuses its certificate. Its own view does not count: it may never
+/// have received the revocation.
+pub(crate) fn is_revoked(cluster: &Cluster, member: &Member) -> bool {
+    let metrics = cluster.members.iter().filter_map(|it| it.metrics.as_ref());
+    let mut refused = metrics.flat_map(|it| it.samples(REVOKED));
+    let is_cut_off = member
+        .status
+        .as_ref()
+        .is_none_or(|it| it.response.leader == 0);
+    is_cut_off && refused.any(|it| it.label("name") == member.name)
+}
+
+pub(crate) fn revocations(cluster: &Cluster) -> impl Iterator<Item = Finding> {
+    let revoked = cluster.members.iter().filter(|it| is_revoked(cluster, it));
+    revoked.map(|Member { name, .. }| {
+        let sentence = format!("The certificate of {name} is revoked, so the other members refuse it.");
+        let advice = "Give it new keys and copy them to its host, which needs no restart. Or remove the member.";
+        let renew = format!("keystead cert renew DIRECTORY {name} --new-keys");
+        Finding::new(Severity::Bad, sentence).advise(advice).run(&renew)
+    })
 }
 
 fn failed_reload(member: &Member) -> Option<Finding> {

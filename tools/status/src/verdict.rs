@@ -36,6 +36,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(comparison::findings(&cluster.endpoints, &cluster.silent));
     problems.extend(two_primaries(cluster).or_else(|| unconfirmed_source(cluster)));
     problems.extend(leadership(cluster));
+    problems.extend(certificates::revocations(cluster));
     problems.extend(alarms(cluster));
     problems.extend(demotion(cluster));
     problems.extend(standby(cluster));
@@ -135,6 +136,7 @@ fn leadership(cluster: &Cluster) -> Option<Finding> {
         let fits = move |it: &&Member| {
             let status = it.status.as_ref();
             status.is_some_and(|status| (status.response.leader != 0) == knows)
+                && !certificates::is_revoked(cluster, it)
         };
         cluster.members.iter().filter(fits).map(|it| &it.name)
     };

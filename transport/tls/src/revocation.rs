@@ -6,7 +6,7 @@
 //! Each revocation is the key of one permission of the role [`Revocation::ROLE`]. Roles are already replicated, restricted
 //! to root, and carried by snapshots, backups and standbys, so revocations need no stored form of their own.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -36,7 +36,11 @@ pub struct Revocation {
 
 /// The revocations in effect at a member. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Revocations(watch::Sender<HashMap<String, Vec<Revocation>>>);
+pub struct Revocations {
+    by_name: watch::Sender<HashMap<String, Vec<Revocation>>>,
+    /// The members whose latest handshake had a revoked certificate. Each has had a revocation, which bounds them.
+    refused_members: watch::Sender<BTreeSet<String>>,
+}
 
 impl Revocation {
     /// The role that stores the revocations. No user needs to have it.
@@ -104,7 +108,7 @@ impl Revocations {
             by_name.entry(name).or_default().push(revocation);
         }
         // A notification wakes every connection.
-        self.0.send_if_modified(|current| {
+        self.by_name.send_if_modified(|current| {
             let is_changed = *current != by_name;
             *current = by_name;
             is_changed
@@ -113,14 +117,30 @@ impl Revocations {
 
     /// The number of revocations.
     pub fn count(&self) -> usize {
-        self.0.borrow().values().map(Vec::len).sum()
+        self.by_name.borrow().values().map(Vec::len).sum()
     }
 
     /// Whether the holder's certificate is revoked.
     pub fn is_revoked(&self, holder: &Holder) -> bool {
-        let all = self.0.borrow();
+        let all = self.by_name.borrow();
         let mut of_name = all.get(&holder.name).into_iter().flatten();
         of_name.any(|revocation| revocation.covers(holder))
+    }
+
+    /// Like [`Revocations::is_revoked`] for a handshake between members, and records the result.
+    pub fn refuses_member(&self, holder: &Holder) -> bool {
+        let is_revoked = self.is_revoked(holder);
+        self.refused_members
+            .send_if_modified(|names| match is_revoked {
+                true => names.insert(holder.name.clone()),
+                false => names.remove(&holder.name),
+            });
+        is_revoked
+    }
+
+    /// The names of the members whose latest handshake was refused.
+    pub fn refused_members(&self) -> BTreeSet<String> {
+        self.refused_members.borrow().clone()
     }
 
     /// Waits until the holder's certificate is revoked. Without a holder it never is.
@@ -130,7 +150,7 @@ impl Revocations {
             let Some(holder) = holder else {
                 return std::future::pending().await;
             };
-            let mut changes = revocations.0.subscribe();
+            let mut changes = revocations.by_name.subscribe();
             while !revocations.is_revoked(&holder) {
                 changes.changed().await.expect("this future holds a sender");
             }

@@ -23,7 +23,10 @@ pub(crate) async fn connect(
     };
     let stream = tls.connector.connect(host, socket).await?;
     let holder = stream.holder().map(Arc::new);
-    match holder.as_ref().filter(|it| tls.revocations.is_revoked(it)) {
+    match holder
+        .as_ref()
+        .filter(|it| tls.revocations.refuses_member(it))
+    {
         Some(revoked) => Err(io::Error::other(revocable::refusal(revoked))),
         None => Ok(Box::new(Revocable::new(stream, holder, &tls.revocations))),
     }
@@ -81,7 +84,7 @@ impl Accepted {
         let holder = session.client().holder.clone();
         let revoked = holder
             .as_deref()
-            .filter(|it| tls.revocations.is_revoked(it));
+            .filter(|it| tls.revocations.refuses_member(it));
         let refusal = revoked.map(revocable::refusal);
         let stream = session.attach(accepted.socket).await?;
         let socket = Box::new(Revocable::new(stream, holder, &tls.revocations));

@@ -8,6 +8,7 @@ import { duration, list } from "../formats/units.js";
 const EXPIRY = "keystead_certificate_expiry_timestamp_seconds";
 const START = "keystead_certificate_start_timestamp_seconds";
 const RELOAD_FAILED = "keystead_certificate_reload_failed";
+const REVOKED = "keystead_peer_certificate_revoked";
 
 /** The warning begins this long before the expiry, or a third of the certificate's life if that is shorter. */
 const NOTICE_SECS = 30 * 86400;
@@ -43,6 +44,31 @@ export function* certificates({ members }, nowSecs) {
       sentence: `${name} cannot reload its certificate files: ${failed.map((it) => it.labels.get("file")).join(", ")}.`,
       advice:
         "The previous ones stay in use, but a restart would fail. Copy each certificate together with its key; the member's log has the cause.",
+    };
+  }
+}
+
+/**
+ * Whether a member is cut off because another one refuses its certificate.
+ * @param {Member[]} members
+ * @param {Member} member
+ */
+export function isRevoked(members, { name, status }) {
+  const refused = members.flatMap(({ metrics }) => metrics?.samples(REVOKED) ?? []);
+  return !status?.leader && refused.some(({ labels }) => labels.get("name") === name);
+}
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+export function* revocations({ members }) {
+  for (const { name } of members.filter((member) => isRevoked(members, member))) {
+    yield {
+      tone: "bad",
+      sentence: `The certificate of ${name} is revoked, so the other members refuse it.`,
+      advice: "Give it new keys and copy them to its host, which needs no restart. Or remove the member.",
+      commands: [`keystead cert renew DIRECTORY ${name} --new-keys`],
     };
   }
 }

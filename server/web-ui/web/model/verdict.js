@@ -3,7 +3,7 @@
 // about slow syncs is the web UI's alone, because it needs several samples.
 
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
-import { certificates } from "./certificates.js";
+import { certificates, isRevoked, revocations } from "./certificates.js";
 import { buildOf, releaseOf } from "./cluster.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
@@ -50,6 +50,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...(cluster.comparison?.findings ?? []),
     ...twoPrimaries(cluster),
     ...leadership(cluster),
+    ...revocations(cluster),
     ...alarms(cluster),
     ...standby(cluster),
     ...availability(cluster),
@@ -177,7 +178,7 @@ function* disks({ members }) {
  * @returns {Generator<Finding>}
  */
 function* leadership({ members }) {
-  const lost = members.filter(({ status }) => status?.leader === 0n);
+  const lost = members.filter((member) => member.status?.leader === 0n && !isRevoked(members, member));
   if (lost.length === 0) return;
   const other = members.find(({ status }) => status?.leader);
   yield other
