@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use anstyle::{AnsiColor, Style};
 use keystead_client::{Error, Kind, Outcome};
-use keystead_status::tells_of_ended_certificate;
+use keystead_status::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_missing_profile};
 
 use keystead_server::tls::redact;
 
@@ -78,6 +78,8 @@ pub struct CommandError {
     message: String,
     /// The kind and outcome of the call that failed, if it was one.
     call: Option<(Kind, Outcome)>,
+    /// A line below a message that must stay etcdctl's.
+    note: Option<String>,
 }
 
 /// The result of a command.
@@ -90,6 +92,7 @@ impl CommandError {
             exit,
             message: message.into(),
             call: None,
+            note: None,
         }
     }
 
@@ -112,6 +115,13 @@ impl CommandError {
     /// An error that has already been reported to the user.
     pub fn already_reported() -> CommandError {
         CommandError::new(Exit::Error, "")
+    }
+
+    /// Advises a profile if one of the `causes`, which were already printed, calls for it.
+    pub fn caused_by<'a>(self, causes: impl IntoIterator<Item = &'a String>) -> CommandError {
+        let needs_profile = causes.into_iter().any(|it| tells_of_missing_profile(it));
+        let note = needs_profile.then(|| PROFILE_ADVICE.to_owned());
+        CommandError { note, ..self }
     }
 
     /// Replaces the exit code.
@@ -139,8 +149,8 @@ impl CommandError {
             // The error output may be the one that failed.
             let _ = writeln!(anstream::stderr(), "{RED}Error:{RED:#} {message}");
         }
-        for line in self.advice(endpoints) {
-            anstream::eprintln!("  {BOLD}->{BOLD:#} {}", redact(&line));
+        for line in self.note.iter().chain(&self.advice(endpoints)) {
+            anstream::eprintln!("  {BOLD}->{BOLD:#} {}", escape(redact(line).as_bytes()));
         }
         ExitCode::from(self.exit.code())
     }
@@ -159,6 +169,7 @@ impl CommandError {
             _ if tells_of_ended_certificate(&self.message) => {
                 "renew the certificate: for a cluster of `keystead init`, run `keystead cert renew DIRECTORY`"
             }
+            _ if tells_of_missing_profile(&self.message) => PROFILE_ADVICE,
             Kind::Unavailable if self.message.contains("is out of service") => {
                 "give the endpoint of another member with --endpoints; `keystead status` lists them"
             }
@@ -231,10 +242,14 @@ impl From<Error> for CommandError {
             true => Exit::BadConnection,
             false => Exit::Error,
         };
+        let details = error.message[error.server_message().len()..].strip_prefix(" (");
         CommandError {
             exit,
             message: error.server_message().to_owned(),
             call: Some((error.kind, error.outcome)),
+            note: details
+                .and_then(|it| it.strip_suffix(')'))
+                .map(|it| format!("denied {it}")),
         }
     }
 }

@@ -65,7 +65,8 @@ async fn health(context: &Context, endpoints: Vec<String>) -> Result<()> {
     let results: Vec<Health> = results.into_iter().map(|(_, health)| health).collect();
     context.print(&Response::Health(&results))?;
     if results.iter().any(|health| health.error.is_some()) {
-        return Err(CommandError::new(Exit::Error, "unhealthy cluster"));
+        let causes = results.iter().flat_map(|health| &health.error);
+        return Err(CommandError::new(Exit::Error, "unhealthy cluster").caused_by(causes));
     }
     Ok(())
 }
@@ -101,24 +102,24 @@ fn active(alarms: &[Alarm]) -> String {
 
 async fn status(context: &Context, endpoints: Vec<String>) -> Result<()> {
     let mut results = Vec::new();
-    let mut failed = false;
+    let mut causes = Vec::new();
     for endpoint in endpoints {
         match context.at(&endpoint)?.status().await {
             Ok(status) => results.push((endpoint, status)),
             Err(error) => {
-                failed = true;
                 let why = error.message;
                 report(&format!(
                     "Failed to get the status of endpoint {endpoint} ({why})"
                 ));
+                causes.push(why);
             }
         }
     }
     context.print(&Response::Statuses(&results))?;
-    if failed {
-        Err(CommandError::already_reported())
-    } else {
+    if causes.is_empty() {
         Ok(())
+    } else {
+        Err(CommandError::already_reported().caused_by(&causes))
     }
 }
 

@@ -82,7 +82,10 @@ fn read_value() -> Result<Bytes> {
     let mut value = Vec::new();
     match stdin().lock().read_to_end(&mut value) {
         Ok(1..) => Ok(value.into()),
-        _ => no_value(),
+        Ok(0) => no_value(),
+        Err(error) => Err(CommandError::arguments(format!(
+            "cannot read the value from stdin: {error}; redirect a readable file, or pass the value as an argument"
+        ))),
     }
 }
 

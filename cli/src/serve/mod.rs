@@ -13,7 +13,7 @@ use std::thread;
 
 use keystead_client::{ConnectOptions, Credentials, Identity, Tls, split_endpoints};
 use keystead_config::{
-    ConfigError, FlagSet, ParseError, REPORTED_VERSION, STOP_WITH_STDIN, StandbySource,
+    ConfigError, FlagSet, OTHER_PORTS, ParseError, REPORTED_VERSION, STOP_WITH_STDIN, StandbySource,
 };
 use keystead_logging::LogOptions;
 use keystead_server::tls::{KeyPair, redact};
@@ -60,6 +60,8 @@ struct Start {
     replicator: Option<Arc<SourceReplicator>>,
     /// Whether the member stops when the standard input ends.
     stops_with_stdin: bool,
+    /// Whether it has neither a configuration file nor a list of members, as on a first try.
+    is_standalone: bool,
     /// What to tell the person at the terminal, if there is one.
     banner: Option<Banner>,
 }
@@ -89,6 +91,7 @@ fn prepare(program: &str, flags: &FlagSet) -> Result<Start, ConfigError> {
         config,
         replicator,
         stops_with_stdin: flags.switch(STOP_WITH_STDIN)?,
+        is_standalone: flags.file.is_none() && flags.get("initial-cluster").is_none(),
     };
     let mut defaults = LogOptions::default();
     if quiets_log {
@@ -208,7 +211,14 @@ fn run(start: Start) -> ExitCode {
             };
         }
         Err(error) => {
-            error!("{}", redact(&error.to_string()));
+            let mut message = redact(&error.to_string());
+            if start.is_standalone && error.is_in_use() {
+                message += &format!(
+                    ". A second server on this host needs its own data and ports: --data-dir second.keystead {OTHER_PORTS}"
+                );
+            }
+            error!("{message}");
+
             // As in etcd, a removed member exits with 0, so that a service manager does not restart
             // it again and again.
             return match error {

@@ -31,6 +31,13 @@ const DEFAULTS: [(&str, &str); 3] = [
     ),
 ];
 
+/// The flags with which other servers take their address.
+const ADDRESS_FLAGS: [&str; 7] = ["port", "p", "host", "bind", "listen", "addr", "address"];
+
+/// All flags that a server needs to avoid the default ports.
+pub const OTHER_PORTS: &str = "--listen-client-urls http://127.0.0.1:22379 --advertise-client-urls http://127.0.0.1:22379 \
+                               --listen-peer-urls http://127.0.0.1:22380 --initial-advertise-peer-urls http://127.0.0.1:22380";
+
 /// The reason why the arguments do not start a member.
 #[derive(Debug)]
 pub enum ParseError {
@@ -286,6 +293,9 @@ fn parse_error(error: clap::Error, args: &[String]) -> ParseError {
         }
         ErrorKind::UnknownArgument => {
             let advice = match named(ContextKind::SuggestedArg) {
+                _ if ADDRESS_FLAGS.contains(&flag) => {
+                    format!("; addresses are URLs, as in: {OTHER_PORTS}")
+                }
                 "" => String::new(),
                 nearest => format!("; did you mean {nearest}?"),
             };

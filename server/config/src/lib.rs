@@ -22,7 +22,7 @@ mod url;
 mod value;
 mod yaml;
 
-pub use args::{ParseError, command, read};
+pub use args::{OTHER_PORTS, ParseError, command, read};
 pub use config::{build, read_config_file, read_environment, warnings};
 pub use flag_set::{ConfigError, FlagSet};
 pub use flags::logging::log as log_options;

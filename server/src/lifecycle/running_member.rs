@@ -133,6 +133,19 @@ pub enum StartError {
     System(#[from] io::Error),
 }
 
+impl StartError {
+    /// Whether another process has the member's port or its data directory.
+    pub fn is_in_use(&self) -> bool {
+        match self {
+            Self::Listen { error, .. } => error.kind() == io::ErrorKind::AddrInUse,
+            Self::DataDir(error) | Self::Consensus(raft::StartError::DataDir(error)) => {
+                matches!(error, DataDirError::InUse(_))
+            }
+            _ => false,
+        }
+    }
+}
+
 impl From<BootstrapError> for StartError {
     fn from(error: BootstrapError) -> Self {
         match error {

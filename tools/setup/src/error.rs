@@ -22,6 +22,16 @@ pub enum Error {
     /// The path of a new directory already exists.
     #[error("{} exists already, and is not overwritten; choose another name", .0.display())]
     Exists(PathBuf),
+    /// A user who is to get a profile has one.
+    #[error(
+        "the user {name} and its profile exist already; to grant another prefix, run as administrator: {commands}"
+    )]
+    UserExists {
+        /// The user.
+        name: String,
+        /// The shell commands that grant a prefix.
+        commands: String,
+    },
     /// The directory contains no certificate authorities (CAs).
     #[error("{} is not a directory created by `keystead init`: it lacks authority/ca.key", .0.display())]
     NoCluster(PathBuf),

@@ -38,7 +38,14 @@ impl ClusterDir {
         let name = checked_name(&user.name)?;
         let validity = check_validity(user.validity)?;
         let dir = self.path.join(name);
+        let own = format!("user-{name}");
+        if dir.join(profile::CERTIFICATE).exists()
+            && let Ok(existing) = client.user(name).await
+        {
+            return Err(user_exists(name, &own, &existing.roles));
+        }
         files::refuse_existing(&dir)?;
+
         let mut endpoints = ConnectOptions::from_profile(ClusterDir::admin(&self.path))?.endpoints;
         let mut others = self.endpoints_except(ADMIN)?;
         others.retain(|it| !endpoints.contains(it));
@@ -52,7 +59,6 @@ impl ClusterDir {
             return Err(Error::NoRole(missing.clone()));
         }
         let users = client.users().await?.users;
-        let own = format!("user-{name}");
         if !user.permissions.is_empty() && existing.contains(&own) && !roles.contains(&own) {
             delete_if_abandoned(client, &own, name, &users).await?;
         }
@@ -127,6 +133,18 @@ impl ClusterDir {
         }
         Ok(found)
     }
+}
+
+/// A user who was created without a prefix lacks the role `own`.
+fn user_exists(name: &str, own: &str, roles: &[String]) -> Error {
+    let mut commands = format!("keystead role grant-permission {own} readwrite PREFIX --prefix");
+    if !roles.iter().any(|it| it == own) {
+        commands = format!(
+            "keystead role add {own} && keystead user grant-role {name} {own} && {commands}"
+        );
+    }
+    let name = name.to_owned();
+    Error::UserExists { name, commands }
 }
 
 /// Deletes the role `own` unless the user `name` has it. It then holds the permissions of a deleted user.

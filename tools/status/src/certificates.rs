@@ -18,6 +18,16 @@ const REVOKED: &str = "keystead_peer_certificate_revoked";
 const RENEW: &str = "keystead cert renew DIRECTORY   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
 const ENDED: [&str; 2] = ["has expired on", "certificate as expired"];
+/// What a connection says without TLS, without the CA of `keystead init`, and without a client certificate.
+const WITHOUT_PROFILE: [&str; 3] = [
+    "does not serve clients in plain text",
+    "unknown authority \"Keystead clients",
+    "requires a certificate",
+];
+
+/// The advice if an error [tells of a missing profile](tells_of_missing_profile).
+pub const PROFILE_ADVICE: &str = "`keystead init` clusters need a profile: add --profile DIRECTORY/admin or set KEYSTEAD_PROFILE; \
+                                  other clusters with TLS need --cacert, and perhaps --cert and --key";
 
 /// The warning begins this long before expiry, or a third of the certificate's life if that is shorter.
 const NOTICE_SECS: f64 = 30.0 * 86400.0;
@@ -145,6 +155,11 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
 /// Whether an error says that a connection has failed because this side's certificate or the member's has expired.
 pub fn tells_of_ended_certificate(message: &str) -> bool {
     message.contains("certificate") && ENDED.iter().any(|text| message.contains(text))
+}
+
+/// Whether an error says that the member expects TLS, a CA or a certificate that this client was not given.
+pub fn tells_of_missing_profile(message: &str) -> bool {
+    WITHOUT_PROFILE.iter().any(|text| message.contains(text))
 }
 
 /// The finding for connections that failed because of an expired certificate. Metrics cannot be read in that case.

@@ -24,7 +24,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use keystead_client::{ConnectOptions, Kind};
 
-pub use certificates::tells_of_ended_certificate;
+pub use certificates::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_missing_profile};
 pub use cluster::{Cluster, Member, Space, State};
 pub use collect::may_call;
 pub use comparison::Endpoint;

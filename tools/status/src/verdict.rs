@@ -67,6 +67,12 @@ pub(crate) fn without_status(failures: &[Error]) -> Finding {
         advice += &format!("{}: {}\n", failure.endpoint, failure.message);
     }
     advice += "Check that the members run, and that the endpoints and certificates are right.";
+    if failures
+        .iter()
+        .any(|it| certificates::tells_of_missing_profile(&it.message))
+    {
+        advice += &format!("\n{}.", certificates::PROFILE_ADVICE);
+    }
     Finding::new(Bad, "No member responds.").advise(advice)
 }
 
