@@ -53,6 +53,27 @@ pub(crate) struct Demand {
     pub(crate) has_timeout: bool,
 }
 
+impl Demand {
+    /// Rewords the end of the caller's wait, which usually means a busy lock and not an outage. The cancelled call leaves
+    /// no key that could own the lock. The kind stays, because applications test for it.
+    fn explain(&self, error: Error, limit: Option<Duration>) -> Error {
+        let has_passed = |limit: &Duration| error.message == Error::not_awaited(*limit).message;
+        let Some(limit) = limit.filter(has_passed) else {
+            return error;
+        };
+
+        let name = String::from_utf8_lossy(&self.name);
+        Error {
+            message: format!(
+                "{name:?} was not acquired within {limit:?}; to tell a busy lock from an outage, set timeout_ms or no_wait \
+                 in ks_lock_options and wait with -1"
+            ),
+            outcome: Outcome::NotApplied,
+            ..error
+        }
+    }
+}
+
 impl Call {
     /// Waits for a lock without a limit. On the callback thread, the wait fails if it stalls callbacks that may have to release that lock.
     fn wait_for_lock(&self, prepared: Box<dyn Prepared>, name: &Bytes) -> Result<*mut c_void> {
@@ -217,6 +238,9 @@ pub unsafe extern "C" fn ks_wait(
             Effect::Takes(demand) if limit.is_none() && !demand.has_timeout => {
                 running.wait_for_lock(prepared, &demand.name)
             }
+            Effect::Takes(demand) => prepared
+                .wait(limit, &running.0.delivery)
+                .map_err(|error| demand.explain(error, limit)),
             _ => prepared.wait(limit, &running.0.delivery),
         };
         handles::remove(call.cast());

@@ -119,6 +119,15 @@ static void a_wait_without_a_result_tells_its_own_success(void) {
     check(failed_with(KS_ERROR_KIND_INVALID_ARGUMENT));
 }
 
+static void a_wait_for_a_busy_lock_does_not_report_an_outage(void) {
+    ks_guard *held = ok(ks_lock(connect_below(endpoint, ""), t("busy"), OPTIONS(ks_lock_options, .ttl_ms = 600000)));
+    check(ks_wait_lock(client, t("busy"), NULL, 100, &error) == NULL && failed_with(KS_ERROR_KIND_DEADLINE_EXCEEDED));
+    check(strstr(failure->message, "\"busy\" was not acquired") != NULL && strstr(failure->message, "unknown") == NULL);
+
+    ok(ks_unlock(held));
+    ok(ks_lock(connect_below(endpoint, ""), t("busy"), NULL));
+}
+
 static long sleeps_of_this_thread(void) {
     struct rusage usage;
     check(getrusage(RUSAGE_THREAD, &usage) == 0);
@@ -247,6 +256,7 @@ int main(void) {
     RUN_TEST(a_missing_session_writes_no_permanent_key);
     RUN_TEST(null_does_not_stand_for_every_key);
     RUN_TEST(a_wait_without_a_result_tells_its_own_success);
+    RUN_TEST(a_wait_for_a_busy_lock_does_not_report_an_outage);
     RUN_TEST(a_blocked_thread_sleeps);
     RUN_TEST(a_signal_does_not_end_a_wait);
     RUN_TEST(a_thread_is_cancelled_only_outside_the_library);

@@ -102,7 +102,7 @@ impl Error {
     }
 
     /// The caller's time limit passed while it waited. A write may have been applied.
-    pub(crate) fn not_awaited(limit: Duration) -> Error {
+    pub fn not_awaited(limit: Duration) -> Error {
         let text = format!("no response within {limit:?}");
         Error {
             outcome: Outcome::Unknown,
