@@ -369,7 +369,7 @@ pub use job::tick::Tick;
 pub use key_range::KeyRange;
 pub use keystead_proto::mvccpb::KeyValue;
 #[doc(hidden)]
-pub use keystead_tls::text_file;
+pub use keystead_tls::{fork_gate, text_file};
 pub use kv::borrowed::Kv;
 pub use kv::compact::Compact;
 pub use kv::delete::{Delete, DeleteResult};

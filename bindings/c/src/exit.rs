@@ -8,7 +8,7 @@ use std::sync::Once;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use keystead_facade::fork::OnePerProcess;
+use keystead_facade::fork::{self, OnePerProcess};
 use keystead_facade::mutex::{Condvar, Mutex};
 use keystead_facade::{platform, runtime};
 
@@ -38,7 +38,7 @@ thread_local! {
 
 /// Installs the steps. Call it before the library starts a thread.
 pub(crate) fn prepare() {
-    PREPARED.call_once(|| {
+    fork::call_once(&PREPARED, || {
         last_exit_handler::set(end_runtime);
         // If it cannot be registered, the second step does its work.
         platform::at_exit(end_callbacks);

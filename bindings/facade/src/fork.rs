@@ -2,10 +2,11 @@
 //! changed, and the sockets are the parent's.
 //! So a child must never use or even drop an object of the parent's runtime. [`ProcessLocal`] enforces this.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 
 use arc_swap::ArcSwapOption;
+use keystead_client::fork_gate;
 
 use crate::platform;
 
@@ -16,15 +17,30 @@ extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
 }
 
-/// The number of forks between the first process that used this library and this one. Objects with another generation belong to a parent
-/// process.
+/// A number that is higher in a forked child than in its parent. Objects with another generation belong to a parent process.
 pub fn generation() -> u64 {
-    static REGISTERED: Once = Once::new();
-    REGISTERED.call_once(|| {
+    install_handlers();
+    GENERATION.load(Ordering::Relaxed)
+}
+
+/// Like [`Once::call_once`], but no fork can interrupt `work` and leave its child waiting for ever.
+pub fn call_once(once: &Once, work: impl FnOnce()) {
+    if !once.is_completed() {
+        install_handlers();
+        fork_gate::without_fork(|| once.call_once(work));
+    }
+}
+
+/// Nothing protects this from a fork yet, so it must not wait. Threads that race install the handlers twice, which is harmless.
+fn install_handlers() {
+    static INSTALLED: AtomicBool = AtomicBool::new(false);
+    if !INSTALLED.load(Ordering::Acquire) {
         // SAFETY: the handler only changes an atomic.
         unsafe { platform::in_forked_child(in_child) };
-    });
-    GENERATION.load(Ordering::Relaxed)
+        // In a build for tests, the first failpoint initializes a static.
+        fork_gate::without_fork(|| failpoint!(DropInChild));
+        INSTALLED.store(true, Ordering::Release);
+    }
 }
 
 /// Keeps the value of a [`ProcessLocal`] that is dropped while `exiting` returns true. This is for a language that frees its objects just
@@ -109,7 +125,7 @@ impl<T: Default> OnePerProcess<T> {
 #[cfg(all(test, unix))]
 mod tests {
     use std::panic::{AssertUnwindSafe, catch_unwind};
-    use std::sync::atomic::{AtomicBool, AtomicUsize};
+    use std::sync::atomic::AtomicUsize;
     use std::thread;
     use std::time::Duration;
 

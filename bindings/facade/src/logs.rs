@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use std::ffi::c_int;
 use std::fmt::{self, Write};
 use std::io;
+use std::sync::Once;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::SystemTime;
 
@@ -15,7 +16,7 @@ use tracing::span::{Attributes, Id, Record as SpanRecord};
 use tracing::subscriber::Interest;
 use tracing::{Event, Level, Metadata, Subscriber};
 
-use crate::fork::OnePerProcess;
+use crate::fork::{self, OnePerProcess};
 use crate::mistakes;
 pub use crate::mistakes::is_new_mistake;
 use crate::notifier::Notifier;
@@ -82,11 +83,10 @@ pub fn collect() {
 /// Starts to receive the client's log records. Until [`collect`] or [`silence`] is called, programming mistakes go to stderr and other
 /// records are dropped.
 pub fn subscribe() {
-    // Not a `Once`, for which a child that is forked meanwhile would wait for ever.
-    static IS_SET: AtomicBool = AtomicBool::new(false);
-    if !IS_SET.swap(true, Ordering::Relaxed) {
+    static SET: Once = Once::new();
+    fork::call_once(&SET, || {
         let _ = tracing::subscriber::set_global_default(LogCollector);
-    }
+    });
 }
 
 /// Keeps programming mistakes off stderr.

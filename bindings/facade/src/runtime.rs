@@ -12,11 +12,12 @@ use arc_swap::ArcSwapOption;
 use futures::stream::{FuturesUnordered, StreamExt};
 use futures::task::AtomicWaker;
 use keystead_client::background::{Executor, IoRuntime, IoThread};
+use keystead_client::fork_gate::without_fork;
 use keystead_client::mutex::{Condvar, Mutex};
 use tokio::runtime::Builder;
 
 use crate::error::{Error, Result};
-use crate::fork::OnePerProcess;
+use crate::fork::{self, OnePerProcess};
 use crate::notifier::Notifier;
 use crate::platform::{self, without_signals};
 use crate::task::Task;
@@ -80,7 +81,7 @@ pub fn shut_down_at_exit() {
         }
     }
     static REGISTERED: Once = Once::new();
-    REGISTERED.call_once(|| platform::at_exit(at_exit));
+    fork::call_once(&REGISTERED, || platform::at_exit(at_exit));
 }
 
 /// The runtime of this process. Starts it if necessary; a forked child starts its own.
@@ -194,7 +195,8 @@ impl Runtime {
                 builder
             }
         };
-        let runtime = IoRuntime::new(builder).map_err(|error| Error::no_runtime(&error))?;
+        let runtime =
+            without_fork(|| IoRuntime::new(builder)).map_err(|error| Error::no_runtime(&error))?;
         let inbox = Arc::new(Inbox {
             executor: runtime.executor(),
             submitted: Mutex::default(),

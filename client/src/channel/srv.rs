@@ -6,6 +6,7 @@ use std::time::Duration;
 
 #[cfg(feature = "srv")]
 use keystead_lookup::Dns;
+use keystead_tls::fork_gate::poll_without_fork;
 use tokio::time::timeout;
 
 use super::Failure;
@@ -102,7 +103,12 @@ impl Srv {
         nameservers: &[SocketAddr],
         limit: Duration,
     ) -> Result<Vec<Address>, String> {
-        let found = timeout(limit, self.resolve(nameservers)).await;
+        // The resolver initializes several statics on first use.
+        let found = timeout(
+            limit,
+            poll_without_fork(Box::pin(self.resolve(nameservers))),
+        )
+        .await;
         let found = found.unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
         found.map_err(|message| format!("{message} ({})", self.name))
     }

@@ -16,6 +16,7 @@ use crate::client_stream::ClientStream;
 use crate::crl::{self, Revoked};
 use crate::files;
 use crate::files::{KeyPair, Source};
+use crate::fork_gate::{poll_without_fork, without_fork};
 use crate::protocol::Protocols;
 use crate::reload::{Reload, ReloadStatus};
 use crate::roots::{self, Roots};
@@ -103,6 +104,14 @@ impl Connector {
         ca: Option<Vec<u8>>,
         identity: Option<(Vec<u8>, Vec<u8>)>,
     ) -> io::Result<Self> {
+        without_fork(|| Self::load(settings, ca, identity))
+    }
+
+    fn load(
+        settings: ConnectorSettings,
+        ca: Option<Vec<u8>>,
+        identity: Option<(Vec<u8>, Vec<u8>)>,
+    ) -> io::Result<Self> {
         let shared = Shared {
             roots: match (&settings.trust, ca) {
                 (Trust::AnyServer, _) => None,
@@ -165,8 +174,12 @@ impl Connector {
         let host = host.trim_matches(['[', ']']).to_owned();
         let name = ServerName::try_from(host).map_err(io::Error::other)?;
         let shared = self.0.clone();
-        let (config, verifier) = spawn_blocking(move || shared.configure()).await??;
-        let stream = TlsConnector::from(config).connect(name, socket).await;
+        let (config, verifier) =
+            spawn_blocking(move || without_fork(|| shared.configure())).await??;
+
+        // `connect` already generates the key shares.
+        let handshake = without_fork(|| Box::pin(TlsConnector::from(config).connect(name, socket)));
+        let stream = poll_without_fork(handshake).await;
         stream
             .map(ClientStream)
             .map_err(|error| verifier.explain(error))

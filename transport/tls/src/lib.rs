@@ -24,6 +24,8 @@ mod crl;
 mod file_version;
 #[cfg(feature = "client")]
 mod files;
+#[doc(hidden)]
+pub mod fork_gate;
 #[cfg(feature = "client")]
 mod handshake_error;
 // It accepts connections for the server, which does not run on Windows.

@@ -5,8 +5,10 @@ use std::os::fd::{AsRawFd as _, BorrowedFd};
 use std::os::unix::ffi::OsStrExt as _;
 use std::path::PathBuf;
 
+use keystead_client::fork_gate::{before_fork, in_child, in_parent};
+
 /// Runs `handler` in the child after each `fork`, once the child's copies of the client's sockets are closed. The parent's connections
-/// stay open.
+/// stay open. Also installs the handlers of the fork gate.
 ///
 /// # Safety
 /// `handler` may only do what a signal handler may do.
@@ -21,6 +23,7 @@ pub(crate) unsafe fn in_forked_child(handler: extern "C" fn()) {
     // SAFETY: a forked child may close descriptors, and the caller vouches for `handler`. libc keeps a library loaded that has
     // registered a handler.
     unsafe {
+        libc::pthread_atfork(Some(before_fork), Some(in_parent), Some(in_child));
         libc::pthread_atfork(None, None, Some(close_sockets));
         libc::pthread_atfork(None, None, Some(handler));
     }

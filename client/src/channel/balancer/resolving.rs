@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_lookup::LastGood;
-use tokio::net::lookup_host;
+use keystead_tls::fork_gate::look_up_host;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Balancer;
@@ -34,7 +35,7 @@ impl Lookups {
             if let Some(network) = crate::channel::in_memory::network() {
                 return network.look_up().await;
             }
-            Ok(lookup_host((name, port)).await?.collect())
+            spawn_blocking(move || look_up_host(&name, port)).await?
         };
         self.hosts.get(&key, lookup).await
     }
