@@ -5,10 +5,11 @@
 
 use std::hint::black_box;
 
+use pyo3::ffi;
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyList, PyTuple, PyType};
-use pyo3::{ffi, intern};
+use pyo3::types::{PyList, PyTuple};
+
+use crate::once::{OnceObject, intern};
 
 /// How often a cleanup is begun. Each further signal may interrupt it; the limit ends a cleanup that fails by itself.
 const ATTEMPTS: usize = 100;
@@ -38,7 +39,7 @@ impl CleanupOnError {
         instance: &Bound<'py, PyAny>,
         _owner: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        static METHOD_TYPE: PyOnceLock<Py<PyType>> = PyOnceLock::new();
+        static METHOD_TYPE: OnceObject<PyAny> = OnceObject::new();
         if instance.is_none() {
             return Ok(slf.into_any());
         }

@@ -3,11 +3,11 @@
 use keystead_facade::Error;
 use keystead_facade::enum_names::EnumName as _;
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
 
+use crate::once::OnceObject;
 use crate::records::KeyValue;
 
-static MAKE: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+static MAKE: OnceObject<PyAny> = OnceObject::new();
 
 /// The Python exception for an error.
 pub(crate) fn to_exception(py: Python<'_>, error: Error) -> PyErr {

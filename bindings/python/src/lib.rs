@@ -26,6 +26,7 @@ mod maintenance;
 mod named;
 mod notices;
 mod objects;
+mod once;
 mod output;
 mod records;
 mod registry;
@@ -69,6 +70,11 @@ mod _native {
     #[pyfunction]
     fn set_threads(threads: super::args::Threads) -> bool {
         keystead_facade::runtime::set_threads(threads.0)
+    }
+
+    #[pymodule_init]
+    fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
+        super::once::fill_cells_of_pyo3(module.py())
     }
 
     /// The number of forks between the process that imported this module and the current one, also of those that Python did not see.

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use keystead_facade::mutex::Mutex;
 use keystead_facade::{Completions, Op};
-use pyo3::intern;
 use pyo3::prelude::*;
 
 use crate::call::{Call, Settled};
 use crate::errors::to_exception;
+use crate::once::intern;
 
 /// The running calls of one event loop.
 #[pyclass(frozen, module = "keystead._native")]

@@ -6,12 +6,12 @@ use keystead_facade as facade;
 use keystead_facade::enum_names::{EnumName as _, reset_cause};
 use keystead_facade::{EventKind, Notice};
 use pyo3::exceptions::PyNotImplementedError;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyString, PyTuple, PyType};
 
 use crate::args::refused;
 use crate::errors::to_exception;
+use crate::once::intern;
 use crate::output::responses;
 use crate::records::{KeyValue, kvs, leaf, record, reduce};
 

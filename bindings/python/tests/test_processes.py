@@ -37,6 +37,42 @@ def run(program, *arguments, limit=100):
     return done.stdout.split()
 
 
+@pytest.mark.timeout(3600 if os.environ.get("KEYSTEAD_TEST_LONG") else None)
+def test_a_child_works_if_it_was_forked_during_the_first_calls_of_another_thread():
+    program = """
+        import contextlib, faulthandler, os, random, sys, threading, time, keystead
+
+        def first_calls():
+            with keystead.Client(sys.argv[1], insecure_skip_verify=True, dial_timeout=60, deadline=60) as client:
+                with contextlib.suppress(keystead.FutureRevision):
+                    client.compact(1 << 60)
+
+        def fork(work):
+            if (child := os.fork()) == 0:
+                work()
+                os._exit(0)
+            return child
+
+        def in_child():
+            faulthandler.dump_traceback_later(60, exit=True)
+            first_calls()
+
+        def race():
+            threading.Thread(target=first_calls).start()
+            children = []
+            for _ in range(2):
+                time.sleep(random.random() ** 3 / 50)
+                children.append(fork(in_child))
+            assert [os.waitpid(child, 0)[1] for child in children] == [0, 0]
+
+        for _ in range(int(sys.argv[2])):
+            assert os.waitpid(fork(race), 0)[1] == 0
+        """
+    url = f"https://127.0.0.1:{free_port()}"
+    with keystead.Server(arguments=[f"--listen-client-urls={url}", "--auto-tls"]):
+        run(program, url, "2000" if os.environ.get("KEYSTEAD_TEST_LONG") else "10", limit=3600)
+
+
 def test_a_child_has_a_client_of_its_own(keystead_member, prefix):
     """Locks, sessions and watches stay with the parent. The child reads and writes keys through a connection of its
     own.
