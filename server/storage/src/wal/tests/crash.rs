@@ -220,13 +220,17 @@ fn check_all(
     let mut disk = Disk::of(start);
     let (mut acknowledged, mut count) = (0, 0);
     let mut sample = Vec::new();
+    // Many cuts leave the same bytes, which are opened only once.
+    let mut checked = BTreeMap::new();
     for event in trace {
         disk.apply(event);
         if let Event::Acknowledged(step) = event {
             acknowledged = *step;
+            checked.clear();
         }
         for image in disk.states(random) {
-            let at = check(&image, acknowledged, models);
+            let known = checked.entry(image.clone());
+            let at = *known.or_insert_with(|| check(&image, acknowledged, models));
             count += 1;
             if random.next_u64().is_multiple_of(64) {
                 sample.push((image, models[at].clone()));
@@ -259,7 +263,7 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
     println!("{total} states");
     assert!(
         total as u64 > 1_700 * seeds,
-        "only {total} states were opened"
+        "only {total} states were checked"
     );
 }
 

@@ -282,10 +282,7 @@ impl File for Handle {
     }
 
     fn write_all_at(&self, slices: &mut [IoSlice<'_>], offset: u64) -> io::Result<()> {
-        let bytes = slices
-            .iter()
-            .flat_map(|slice| slice.iter().copied())
-            .collect();
+        let bytes = Vec::from_iter(slices.iter().map(|slice| &slice[..])).concat();
         self.memory.change(Event::Write {
             file: self.file,
             offset,
@@ -312,7 +309,7 @@ impl File for Handle {
 pub(super) fn write(contents: &mut Vec<u8>, offset: u64, bytes: &[u8]) {
     let (from, to) = (offset as usize, offset as usize + bytes.len());
     if contents.len() < to {
-        contents.resize(to, 0);
+        contents.append(&mut vec![0; to - contents.len()]);
     }
     contents[from..to].copy_from_slice(bytes);
 }
