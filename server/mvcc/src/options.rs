@@ -28,6 +28,9 @@ pub struct Options {
     pub checkpoint_min_rows: u64,
     /// About how much of an index checkpoint one step writes. The default holds half a million small keys.
     pub checkpoint_step_bytes: usize,
+    /// A cap on the chunks that have no option of their own, whether they count keys, rows or
+    /// bytes. Tests lower it, so that a few keys cross every boundary. It must not be 0.
+    pub chunk_size_max: usize,
 }
 
 const GIB: u64 = 1 << 30;
@@ -45,6 +48,7 @@ impl Default for Options {
             long_read_bytes: GIB,
             checkpoint_min_rows: 50_000,
             checkpoint_step_bytes: 4 << 20,
+            chunk_size_max: usize::MAX,
         }
     }
 }
@@ -54,6 +58,11 @@ impl Options {
     pub fn map_for_quota(quota_bytes: Option<u64>) -> u64 {
         let quota = quota_bytes.unwrap_or(1 << 40);
         quota.saturating_mul(4).clamp(16 * GIB, 16 << 40)
+    }
+
+    /// The size of a chunk that normally has the size `usual`.
+    pub fn chunk_size(&self, usual: usize) -> usize {
+        usual.min(self.chunk_size_max)
     }
 
     /// LMDB takes only whole pages. 64 KiB is a multiple of every page size.

@@ -22,7 +22,7 @@ use crate::recent_rows::RecentRows;
 use crate::{Options, Table};
 
 /// How many keys or rows a thread visits before it releases the lock.
-pub(crate) const KEYS_PER_LOCK: usize = 256;
+const KEYS_PER_LOCK: usize = 256;
 
 /// The memory that one queued entry needs beside its rows and table changes.
 const ENTRY_OVERHEAD_BYTES: usize = 128;
@@ -76,6 +76,12 @@ pub(crate) struct SealedEntry {
 pub(crate) struct TableChange {
     pub key: Bytes,
     pub value: Option<Bytes>,
+}
+
+impl Shared {
+    pub(crate) fn keys_per_lock(&self) -> usize {
+        self.options.chunk_size(KEYS_PER_LOCK)
+    }
 }
 
 impl SealedEntry {

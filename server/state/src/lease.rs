@@ -86,8 +86,10 @@ pub enum LeaseChange {
 
 /// The leases, by id. Only the applier changes them. Services may see a change shortly before the revision that it
 /// belongs to.
-#[derive(Default)]
-pub(crate) struct Lessor(RwLock<BTreeMap<i64, Lease>>);
+pub(crate) struct Lessor {
+    leases: RwLock<BTreeMap<i64, Lease>>,
+    keys_per_lock: usize,
+}
 
 struct Lease {
     info: LeaseInfo,
@@ -108,7 +110,7 @@ impl Lease {
 impl Lessor {
     /// Replaces all leases.
     pub(crate) fn replace(&self, other: Self) {
-        *self.0.write() = other.0.into_inner();
+        *self.leases.write() = other.leases.into_inner();
     }
 
     /// Reads the leases of a store, and their keys.
@@ -133,15 +135,21 @@ impl Lessor {
                 true
             })?;
         }
-        Ok(Self(RwLock::new(leases)))
+        Ok(Self {
+            leases: RwLock::new(leases),
+            keys_per_lock: store.options().chunk_size(KEYS_PER_LOCK),
+        })
     }
 
     pub(crate) fn get(&self, id: i64) -> Option<LeaseInfo> {
-        self.0.read().get(&id).map(|lease| lease.info)
+        self.leases.read().get(&id).map(|lease| lease.info)
     }
 
     pub(crate) fn is_ending(&self, id: i64) -> bool {
-        self.0.read().get(&id).is_some_and(|lease| lease.is_ending)
+        self.leases
+            .read()
+            .get(&id)
+            .is_some_and(|lease| lease.is_ending)
     }
 
     /// The keys of a lease, in order. Empty if the lease does not exist. Keys that change while this runs may or may
@@ -160,18 +168,18 @@ impl Lessor {
     /// The next keys of a lease after `after`, at most `KEYS_PER_LOCK`.
     pub(crate) fn keys_after(&self, id: i64, after: Option<&Bytes>) -> Vec<Bytes> {
         let from = after.map_or(Bound::Unbounded, |key| Bound::Excluded(&key[..]));
-        let leases = self.0.read();
+        let leases = self.leases.read();
         let keys = leases.get(&id).map(|lease| &lease.keys);
         keys.into_iter()
             .flat_map(|keys| keys.range::<[u8], _>((from, Bound::Unbounded)))
-            .take(KEYS_PER_LOCK)
+            .take(self.keys_per_lock)
             .map(|key| Bytes::copy_from_slice(key))
             .collect()
     }
 
     /// The first key of a lease that is not below `from`.
     pub(crate) fn first_key_from(&self, id: i64, from: &[u8]) -> Option<Bytes> {
-        let leases = self.0.read();
+        let leases = self.leases.read();
         let later = (Bound::Included(from), Bound::Unbounded);
         let key = leases.get(&id)?.keys.range::<[u8], _>(later).next()?;
         Some(Bytes::copy_from_slice(key))
@@ -179,18 +187,18 @@ impl Lessor {
 
     /// The number of keys of a lease.
     pub(crate) fn key_count(&self, id: i64) -> u64 {
-        let leases = self.0.read();
+        let leases = self.leases.read();
         leases.get(&id).map_or(0, |lease| lease.keys.len() as u64)
     }
 
     /// The number of leases.
     pub(crate) fn count(&self) -> u64 {
-        self.0.read().len() as u64
+        self.leases.read().len() as u64
     }
 
     /// All leases, by id.
     pub(crate) fn all(&self) -> Vec<(i64, LeaseInfo)> {
-        self.0
+        self.leases
             .read()
             .iter()
             .map(|(id, lease)| (*id, lease.info))
@@ -202,7 +210,7 @@ impl Lessor {
         if from == to {
             return;
         }
-        let mut leases = self.0.write();
+        let mut leases = self.leases.write();
         if let Some(lease) = leases.get_mut(&from) {
             lease.keys.remove(key);
         }
@@ -218,19 +226,23 @@ impl Lessor {
 
     /// Adds a lease. If it exists, it keeps its keys.
     fn insert(&self, id: i64, info: LeaseInfo) {
-        self.0.write().entry(id).or_insert(Lease::new(info)).info = info;
+        self.leases
+            .write()
+            .entry(id)
+            .or_insert(Lease::new(info))
+            .info = info;
     }
 
     /// Sets the remaining time of a lease. Returns the updated lease.
     fn set_remaining(&self, id: i64, remaining_secs: Option<i64>) -> Option<LeaseInfo> {
-        let mut leases = self.0.write();
+        let mut leases = self.leases.write();
         let info = &mut leases.get_mut(&id)?.info;
         info.remaining_secs = remaining_secs;
         Some(*info)
     }
 
     fn remove(&self, id: i64) {
-        let removed = self.0.write().remove(&id);
+        let removed = self.leases.write().remove(&id);
         // The keys are freed after the lock is released, because there may be many.
         drop(removed);
     }
@@ -365,7 +377,7 @@ pub(crate) fn remove_unused(
 
 /// Marks all leases as ending. They keep their keys until they expire or are revoked.
 pub(crate) fn end_all(writer: &mut Writer, lessor: &Lessor) {
-    for (id, lease) in lessor.0.write().iter_mut() {
+    for (id, lease) in lessor.leases.write().iter_mut() {
         lease.is_ending = true;
         writer.set(ENDING_LEASE, &id.to_be_bytes(), Some(ENDING));
     }

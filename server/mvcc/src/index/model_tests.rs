@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use super::bulk_load::Builder;
 use super::{Checkpoint, Cursor, KeyIndex, KeyRange, read_checkpoint};
+use crate::options::Options;
 use crate::revision::{Meta, Revision, Version};
 
 /// One operation on the index and the model.
@@ -216,7 +217,11 @@ fn delete<const F: usize>(model: &mut Model, index: &mut KeyIndex<F>, key: &[u8]
 fn restarted<const F: usize>(model: &Model, index: &KeyIndex<F>, percent: i64) -> KeyIndex<F> {
     let checkpoint_revision = model.revision_at(percent);
     let mut stream = Vec::new();
-    let mut checkpoint = Checkpoint::new(checkpoint_revision);
+    let options = Options {
+        chunk_size_max: F / 2,
+        ..Options::default()
+    };
+    let mut checkpoint = Checkpoint::new(checkpoint_revision, &options);
     while checkpoint.step(index, &mut stream) {}
     let (mut index, read_revision) =
         read_checkpoint::<F>(&mut stream.as_slice(), model.compacted).expect("just written");

@@ -4,7 +4,6 @@
 use crate::index::{Cursor, KeyRange};
 use crate::lmdb::page_cache::thread_may_wait;
 use crate::lmdb::read_ahead;
-use crate::shared::KEYS_PER_LOCK;
 use crate::{Revision, Store};
 
 impl Store {
@@ -28,7 +27,7 @@ impl Store {
         let (mut cursor, mut keys, mut stored) = (Cursor::new(), 0, 0);
         state
             .index
-            .scan_newest(range, &mut cursor, KEYS_PER_LOCK, |_, meta| {
+            .scan_newest(range, &mut cursor, self.0.keys_per_lock(), |_, meta| {
                 keys += 1;
                 stored += u64::from(is_stored(meta.mod_revision));
                 keys < limit

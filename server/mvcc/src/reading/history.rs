@@ -4,7 +4,7 @@
 use crate::lmdb::long_read::LongRead;
 use crate::pacing::read_cost;
 use crate::row::Header;
-use crate::shared::{KEYS_PER_LOCK, Shared};
+use crate::shared::Shared;
 use crate::{ReadError, Revision, Row, StorageError};
 
 /// How many small rows one step reads. A read that is ended keeps its pages until the end of its step.
@@ -21,6 +21,7 @@ pub(crate) struct History {
     durable: i64,
     /// The rows after it. They share their payloads with the store.
     recent: Vec<Row>,
+    step_rows: usize,
 }
 
 impl History {
@@ -48,6 +49,7 @@ impl History {
                     read,
                     durable,
                     recent,
+                    step_rows: shared.options.chunk_size(ROWS_PER_STEP),
                 });
             }
         }
@@ -73,7 +75,7 @@ impl History {
     ) -> Result<(), ReadError> {
         let (mut next, mut left) = (Revision::new(from, 0), 0);
         while left == 0 {
-            left = ROWS_PER_STEP;
+            left = self.step_rows;
             self.read.step(|snapshot| {
                 snapshot.walk(next, upto.min(self.durable), |revision, header, payload| {
                     each(revision, header, payload);
@@ -104,11 +106,13 @@ fn recent_rows(shared: &Shared, from: i64, upto: i64) -> Option<Vec<Row>> {
         if next.main < state.recent_rows.first() {
             return None;
         }
-        let some = state.recent_rows.from(next).take(KEYS_PER_LOCK);
+        let some = state.recent_rows.from(next).take(shared.keys_per_lock());
         let before = rows.len();
         rows.extend(some.take_while(|row| row.revision.main <= upto).cloned());
         match rows.last() {
-            Some(last) if rows.len() == before + KEYS_PER_LOCK => next = last.revision.next(),
+            Some(last) if rows.len() == before + shared.keys_per_lock() => {
+                next = last.revision.next()
+            }
             _ => break,
         }
     }

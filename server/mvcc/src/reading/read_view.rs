@@ -1,14 +1,14 @@
 //! Reads keys and ranges: finds revisions in the index, then fetches the rows from memory or LMDB.
 //!
 //! `Store`, `View` and `Txn` all read through a [`ReadView`], which says what they can see. A read releases the lock
-//! every [`KEYS_PER_LOCK`] keys. It continues at the same revision, and each time it takes the lock it checks that no
+//! every few hundred keys. It continues at the same revision, and each time it takes the lock it checks that no
 //! compaction has passed that revision.
 
 use parking_lot::RwLockReadGuard;
 
 use crate::index::{Cursor, KeyRange};
 use crate::query::meta_of;
-use crate::shared::{KEYS_PER_LOCK, Shared, State};
+use crate::shared::{Shared, State};
 use crate::{Meta, Page, Query, ReadError, Revision, Row};
 
 /// What a reader can see.
@@ -105,9 +105,10 @@ impl<'a> ReadView<'a> {
         let mut count = 0;
         let mut cursor = Cursor::new();
         loop {
-            count += state
-                .index
-                .count_chunk(range, revision, &mut cursor, KEYS_PER_LOCK);
+            count +=
+                state
+                    .index
+                    .count_chunk(range, revision, &mut cursor, self.shared.keys_per_lock());
             if cursor.is_done() {
                 return Ok((state, count));
             }
@@ -125,7 +126,7 @@ impl<'a> ReadView<'a> {
     ) -> Result<Vec<Row>, ReadError> {
         let mut rows = Vec::with_capacity(limit);
         let mut cursor = Cursor::new();
-        let mut found = Vec::with_capacity(limit.min(KEYS_PER_LOCK));
+        let mut found = Vec::with_capacity(limit.min(self.shared.keys_per_lock()));
         loop {
             found.clear();
             let missing = limit - rows.len();
@@ -133,7 +134,7 @@ impl<'a> ReadView<'a> {
                 range,
                 revision,
                 &mut cursor,
-                KEYS_PER_LOCK,
+                self.shared.keys_per_lock(),
                 |_, revision| {
                     found.push(revision);
                     found.len() < missing

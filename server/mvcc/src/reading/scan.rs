@@ -6,8 +6,7 @@ use super::read_view::ReadView;
 use crate::index::{Cursor, KeyRange};
 use crate::lmdb::page_cache::may_wait;
 use crate::query::meta_of;
-use crate::shared::KEYS_PER_LOCK;
-use crate::{Meta, ReadError, Revision, Row};
+use crate::{Meta, Options, ReadError, Revision, Row};
 
 /// The keys of a scan's first step. Most scans with a limit end within it.
 const FIRST_STEP_KEYS: usize = 8;
@@ -31,7 +30,8 @@ impl Scan<'_> {
         &self,
         mut each: impl FnMut(&[u8], &Meta) -> Result<bool, ReadError>,
     ) -> Result<(), ReadError> {
-        let (mut cursor, mut step, mut visited) = (Cursor::new(), FIRST_STEP_KEYS, 0);
+        let (mut cursor, mut visited) = (Cursor::new(), 0);
+        let mut step = self.options().chunk_size(FIRST_STEP_KEYS);
         while !cursor.is_done() {
             if visited >= QUICK_KEYS {
                 may_wait()?;
@@ -57,7 +57,7 @@ impl Scan<'_> {
                 }
             }
             visited += step;
-            step = (step * 4).min(KEYS_PER_LOCK);
+            step = (step * 4).min(self.view.shared.keys_per_lock());
         }
         Ok(())
     }
@@ -80,8 +80,8 @@ impl Scan<'_> {
                 found.len() < missing
             };
             let state = self.view.lock_at(self.revision)?;
-            let index = &state.index;
-            index.scan(self.range, self.revision, &mut cursor, KEYS_PER_LOCK, note);
+            let (index, step) = (&state.index, self.view.shared.keys_per_lock());
+            index.scan(self.range, self.revision, &mut cursor, step, note);
             drop(state);
             missing -= found.len();
             if !each(&found)? {
@@ -100,7 +100,7 @@ impl Scan<'_> {
         revisions: &[Revision],
         mut each: impl FnMut(Row) -> Result<bool, ReadError>,
     ) -> Result<bool, ReadError> {
-        for some in revisions.chunks(KEYS_PER_LOCK) {
+        for some in revisions.chunks(self.view.shared.keys_per_lock()) {
             let state = self.view.lock_at(self.revision)?;
             if !self.view.fetch_each(state, some, &mut each)? {
                 return Ok(false);
@@ -115,7 +115,7 @@ impl Scan<'_> {
     /// [`ReadError::Compacted`], [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn size_bytes(&self, revisions: &[Revision]) -> Result<usize, ReadError> {
         let mut bytes = 0;
-        for some in revisions.chunks(KEYS_PER_LOCK) {
+        for some in revisions.chunks(self.view.shared.keys_per_lock()) {
             let state = self.view.lock_at(self.revision)?;
             let mut stored = Vec::new();
             for revision in some {
@@ -135,5 +135,10 @@ impl Scan<'_> {
             }
         }
         Ok(bytes)
+    }
+
+    /// The options of the store.
+    pub fn options(&self) -> &Options {
+        &self.view.shared.options
     }
 }

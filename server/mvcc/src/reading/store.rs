@@ -10,8 +10,8 @@ use bytes::Bytes;
 use super::read_view::ReadView;
 use crate::lmdb::page_cache::may_wait;
 use crate::row::ROW_OVERHEAD_BYTES;
-use crate::shared::{KEYS_PER_LOCK, Shared};
-use crate::{Counters, Meta, Page, Query, Read, ReadError, Revision, Row, Sizes, Table};
+use crate::shared::Shared;
+use crate::{Counters, Meta, Options, Page, Query, Read, ReadError, Revision, Row, Sizes, Table};
 
 /// Reads the store at its published revision. Cheap to clone; any thread may read.
 #[derive(Clone)]
@@ -77,7 +77,7 @@ impl Store {
             }
             let upto = upto.min(state.published);
             if next.main >= state.recent_rows.first() {
-                let recent = state.recent_rows.from(next).take(KEYS_PER_LOCK);
+                let recent = state.recent_rows.from(next).take(self.0.keys_per_lock());
                 let mut recent = recent
                     .take_while(|row| row.revision.main <= upto)
                     .peekable();
@@ -153,6 +153,11 @@ impl Store {
             }
         }
         Ok(entries.into_iter().collect())
+    }
+
+    /// The options with which the store was opened.
+    pub fn options(&self) -> &Options {
+        &self.0.options
     }
 
     /// The store's sizes, for quotas and metrics.

@@ -9,7 +9,6 @@ use super::store::Store;
 use crate::ReadError;
 use crate::index::KeyVersion;
 use crate::lmdb::read_ahead::{self, has_waited};
-use crate::shared::KEYS_PER_LOCK;
 
 /// The space that one version of a key takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,10 +39,11 @@ impl Store {
             ..KeyVersion::default()
         };
         loop {
-            let mut found = Vec::with_capacity(KEYS_PER_LOCK);
+            let mut found = Vec::with_capacity(self.0.keys_per_lock());
             let state = self.0.state.read();
             let (index, readable) = (&state.index, state.compacted..=state.published);
-            let next = index.walk_versions(&start, end, readable, KEYS_PER_LOCK, &mut found);
+            let next =
+                index.walk_versions(&start, end, readable, self.0.keys_per_lock(), &mut found);
             let recent = found.iter().map(|it| state.recent_rows.get(it.revision));
             let recent = Vec::from_iter(recent.map(|row| row.map(|row| row.payload.len())));
             let snapshot = state.env.snapshot()?;

@@ -8,7 +8,6 @@ use std::ops::Range;
 use super::store::Store;
 use crate::Revision;
 use crate::index::{Cursor, KeyRange};
-use crate::shared::KEYS_PER_LOCK;
 
 impl Store {
     /// The revisions of the newest `limit` published changes `within` these revisions, newest first. `end` follows etcd's
@@ -43,7 +42,7 @@ impl Store {
         let (range, mut cursor) = (KeyRange::new(key, end), Cursor::new());
         while !cursor.is_done() {
             let index = &self.0.state.read().index;
-            index.scan_versions(range, bounds, &mut cursor, KEYS_PER_LOCK, &mut add);
+            index.scan_versions(range, bounds, &mut cursor, self.0.keys_per_lock(), &mut add);
         }
         let sorted = newest.into_sorted_vec().into_iter();
         sorted.map(|Reverse(revision)| revision).collect()

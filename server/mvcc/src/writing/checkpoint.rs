@@ -127,7 +127,7 @@ impl Flusher {
             [INDEX_CHECKPOINT_TMP, INDEX_CHECKPOINT].map(|it| self.shared.dir.join(it));
         Ok(PartialCheckpoint {
             revision,
-            frames: Checkpoint::new(revision),
+            frames: Checkpoint::new(revision, &self.shared.options),
             draft: Draft::kept_at(&path, &target, DEFAULT_MODE)?,
         })
     }
@@ -137,12 +137,13 @@ impl Flusher {
         let mut left_bytes = self.shared.options.checkpoint_step_bytes.max(1);
         let mut pacer = Pacer::start();
         let mut frames = Vec::new();
+        let chunk_bytes = self.shared.options.chunk_size(CHUNK_BYTES);
         while left_bytes > 0 {
             let state = self.shared.state.read();
             let more = writing.frames.step(&state.index, &mut frames);
             let newest = state.index.newest();
             drop(state);
-            if frames.len() >= CHUNK_BYTES.min(left_bytes) || !more {
+            if frames.len() >= chunk_bytes.min(left_bytes) || !more {
                 pacer.write_synced(writing.draft.file(), &frames)?;
                 left_bytes = left_bytes.saturating_sub(frames.len());
                 frames.clear();

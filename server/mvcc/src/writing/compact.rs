@@ -23,7 +23,7 @@ use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::Snapshot;
 use crate::lmdb::read_ahead;
 use crate::pacing::{Pacer, read_cost};
-use crate::shared::{KEYS_PER_LOCK, SealedEntry};
+use crate::shared::SealedEntry;
 use crate::{DamagedRow, KeyValueRef, ReadError, Revision};
 
 /// A step reads at most this many rows for each row that it may remove. Reading a row costs a tenth of removing it.
@@ -137,7 +137,8 @@ impl Flusher {
             return Ok(true);
         };
         let rows = self.shared.options.compact_step_rows.max(1) * READS_PER_REMOVAL;
-        match hash_paced(hashing, &env.snapshot()?, rows) {
+        let per_pause = self.shared.options.chunk_size(HASHES_PER_PAUSE);
+        match hash_paced(hashing, &env.snapshot()?, rows, per_pause) {
             Ok(None) => Ok(false),
             Ok(Some(hashed)) => {
                 AtomicCounters::add(&self.shared.counters.rows_hashed, hashing.rows_read());
@@ -181,7 +182,7 @@ impl Flusher {
                 // compaction must read it again. It could not do that if the cursor had stopped behind it.
                 let full = left == 0
                     || found.superseded.len() >= most
-                    || found.pages.len() >= STEP_PAGES_MAX;
+                    || found.pages.len() >= self.shared.options.chunk_size(STEP_PAGES_MAX);
                 if full && revision.main < target {
                     found.finished = false;
                     return Ok(false);
@@ -217,7 +218,8 @@ impl Flusher {
         let mut deleted = 0;
         let mut pacer = Pacer::start();
         let mut is_cold = false;
-        for revisions in step.superseded.chunks(REMOVALS_AHEAD) {
+        let ahead = self.shared.options.chunk_size(REMOVALS_AHEAD);
+        for revisions in step.superseded.chunks(ahead) {
             is_cold = is_cold || read_ahead::has_waited();
             if is_cold {
                 read_ahead::removals(env.snapshot()?.page_tree(), revisions);
@@ -246,7 +248,7 @@ impl Flusher {
 
     fn forget_in_index(&self, keys: &[Vec<u8>], target: i64) {
         let mut pacer = Pacer::start();
-        for keys in keys.chunks(KEYS_PER_LOCK) {
+        for keys in keys.chunks(self.shared.keys_per_lock()) {
             let mut state = self.shared.state.write();
             for key in keys {
                 state.index.compact_key(key, target);
@@ -262,10 +264,11 @@ fn hash_paced(
     hashing: &mut CompactionHash,
     snapshot: &Snapshot,
     rows: usize,
+    per_pause: usize,
 ) -> Result<Option<HashedRows>, ReadError> {
     let mut pacer = Pacer::start();
-    for _ in 0..rows.div_ceil(HASHES_PER_PAUSE) {
-        if let Some(hashed) = hashing.step(snapshot, HASHES_PER_PAUSE.min(rows))? {
+    for _ in 0..rows.div_ceil(per_pause) {
+        if let Some(hashed) = hashing.step(snapshot, per_pause.min(rows))? {
             return Ok(Some(hashed));
         }
         pacer.pause();

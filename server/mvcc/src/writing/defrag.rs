@@ -221,7 +221,8 @@ impl Defragment {
         let env = Environment::open(&self.dir, self.number, &self.options)?;
         env.defer_syncs()?;
         let mut pacer = Pacer::start();
-        copy_rows(&self.source, &env, Revision::new(0, 0), CHUNK_BYTES, || {
+        let txn_bytes = self.options.chunk_size(CHUNK_BYTES);
+        copy_rows(&self.source, &env, Revision::new(0, 0), txn_bytes, || {
             env.sync()?;
             pacer.pause();
             check()

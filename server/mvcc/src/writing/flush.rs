@@ -16,7 +16,7 @@ use crate::hashing::compaction_hash::{CompactionHash, HashedRows};
 use crate::lmdb::durable_state::DurableState;
 use crate::lmdb::env::EnvNumber;
 use crate::lmdb::env::{Environment, WriteTxn};
-use crate::shared::{KEYS_PER_LOCK, SealedEntry, Shared};
+use crate::shared::{SealedEntry, Shared};
 use crate::{FlushError, Revision, Row, StorageError};
 
 /// Makes the store durable. A store has one flusher. Its methods block on the disk.
@@ -236,7 +236,7 @@ impl Flusher {
             let rows: Vec<Row> = state
                 .recent_rows
                 .from(next)
-                .take(KEYS_PER_LOCK)
+                .take(self.shared.keys_per_lock())
                 .cloned()
                 .collect();
             drop(state);
@@ -268,7 +268,7 @@ impl Flusher {
                 .state
                 .write()
                 .recent_rows
-                .evict(self.durable.revision, KEYS_PER_LOCK);
+                .evict(self.durable.revision, self.shared.keys_per_lock());
             if dropped.is_empty() {
                 return;
             }

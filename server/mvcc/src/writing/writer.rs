@@ -18,7 +18,7 @@ use bytes::{Bytes, BytesMut};
 use crate::index::{Cursor, KeyRange};
 use crate::reading::read_view::ReadView;
 use crate::reading::store::impl_read;
-use crate::shared::{KEYS_PER_LOCK, SealedEntry, Shared, TableChange};
+use crate::shared::{SealedEntry, Shared, TableChange};
 use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Stamp, Table};
 
 /// Rows are encoded into memory blocks of this size. Rows leave memory in the same order, so a block is freed as a
@@ -186,8 +186,8 @@ impl Writer {
         let first = self.published + 1;
         self.published = self.revision;
         // Readers ignore rows above the published revision, so most rows can be added before the last lock.
-        let (ahead, last) = rows.split_at(rows.len().saturating_sub(KEYS_PER_LOCK));
-        for some in ahead.chunks(KEYS_PER_LOCK) {
+        let (ahead, last) = rows.split_at(rows.len().saturating_sub(self.shared.keys_per_lock()));
+        for some in ahead.chunks(self.shared.keys_per_lock()) {
             self.shared.state.write().recent_rows.append(some);
         }
         let mut state = self.shared.state.write();
@@ -289,7 +289,7 @@ impl Txn<'_> {
             self.writer.shared.state.read().index.scan_newest(
                 range,
                 &mut cursor,
-                KEYS_PER_LOCK,
+                self.writer.shared.keys_per_lock(),
                 |key, _| {
                     keys.push(key.to_vec());
                     true

@@ -1,6 +1,6 @@
 //! Which versions compaction removes and which it keeps, in memory and on disk.
 
-use keystead_mvcc::{Query, Read, ReadError};
+use keystead_mvcc::{Options, Query, Read, ReadError};
 
 use crate::harness::{Edit, Harness, exported, named, tiny};
 
@@ -205,4 +205,27 @@ fn a_compaction_begun_before_the_previous_one_finished_leaves_no_hash() {
     assert_eq!(compact_revision(4), Err("compacted"));
     assert_eq!(compact_revision(5), Ok(5));
     harness.check();
+}
+
+#[test]
+fn a_compaction_in_many_steps_frees_as_much_of_the_index_as_one_step() {
+    let freed_bytes = |compact_step_rows, chunk_size_max| {
+        let mut harness = Harness::new(Options {
+            compact_step_rows,
+            chunk_size_max,
+            ..tiny()
+        });
+        for number in 0..30 {
+            harness.put(&format!("k{}", number / 3), "value");
+        }
+        harness.compact_entry(harness.model.revision());
+        harness.flush(0);
+
+        let before = harness.store.index_bytes();
+        harness.compact_physically();
+        before - harness.store.index_bytes()
+    };
+    let at_once = freed_bytes(100, 100);
+    assert!(at_once > 0);
+    assert_eq!([freed_bytes(2, 100), freed_bytes(100, 2)], [at_once; 2]);
 }

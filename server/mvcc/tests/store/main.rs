@@ -13,6 +13,7 @@ mod long_reads;
 mod model;
 mod power_loss;
 mod random_programs;
+mod scans;
 mod steps;
 mod threads;
 mod version_sizes;

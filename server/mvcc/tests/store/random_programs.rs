@@ -5,10 +5,12 @@ use std::sync::Mutex;
 use keystead_mvcc::{Counters, Options, Query, Read, Table};
 use proptest::collection::vec;
 use proptest::prelude::*;
+use proptest::sample::select;
 use proptest::test_runner::TestRunner;
 
 use crate::harness::{Edit, Harness, TABLES, exported, named, tiny};
 use crate::model::in_range;
+use crate::scans::{check_scan, check_versions};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -38,6 +40,21 @@ enum Record {
     Txn(Vec<Edit>),
     Set(Table, Vec<u8>, Option<Vec<u8>>),
     Compact { back: i64 },
+}
+
+/// Every batch and step has a size of its own, mostly one that a few keys exceed.
+fn options() -> impl Strategy<Value = Options> {
+    let count = || select(&[1, 2, 2, 3, 4096]);
+    let bytes = || select(&[2, 600, 1024, 1 << 20]);
+    let sizes = (count(), count(), bytes(), bytes(), select(&[1, 40]));
+    sizes.prop_map(|(chunk, compaction, recent, flush, checkpoint)| Options {
+        chunk_size_max: chunk,
+        compact_step_rows: compaction,
+        recent_rows_bytes: recent,
+        flush_txn_bytes: flush,
+        checkpoint_step_bytes: checkpoint,
+        ..tiny()
+    })
 }
 
 fn key() -> impl Strategy<Value = Vec<u8>> {
@@ -148,6 +165,8 @@ fn run(mut harness: Harness, step: &Step, counted: &Mutex<Counters>) -> Harness 
                 named(harness.store.read(&query)),
                 harness.model.read(&query)
             );
+            check_scan(&harness, &query);
+            check_versions(&harness, &query);
         }
     }
     harness
@@ -157,11 +176,8 @@ fn run(mut harness: Harness, step: &Step, counted: &Mutex<Counters>) -> Harness 
 fn the_store_agrees_with_the_model_after_any_program() {
     let counted = Mutex::new(Counters::default());
     let mut runner = TestRunner::new(config());
-    let ran = runner.run(&vec(step(), 1..40), |steps| {
-        let mut harness = Harness::new(Options {
-            checkpoint_step_bytes: 1,
-            ..tiny()
-        });
+    let ran = runner.run(&(options(), vec(step(), 1..40)), |(options, steps)| {
+        let mut harness = Harness::new(options);
         for step in &steps {
             harness = run(harness, step, &counted);
         }

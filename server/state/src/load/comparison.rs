@@ -160,10 +160,9 @@ impl Comparison {
 
     fn next_row(&mut self) -> Result<Option<Row>, ReadError> {
         if self.unread.is_empty() && self.next <= self.revision {
-            let rows = self
-                .reader
-                .store()
-                .events(self.next, self.revision, READ_BYTES)?;
+            let store = self.reader.store();
+            let read_bytes = store.options().chunk_size(READ_BYTES);
+            let rows = store.events(self.next, self.revision, read_bytes)?;
             self.next = rows.last().map_or(self.revision, |last| last.revision.main) + 1;
             self.unread = rows.into();
         }

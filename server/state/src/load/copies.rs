@@ -33,6 +33,7 @@ pub struct Copies {
     ended_leases: Vec<i64>,
     rows: Vec<CopiedRow>,
     row_bytes: usize,
+    copy_bytes: usize,
     /// The revision of the newest row.
     newest: i64,
 }
@@ -65,7 +66,9 @@ impl Copies {
                 .is_none_or(|own| own.ttl_secs != lease.ttl_secs)
         };
         let new: Vec<_> = leases.filter(is_new).collect();
-        first.extend(new.chunks(COPY_LEASES).map(|leases| CopyRecord {
+        let options = reader.store().options();
+        let chunks = new.chunks(options.chunk_size(COPY_LEASES));
+        first.extend(chunks.map(|leases| CopyRecord {
             leases: leases.to_vec(),
             ..CopyRecord::default()
         }));
@@ -80,6 +83,7 @@ impl Copies {
             ended_leases: own.filter(|id| !source_leases.contains(id)).collect(),
             rows: Vec::new(),
             row_bytes: 0,
+            copy_bytes: options.chunk_size(COPY_BYTES),
             newest: revision,
         }
     }
@@ -104,7 +108,8 @@ impl Copies {
         if main > self.revision + 1 {
             self.push_tombstones();
         }
-        let full = (main > self.newest && self.row_bytes >= COPY_BYTES).then(|| self.take_rows());
+        let full =
+            (main > self.newest && self.row_bytes >= self.copy_bytes).then(|| self.take_rows());
         self.row_bytes += row.payload.len() + row.stamp.len() + ROW_OVERHEAD_BYTES;
         self.push(CopiedRow {
             main,

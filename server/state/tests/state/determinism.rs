@@ -1,4 +1,5 @@
-//! The same log gives the same responses and the same stored bytes, regardless of flushes and restarts.
+//! The same log gives the same responses and the same stored bytes, regardless of flushes,
+//! restarts and chunk sizes.
 
 use keystead_proto::authpb::permission::Type;
 use keystead_proto::internal::Record;
@@ -6,7 +7,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use crate::auth_records::*;
-use crate::machine::Machine;
+use crate::machine::{Machine, any_options};
 use crate::random_programs::{Program, programs};
 use crate::records::put;
 
@@ -61,8 +62,8 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 48, ..ProptestConfig::default() })]
 
     #[test]
-    fn the_same_log_gives_the_same_bytes(programs in programs()) {
-        let (mut steady, mut restarted) = (Machine::new(), Machine::new());
+    fn the_same_log_gives_the_same_bytes(options in any_options(), programs in programs()) {
+        let (mut steady, mut restarted) = (Machine::new(), Machine::with_options(&options));
         for program in programs {
             prop_assert_eq!(apply(&mut steady, &program), apply(&mut restarted, &program));
             restarted = restarted.restart();

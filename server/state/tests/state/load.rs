@@ -8,7 +8,7 @@ use keystead_state::load::{Comparison, LoadError, SourceRow};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::machine::Machine;
+use crate::machine::{Machine, any_options};
 use crate::records::*;
 use crate::standby_records::*;
 
@@ -208,10 +208,11 @@ proptest! {
 
     #[test]
     fn a_loaded_standby_equals_its_source_and_can_follow_it(
+        options in any_options(),
         rounds in vec(a_round(), 1..5),
         later in vec(a_source_record(), 0..12),
     ) {
-        let (mut source, mut standby) = (Machine::new(), Machine::new());
+        let (mut source, mut standby) = (Machine::new(), Machine::with_options(&options));
         for round in rounds {
             source.entry(&round.records);
             let current = source.reader.store().current();

@@ -7,6 +7,8 @@ use keystead_proto::internal::Record;
 use keystead_state::{
     Applied, Limits, Outcome, Reader, Requests, ResponseBudget, State, range, txn,
 };
+use proptest::sample::select;
+use proptest::strategy::Strategy;
 use tempfile::TempDir;
 
 use crate::records::show;
@@ -19,36 +21,50 @@ pub struct Machine {
     dir: TempDir,
 }
 
+/// Store options with chunks from the smallest to the usual size.
+pub fn any_options() -> impl Strategy<Value = Options> {
+    select(&[1, 2, 3, 100, usize::MAX]).prop_map(with_chunks_of)
+}
+
+fn with_chunks_of(chunk_size_max: usize) -> Options {
+    Options {
+        chunk_size_max,
+        ..Options::default()
+    }
+}
+
 impl Machine {
+    /// Its chunks are so small that three keys cross a boundary.
     pub fn new() -> Self {
-        Self::open(
-            tempfile::tempdir().expect("a temporary directory"),
-            Limits::default(),
-        )
+        Self::with_limits(Limits::default())
     }
 
     pub fn with_quota(quota_bytes: i64) -> Self {
-        Self::open(
-            tempfile::tempdir().expect("a temporary directory"),
-            Limits {
-                quota_bytes,
-                ..Limits::default()
-            },
-        )
+        Self::with_limits(Limits {
+            quota_bytes,
+            ..Limits::default()
+        })
     }
 
     pub fn with_response_bytes(bytes: usize) -> Self {
-        Self::open(
-            tempfile::tempdir().expect("a temporary directory"),
-            Limits {
-                response_bytes: Some(bytes),
-                ..Limits::default()
-            },
-        )
+        Self::with_limits(Limits {
+            response_bytes: Some(bytes),
+            ..Limits::default()
+        })
     }
 
-    fn open(dir: TempDir, limits: Limits) -> Self {
-        let opened = Store::open(dir.path(), &Options::default()).expect("the store opens");
+    pub fn with_options(options: &Options) -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        Self::open(dir, options, Limits::default())
+    }
+
+    fn with_limits(limits: Limits) -> Self {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        Self::open(dir, &with_chunks_of(2), limits)
+    }
+
+    fn open(dir: TempDir, options: &Options, limits: Limits) -> Self {
+        let opened = Store::open(dir.path(), options).expect("the store opens");
         let (state, reader) =
             State::open(opened.store, opened.writer, limits).expect("the state opens");
         Self {
@@ -70,8 +86,9 @@ impl Machine {
             dir,
             ..
         } = self;
+        let options = reader.store().options().clone();
         drop((state, reader, flusher));
-        Self::open(dir, Limits::default())
+        Self::open(dir, &options, Limits::default())
     }
 
     /// Applies one log entry.

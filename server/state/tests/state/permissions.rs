@@ -63,6 +63,21 @@ fn a_write_needs_write_permission_and_prev_kv_needs_read_permission() {
 }
 
 #[test]
+fn a_delete_with_prev_kv_needs_read_permission_on_its_whole_range() {
+    let mut machine = machine_with_auth();
+    let readable = grant_permission("team", Type::Read, "x", "y");
+    let deleting = |end| {
+        let delete = record(RecordKind::DeleteRange, &delete_prev("x", end));
+        by("ann", REVISION + 1, delete)
+    };
+    machine.script([
+        (by("root", REVISION, readable), "@1"),
+        (deleting("y"), "@1 -0"),
+        (deleting("z"), "PermissionDenied"),
+    ]);
+}
+
+#[test]
 fn a_transaction_needs_the_permissions_of_all_its_branches() {
     let mut machine = machine_with_auth();
     let holds = |key, end| compare(key, end, CompareResult::Greater, TargetUnion::Version(-1));

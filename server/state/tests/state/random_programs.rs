@@ -9,7 +9,7 @@ use keystead_state::{check, range};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
-use crate::machine::Machine;
+use crate::machine::{Machine, any_options};
 use crate::model::Model;
 use crate::records::{self, *};
 
@@ -139,8 +139,8 @@ pub fn programs() -> impl Strategy<Value = Vec<Program>> {
     vec(entries, 1..3)
 }
 
-fn run(programs: Vec<Program>) -> Result<(), TestCaseError> {
-    let (mut machine, mut model) = (Machine::new(), Model::new());
+fn run(mut machine: Machine, programs: Vec<Program>) -> Result<(), TestCaseError> {
+    let mut model = Model::new();
     for program in programs {
         for (entry, ranges) in program {
             let before = model.current();
@@ -171,7 +171,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
     #[test]
-    fn every_response_equals_the_models(programs in programs()) {
-        run(programs)?;
+    fn every_response_equals_the_models(options in any_options(), programs in programs()) {
+        run(Machine::with_options(&options), programs)?;
     }
 }

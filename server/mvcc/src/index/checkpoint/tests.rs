@@ -5,12 +5,14 @@ use super::read::read_frame;
 use super::write::close_frame;
 use super::*;
 use crate::index::Index;
+use crate::options::Options;
 use crate::revision::{Meta, Revision};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
 fn written(index: &Index, checkpoint_revision: i64) -> Vec<u8> {
-    let (mut checkpoint, mut stream) = (Checkpoint::new(checkpoint_revision), Vec::new());
+    let mut checkpoint = Checkpoint::new(checkpoint_revision, &Options::default());
+    let mut stream = Vec::new();
     while checkpoint.step(index, &mut stream) {}
     stream
 }

@@ -8,6 +8,7 @@ use super::{
 use crate::index::entry::Entry;
 use crate::index::packed_keys::common_len;
 use crate::index::{Cursor, KeyIndex, KeyRange};
+use crate::options::Options;
 use crate::revision::{Revision, Version};
 
 /// A run ends after this many visited keys or written bytes, so that a step takes well under a millisecond.
@@ -24,16 +25,18 @@ pub struct Checkpoint {
     cursor: Cursor,
     entries: u64,
     began: bool,
+    run_keys: usize,
 }
 
 impl Checkpoint {
     /// Begins a checkpoint of the versions up to `revision`.
-    pub fn new(checkpoint_revision: i64) -> Self {
+    pub fn new(checkpoint_revision: i64, options: &Options) -> Self {
         Self {
             checkpoint_revision,
             cursor: Cursor::new(),
             entries: 0,
             began: false,
+            run_keys: options.chunk_size(RUN_KEYS),
         }
     }
 
@@ -75,7 +78,7 @@ impl Checkpoint {
             KeyRange::ALL,
             false,
             &mut self.cursor,
-            RUN_KEYS,
+            self.run_keys,
             |leaf, i| {
                 let entry = leaf.entry(i);
                 if let Some(version) = entry.version_at(checkpoint_revision) {

@@ -40,7 +40,7 @@ impl<'a> Collector<'a> {
     /// Adds the row of `revision`. It is read later, with others.
     pub(super) fn add_revision(&mut self, revision: Revision) -> Result<bool, ReadError> {
         self.unread.push(revision);
-        if self.unread.len() < BATCH_ROWS {
+        if self.unread.len() < self.scan.options().chunk_size(BATCH_ROWS) {
             return Ok(true);
         }
         self.read_unread()

@@ -2,16 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use proptest::sample::select;
 use proptest::test_runner::TestRunner;
 
-use super::super::{Entry, EntryId, Wal, WalError};
+use super::super::{Entry, EntryId, Options, Wal, WalError};
 use super::memory::Memory;
-use super::{done, entry, id, open, settle};
+use super::{done, entry, id, open, options, settle};
 
 /// An operation that changes the log.
 #[derive(Clone, Debug)]
@@ -169,6 +171,16 @@ pub(super) fn random_step() -> impl Strategy<Value = RandomStep> {
     ]
 }
 
+/// A batch and the cache each hold at most one entry, a few, or all.
+fn any_options() -> impl Strategy<Value = Options> {
+    let bytes = || select(&[2, 2 << 10, 1 << 20]);
+    (bytes(), bytes()).prop_map(|(batch_bytes_max, recent_bytes_max)| Options {
+        batch_bytes_max,
+        recent_bytes_max,
+        ..options()
+    })
+}
+
 #[test]
 fn a_log_matches_the_model_through_restarts_and_recycling() {
     let recycled = AtomicU64::new(0);
@@ -176,6 +188,7 @@ fn a_log_matches_the_model_through_restarts_and_recycling() {
         (
             proptest::collection::vec(random_step(), 1..40),
             any::<bool>(),
+            any_options(),
         ),
         1..6,
     );
@@ -187,8 +200,8 @@ fn a_log_matches_the_model_through_restarts_and_recycling() {
     let ran = runner.run(&program, |sessions| {
         let files = Memory::default();
         let mut model = Model::default();
-        for (random_steps, wait_for_each) in sessions {
-            let (wal, recovered) = open(&files);
+        for (random_steps, wait_for_each, options) in sessions {
+            let (wal, recovered) = Wal::open(Arc::new(files.clone()), options).expect("open");
             prop_assert_eq!(&Model::of(&wal, recovered.vote), &model);
             prop_assert_eq!(recovered.last, model.last());
             let (steps, models) = adapt(&random_steps, &model);
