@@ -253,3 +253,162 @@ impl Task {
         );
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::blocking::drive;
+    use crate::flusher::FLUSH_SPACING;
+    use crate::flusher::fixture::{HUGE_BYTES, Member, OPTIONS, finish_compaction};
+
+    /// A member whose automatic defragmentation is due.
+    fn mostly_free() -> (Member, Task) {
+        let mut options = OPTIONS;
+        options.auto_defrag.enabled = true;
+        let (mut member, mut task) = Member::with_task(options);
+        member.put(500_000);
+        member.put(1);
+        member.compact();
+        finish_compaction(&mut task);
+        (member, task)
+    }
+
+    fn request(task: &mut Task) -> oneshot::Receiver<io::Result<()>> {
+        let (responder, response) = oneshot::channel();
+        task.request_defragment(responder);
+        response
+    }
+
+    /// Waits for the running copy, and completes it, with `failure` in place of its result.
+    fn finish(task: &mut Task, failure: Option<FlushError>) {
+        assert_eq!(task.metrics.defragmenting.get(), 1);
+        let command = drive(task.inbox.receive(Duration::from_secs(600)));
+        let Some(Command::Copied(copied)) = command else {
+            panic!("the copy did not end");
+        };
+        task.finish_defragment(failure.map_or(copied, Err));
+    }
+
+    fn is_cancelled(task: &Task) -> bool {
+        let running = task.defrag.running.as_ref().unwrap();
+        running.cancelled.load(Ordering::Relaxed)
+    }
+
+    /// The automatic copies that were done, had no room, were cancelled, and failed.
+    fn counts(task: &Task) -> [u64; 4] {
+        let it = &task.metrics.auto_defrag;
+        [&it.done, &it.no_room, &it.cancelled, &it.failed].map(|counter| counter.get())
+    }
+
+    #[test]
+    fn an_automatic_copy_is_counted_by_its_result() {
+        let (member, mut task) = mostly_free();
+        for (failure, expected) in [
+            (Some(FlushError::Full), [0, 1, 0, 0]),
+            (Some(FlushError::Overtaken), [0, 1, 0, 1]),
+            (None, [1, 1, 0, 1]),
+        ] {
+            task.defragment_if_due();
+            finish(&mut task, failure);
+            assert_eq!(counts(&task), expected);
+        }
+        assert_eq!(task.metrics.defragmentations.read().count(), 1);
+        assert!(member.store.sizes().total_bytes < 500_000);
+    }
+
+    #[test]
+    fn an_automatic_copy_waits_for_more_urgent_work_and_for_room() {
+        for obstacle in ["alarm", "snapshot", "compaction", "room"] {
+            let (mut member, mut task) = mostly_free();
+            match obstacle {
+                "alarm" => member.status.lock().alarm_is_raised = true,
+                "snapshot" => member.status.lock().sends_snapshot = true,
+                "compaction" => {
+                    member.put(1);
+                    member.compact();
+                }
+                _ => task.options.reserve_bytes = HUGE_BYTES,
+            }
+
+            task.defragment_if_due();
+            assert!(task.defrag.running.is_none(), "{obstacle}");
+            assert_eq!(counts(&task), [0, u64::from(obstacle == "room"), 0, 0]);
+        }
+    }
+
+    #[test]
+    fn a_copy_gives_up_when_the_disk_runs_out_of_room() {
+        let (_member, mut task) = mostly_free();
+        task.begin_copy(Vec::new(), u64::MAX);
+        finish(&mut task, None);
+        assert_eq!(counts(&task), [0, 1, 0, 0]);
+    }
+
+    #[test]
+    fn requests_cancel_only_an_automatic_copy_and_share_the_next_one() {
+        let (_member, mut task) = mostly_free();
+        task.defragment_if_due();
+        let early = [request(&mut task), request(&mut task)];
+        finish(&mut task, Some(FlushError::Cancelled));
+        assert_eq!(counts(&task), [0, 0, 1, 0]);
+
+        let mut late = request(&mut task);
+        assert!(!is_cancelled(&task));
+        finish(&mut task, None);
+        for mut response in early {
+            response.try_recv().unwrap().unwrap();
+        }
+
+        finish(&mut task, Some(FlushError::Full));
+        let error = late.try_recv().unwrap().unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        assert_eq!(task.metrics.defragmenting.get(), 0);
+    }
+
+    #[test]
+    fn a_copy_restarts_after_a_compaction_once_half_of_the_remaining_quota_is_used() {
+        let (mut member, mut task) = Member::with_task(OPTIONS);
+        task.options.quota_bytes = Some(2_000_000);
+        let mut response = request(&mut task);
+        (0..7).for_each(|_| member.put(1));
+        member.compact();
+
+        for (value_bytes, cancels) in [(1, false), (800_000, false), (300_000, true)] {
+            member.put(value_bytes);
+            task.flush().unwrap();
+            let before = Instant::now();
+            drive(task.compact_step());
+            assert!(task.next_step >= Some(before + FLUSH_SPACING));
+            assert_eq!(is_cancelled(&task), cancels);
+        }
+
+        finish(&mut task, Some(FlushError::Cancelled));
+        drive(task.compact_step());
+        assert!(
+            task.defrag.running.is_none(),
+            "the compaction is unfinished"
+        );
+
+        finish_compaction(&mut task);
+        finish(&mut task, None);
+        response.try_recv().unwrap().unwrap();
+    }
+
+    #[test]
+    fn a_blocked_compaction_delays_a_requested_copy_unless_space_is_scarce() {
+        let (_member, mut task) = Member::with_task(OPTIONS);
+        let blocked = Ok(CompactStep {
+            deleted: 0,
+            done: false,
+            blocked: true,
+        });
+        task.defrag.compaction_is_next = true;
+        let _response = request(&mut task);
+        task.share_time_with_compaction(&blocked);
+        assert!(task.defrag.running.is_none());
+
+        task.space.on_disk_full(&mut task.flusher);
+        task.share_time_with_compaction(&blocked);
+        finish(&mut task, None);
+    }
+}

@@ -7,11 +7,15 @@
 
 mod defrag;
 mod defrag_schedule;
+#[cfg(test)]
+mod fixture;
 mod handle;
 mod host;
 mod metrics;
 mod retention;
 mod space;
+#[cfg(test)]
+mod tests;
 
 use std::io;
 use std::sync::Arc;
@@ -135,68 +139,11 @@ pub fn start(
     options: Options,
     context: Context,
 ) -> io::Result<FlusherThread> {
-    let Context {
-        store,
-        wal,
-        ballast,
-        host,
-        metrics,
-    } = context;
-    let (commands, inbox) = channel();
-    let shared = Arc::new(Shared {
-        last_flush: Mutex::new(applied_state),
-        log_limit_bytes: AtomicU64::new(u64::MAX),
-        due: AtomicBool::new(false),
-        flush_bytes: options.flush_bytes,
-    });
-    let (physically_compacted_sender, physically_compacted) =
-        watch::channel(flusher.physically_compacted());
-    let (purgeable_sender, purgeable) = watch::channel(0);
-    // The log may already be too long at the start.
-    let purge_before = wal.first_within(options.wal_retained_bytes).unwrap_or(0);
-    let now = Instant::now();
-    let task = Task {
-        commands: commands.clone(),
-        inbox,
-        shared: shared.clone(),
-        retention: Retention::new(
-            options.wal_retained_bytes,
-            options.wal_segment_bytes,
-            purge_before.min(flushed),
-        ),
-        space: Space::new(
-            ballast,
-            options.reserve_bytes,
-            host.clone(),
-            metrics.clone(),
-        ),
-        options,
-        store,
-        wal,
-        host,
-        metrics,
-        flushed,
-        last_attempt: now,
-        steps_until: now,
-        checkpointed: now,
-        // The last stop may have interrupted a compaction.
-        next_step: Some(now),
-        compacting_since: None,
-        unsynced_compaction: None,
-        defrag: Defrag::new(options.auto_defrag),
-        physically_compacted: physically_compacted_sender,
-        purgeable: purgeable_sender,
-        flusher,
-    };
-    let worker = blocking::start("flusher", move || task.run())?;
+    let task = Task::new(flusher, flushed, applied_state, options, context);
     Ok(FlusherThread {
-        handle: Handle {
-            commands,
-            shared,
-            physically_compacted,
-        },
-        purgeable,
-        worker: Some(worker),
+        handle: task.handle(),
+        purgeable: task.purgeable.subscribe(),
+        worker: Some(blocking::start("flusher", move || task.run())?),
     })
 }
 
@@ -231,6 +178,74 @@ struct Task {
 }
 
 impl Task {
+    fn new(
+        flusher: mvcc::Flusher,
+        flushed: Position,
+        applied_state: Option<Bytes>,
+        options: Options,
+        context: Context,
+    ) -> Self {
+        let Context {
+            store,
+            wal,
+            ballast,
+            host,
+            metrics,
+        } = context;
+        let (commands, inbox) = channel();
+        let shared = Arc::new(Shared {
+            last_flush: Mutex::new(applied_state),
+            log_limit_bytes: AtomicU64::new(u64::MAX),
+            due: AtomicBool::new(false),
+            flush_bytes: options.flush_bytes,
+        });
+        // The log may already be too long at the start.
+        let purge_before = wal.first_within(options.wal_retained_bytes).unwrap_or(0);
+        let now = Instant::now();
+
+        Self {
+            commands,
+            inbox,
+            shared,
+            retention: Retention::new(
+                options.wal_retained_bytes,
+                options.wal_segment_bytes,
+                purge_before.min(flushed),
+            ),
+            space: Space::new(
+                ballast,
+                options.reserve_bytes,
+                host.clone(),
+                metrics.clone(),
+            ),
+            options,
+            store,
+            wal,
+            host,
+            metrics,
+            flushed,
+            last_attempt: now,
+            steps_until: now,
+            checkpointed: now,
+            // The last stop may have interrupted a compaction.
+            next_step: Some(now),
+            compacting_since: None,
+            unsynced_compaction: None,
+            defrag: Defrag::new(options.auto_defrag),
+            physically_compacted: watch::Sender::new(flusher.physically_compacted()),
+            purgeable: watch::Sender::new(0),
+            flusher,
+        }
+    }
+
+    fn handle(&self) -> Handle {
+        Handle {
+            commands: self.commands.clone(),
+            shared: self.shared.clone(),
+            physically_compacted: self.physically_compacted.subscribe(),
+        }
+    }
+
     async fn run(mut self) {
         let metrics = self.metrics.clone();
         loop {

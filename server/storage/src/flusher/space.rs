@@ -127,3 +127,56 @@ impl Space {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::flusher::Options;
+    use crate::flusher::fixture::{MAP_BYTES, Member, OPTIONS};
+
+    #[test]
+    fn a_full_disk_releases_each_reserve_once_and_the_ballast_returns_after_a_write() {
+        let (member, mut task) = Member::with_task(OPTIONS);
+        let (space, flusher) = (&mut task.space, &mut task.flusher);
+        let has_ballast = || member.dir.path().join("member/BALLAST").exists();
+        member.status.lock().ballast_bytes = 4096;
+
+        assert!(space.on_disk_full(flusher), "the store's reserve");
+        assert!(!space.on_disk_full(flusher));
+        assert!(!space.reserve() && !has_ballast());
+
+        space.on_success(flusher);
+        assert!(has_ballast());
+        assert!(space.on_disk_full(flusher) && !has_ballast());
+    }
+
+    #[test]
+    fn the_alarm_is_requested_until_it_is_raised_and_again_if_it_is_disarmed_too_early() {
+        for (reserve_bytes, again) in [(MAP_BYTES + 1, true), (MAP_BYTES, false)] {
+            let (member, mut task) = Member::with_task(Options {
+                reserve_bytes,
+                ..OPTIONS
+            });
+            task.space.on_disk_full(&mut task.flusher);
+            let mut refresh = |is_raised| {
+                member.status.lock().alarm_is_raised = is_raised;
+                task.space.refresh(&task.flusher);
+                let status = member.status.lock();
+                (status.is_full, status.alarm_requests)
+            };
+
+            assert_eq!([false, true, true].map(&mut refresh), [(true, 2); 3]);
+            assert_eq!(refresh(false), (again, 2 + u32::from(again)));
+        }
+    }
+
+    #[test]
+    fn the_alarm_is_not_needed_once_twice_the_ballast_is_free() {
+        for (ballast_bytes, is_full) in [(MAP_BYTES / 2, false), (MAP_BYTES / 2 + 1, true)] {
+            let (member, mut task) = Member::with_task(OPTIONS);
+            member.status.lock().ballast_bytes = ballast_bytes;
+            task.space.on_disk_full(&mut task.flusher);
+            task.space.on_success(&task.flusher);
+            assert_eq!(member.status.lock().is_full, is_full);
+        }
+    }
+}
