@@ -38,3 +38,21 @@ impl Drop for Busy<'_> {
         self.0.0.fetch_add(1, Relaxed);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn operations_are_numbered_while_they_run_and_counted_when_they_end() {
+        let activity = Activity::default();
+        for number in 0..3 {
+            assert_eq!((activity.current(), activity.ended()), (None, number));
+            let _busy = activity.begin();
+            assert_eq!(
+                (activity.current(), activity.ended()),
+                (Some(number), number)
+            );
+        }
+    }
+}

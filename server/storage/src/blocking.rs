@@ -269,3 +269,37 @@ mod no_tasks {
         pub(super) async fn notified(&self) {}
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn every_join_reports_whether_the_loop_panicked() {
+        for succeeds in [true, false] {
+            let worker = || start("loop", move || async move { assert!(succeeds) }).unwrap();
+            assert_eq!(worker().join(), succeeds);
+            assert_eq!(worker().join_blocking().await, succeeds);
+            assert_eq!(worker().join_async().await, succeeds);
+        }
+    }
+
+    #[test]
+    fn a_loop_that_joins_itself_does_not_wait() {
+        let ((send_worker, worker), (send_result, result)) = (mpsc::channel(), mpsc::channel());
+        let work = move || async move {
+            let joined = Worker::join(worker.recv().unwrap());
+            send_result.send(joined).unwrap();
+        };
+        send_worker.send(start("loop", work).unwrap()).unwrap();
+        assert_eq!(result.recv(), Ok(true));
+    }
+
+    #[test]
+    fn timed_waits_block_the_thread() {
+        let (began, pause) = (std::time::Instant::now(), Duration::from_millis(5));
+        drive(sleep(pause));
+        drive(WakeSignal::default().wait_while_for(&Mutex::new(()), pause, |()| true));
+        assert!(began.elapsed() >= 2 * pause);
+    }
+}

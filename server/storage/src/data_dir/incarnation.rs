@@ -93,4 +93,13 @@ mod tests {
         fs::write(dir.path().join(MEMBER).join(INCARNATION), "origin 1\n").unwrap();
         assert!(Incarnation::read(dir.path()).is_err());
     }
+
+    #[test]
+    fn restored_data_never_count_as_empty_and_are_provisional_until_they_have_an_id() {
+        let origins = [0, 1, 9].map(|digest| Incarnation::restored(digest).origin);
+        assert_eq!(origins, [2, 2, 9]);
+        for (origin, id, expected) in [(0, 0, false), (9, 0, true), (9, 7, false)] {
+            assert_eq!(Incarnation { origin, id }.is_provisional(), expected);
+        }
+    }
 }

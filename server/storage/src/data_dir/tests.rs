@@ -8,7 +8,10 @@ use tempfile::TempDir;
 
 use super::format_file::MAGIC;
 use super::migration::STEPS;
-use super::{DataDir, DataDirError, Identity, Incarnation, InstallMarker, RestoredDir, files};
+use super::{
+    DataDir, DataDirError, Identity, Incarnation, InstallMarker, Marker, RestoredDir, files,
+    has_set_aside, set_aside,
+};
 
 const ME: Identity = Identity {
     cluster_id: 0xc1,
@@ -309,4 +312,52 @@ fn a_conversion_that_was_killed_is_repeated_while_the_database_exists() {
         ];
         assert_eq!(listing(tmp.path()), expected, "{left}");
     }
+}
+
+#[test]
+fn a_marker_is_set_and_cleared_independently_of_the_others() {
+    use Marker::*;
+    let all = [Restored, Forced, Diverged, Damaged, Removed];
+    let tmp = directory("member/FORMAT");
+    for marker in all {
+        marker.set(tmp.path()).unwrap();
+        let found = all.map(|it| it.is_set(tmp.path()).unwrap());
+        assert_eq!(found, all.map(|it| it == marker));
+        marker.clear(tmp.path()).unwrap();
+    }
+}
+
+#[test]
+fn data_that_are_set_aside_keep_their_log_and_replace_no_earlier_ones() {
+    assert!(!has_set_aside(directory("member/FORMAT").path()).unwrap());
+
+    let tmp = directory("member/FORMAT removed-7/old log/1.wal log/notes");
+    let moved = set_aside(tmp.path(), Some(&tmp.path().join("log")), ME).unwrap();
+    assert_eq!(moved, tmp.path().join("removed-7+"));
+    assert!(has_set_aside(tmp.path()).unwrap());
+    let expected = [
+        "log/notes",
+        "log/removed-7+/1.wal",
+        "removed-7+/FORMAT",
+        "removed-7+/LOCK",
+        "removed-7/old",
+    ];
+    assert_eq!(listing(tmp.path()), expected);
+}
+
+#[test]
+fn a_file_that_cannot_be_read_is_neither_missing_nor_damaged() {
+    let tmp = directory("member/FORMAT/file member/INCARNATION/file");
+    assert!(refusal(tmp.path()).contains("read FORMAT"));
+    assert!(Incarnation::read(tmp.path()).is_err());
+
+    let too_long = tmp.path().join("n".repeat(300));
+    assert!(files::exists(&too_long).is_err() && files::remove(&too_long).is_err());
+}
+
+#[test]
+fn a_format_file_that_is_not_text_is_damaged() {
+    let tmp = directory("member/FORMAT");
+    fs::write(tmp.path().join("member/FORMAT"), [0xff]).unwrap();
+    assert!(refusal(tmp.path()).contains("is damaged"));
 }

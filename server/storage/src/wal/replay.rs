@@ -95,3 +95,62 @@ impl Replayed {
         Ok(())
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::wal::batch::VERSION;
+    use crate::wal::record::ENTRY_BYTES;
+
+    #[test]
+    fn entries_may_leave_a_gap_only_before_the_first_one() {
+        let mut replayed = Replayed {
+            index: LogIndex::empty(0),
+            vote: None,
+            committed: None,
+            chain: None,
+        };
+        replayed.index.purge(EntryId {
+            term: 1,
+            leader: 1,
+            index: 4,
+        });
+        for (first, follows) in [(4, false), (7, true), (7, false), (9, false), (8, true)] {
+            let appended = replayed.append(first, &[0; ENTRY_BYTES], 1, &mut 0);
+            assert_eq!(appended.is_ok(), follows, "{first}");
+        }
+    }
+
+    #[test]
+    fn a_batch_follows_only_if_every_link_of_the_chain_matches() {
+        let header = Header {
+            records_crc: 0,
+            records_len: 0,
+            payloads_len: 0,
+            log: 7,
+            generation: 2,
+            segment: 1,
+            sequence: 5,
+            previous: 9,
+            version: VERSION,
+            opens_segment: false,
+            committed: None,
+        };
+        for (log, generation, sequence, crc, follows) in [
+            (7, 2, 4, 9, true),
+            (7, 1, 4, 9, true),
+            (8, 2, 4, 9, false),
+            (7, 3, 4, 9, false),
+            (7, 2, 5, 9, false),
+            (7, 2, 4, 8, false),
+        ] {
+            let chain = Chain {
+                log,
+                generation,
+                sequence,
+                crc,
+            };
+            assert_eq!(chain.is_followed_by(&header), follows, "{chain:?}");
+        }
+    }
+}

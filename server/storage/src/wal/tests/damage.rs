@@ -360,3 +360,82 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn only_a_newer_batch_of_the_same_log_after_the_end_proves_a_loss() {
+    let Written {
+        mut image, batches, ..
+    } = written(&[RandomStep::Vote(1)]);
+    for number in [2, 3] {
+        image.insert(segment::name(number), vec![0; 2048]);
+    }
+
+    for (log, generation, sequence, segment, offset, lost_at) in [
+        (7, 1, 3, 2, 0, Some((1, 512))),
+        (7, 1, 3, 2, 1024, Some((2, 0))),
+        (7, 1, 3, 3, 0, Some((2, 0))),
+        (7, 1, 2, 2, 1024, None),
+        (7, 0, 3, 2, 1024, None),
+        (8, 1, 3, 2, 1024, None),
+    ] {
+        let stray = Header {
+            log,
+            generation,
+            sequence,
+            segment,
+            ..batches[0].header
+        };
+        let mut image = image.clone();
+        let file = image.get_mut(&segment::name(segment)).expect("the file");
+        file[offset..offset + HEADER_BYTES].copy_from_slice(&stray.encode().0);
+
+        let found = try_open(&image).err().map(|error| match error {
+            OpenError::Corrupt { file, offset, .. } => (file, offset),
+            other => panic!("{other}"),
+        });
+        let expected = lost_at.map(|(number, offset)| (segment::name(number).into(), offset));
+        assert_eq!(found, expected, "{stray:?} at {offset}");
+    }
+}
+
+#[test]
+fn a_batch_that_cannot_begin_a_log_is_not_replayed() {
+    let Written {
+        mut image, batches, ..
+    } = written(&[RandomStep::Vote(1)]);
+    for (sequence, previous, segment, opens_segment) in [
+        (0, 0, 1, true),
+        (1, 9, 1, true),
+        (1, 0, 2, true),
+        (1, 0, 1, false),
+    ] {
+        let header = Header {
+            sequence,
+            previous,
+            segment,
+            opens_segment,
+            ..batches[0].header
+        };
+        let file = image.get_mut(&batches[0].file).expect("the file");
+        file[..HEADER_BYTES].copy_from_slice(&header.encode().0);
+        assert_eq!(holds(&image), Model::default(), "{header:?}");
+    }
+}
+
+#[test]
+fn each_start_writes_a_new_generation_and_removes_an_unfinished_segment() {
+    let files = Memory::default();
+    for index in 0..3 {
+        append(&open(&files).0, vec![entry(1, index, 1)]);
+    }
+    let mut image = files.image();
+    let generations = batches(&image).into_iter().map(|it| it.header.generation);
+    assert_eq!(Vec::from_iter(generations), [1, 2, 3]);
+
+    // With a prepared segment, the log does not use the temporary name again.
+    image.insert(segment::name(image.len() as u64 + 1), vec![0; 512]);
+    image.insert("unfinished.tmp".into(), Vec::new());
+    let files = Memory::of(&image);
+    drop(open(&files));
+    assert!(!files.image().contains_key("unfinished.tmp"));
+}

@@ -63,6 +63,7 @@ struct Inner {
     calls: usize,
     is_directory_full: bool,
     refused_unlinks: usize,
+    reads: Vec<usize>,
 }
 
 #[derive(Default)]
@@ -105,6 +106,11 @@ impl Memory {
     /// How many removals have met a full directory.
     pub(super) fn refused_unlinks(&self) -> usize {
         self.0.lock().refused_unlinks
+    }
+
+    /// The sizes of the reads since the last call.
+    pub(super) fn take_reads(&self) -> Vec<usize> {
+        std::mem::take(&mut self.0.lock().reads)
     }
 
     pub(super) fn heal(&self) {
@@ -274,7 +280,8 @@ impl File for Handle {
     }
 
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let inner = self.memory.0.lock();
+        let mut inner = self.memory.0.lock();
+        inner.reads.push(buffer.len());
         let from = offset as usize;
         let bytes = inner.files[self.file].cached.get(from..from + buffer.len());
         buffer.copy_from_slice(bytes.ok_or(io::ErrorKind::UnexpectedEof)?);

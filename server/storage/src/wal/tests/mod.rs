@@ -1,5 +1,6 @@
 //! Tests of the log's guarantees. The larger tests have their own files.
 
+mod bounds;
 mod crash;
 mod damage;
 mod memory;
