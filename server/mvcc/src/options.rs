@@ -70,3 +70,16 @@ impl Options {
         usize::try_from(self.map_bytes.next_multiple_of(64 << 10)).unwrap_or(usize::MAX & !0xffff)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_map_has_four_times_the_quota_within_its_bounds() {
+        let quotas = [Some(1), Some(8 << 30), None, Some(u64::MAX)];
+        let maps = quotas.map(Options::map_for_quota);
+        assert_eq!(maps, [16 << 30, 32 << 30, 4 << 40, 16 << 40]);
+        assert_eq!(Options::default().map_bytes, maps[0]);
+    }
+}

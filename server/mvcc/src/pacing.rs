@@ -89,14 +89,24 @@ mod tests {
     #[test]
     fn a_large_file_is_truncated_in_several_calls() {
         let file = tempfile::tempfile().expect("a file");
-        file.set_len(TRUNCATE_CALL_BYTES + 3 * TRUNCATE_STEP_BYTES + 1)
-            .expect("sparse");
+        file.set_len((536 << 20) + 1).expect("sparse");
         assert!(!truncate(&file).expect("truncates"));
+        assert_eq!(file.metadata().expect("is there").len(), (24 << 20) + 1);
         assert!(truncate(&file).expect("truncates"));
         assert_eq!(
             file.metadata().expect("is there").len(),
             TRUNCATE_STEP_BYTES
         );
         assert!(truncate(&file).expect("is short"));
+    }
+
+    #[test]
+    fn long_work_is_followed_by_a_pause() {
+        let began = Instant::now();
+        let mut pacer = Pacer {
+            working_since: began - PAUSE_MAX,
+        };
+        pacer.pause();
+        assert!(pacer.working_since >= began + PAUSE_MAX);
     }
 }

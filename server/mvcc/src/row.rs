@@ -220,4 +220,20 @@ mod tests {
         let stored = stored(&row(9, None, false, b"payload"));
         assert!(Row::decode(Revision { main: 10, sub: 1 }, &stored).is_err());
     }
+
+    #[test]
+    fn a_stamp_counts_as_memory_of_its_row() {
+        let row = Row {
+            stamp: Stamp::new(b"ann"),
+            ..row(2, None, false, b"payload")
+        };
+        assert_eq!(row.cost(), 10 + ROW_OVERHEAD_BYTES);
+    }
+
+    #[test]
+    fn unknown_flags_are_refused_despite_a_valid_checksum() {
+        let revision = Revision::new(2, 0);
+        let stored = [&[8][..], &checksum(revision, 8, b"").to_be_bytes()].concat();
+        assert_eq!(Row::decode(revision, &stored), Err(DamagedRow { revision }));
+    }
 }

@@ -140,3 +140,26 @@ impl BlockHasher {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn thin_blocks_are_joined_up_to_16_rows_and_32_kilobytes() {
+        for (rows, bytes, expected) in [(8, 1, 2), (9, 1, 4), (1, 16_384, 2), (1, 16_385, 4)] {
+            let block = Block {
+                rows,
+                hash: RowsHash { hash: 0, bytes },
+                ..Block::default()
+            };
+            let mut hasher = BlockHasher::default();
+            assert!(hasher.is_empty());
+            for _ in 0..4 {
+                hasher.add_block(block);
+                assert!(!hasher.is_empty());
+            }
+            assert_eq!(hasher.into_blocks(BlockHasher::default()).0.len(), expected);
+        }
+    }
+}

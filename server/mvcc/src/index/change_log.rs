@@ -218,4 +218,15 @@ mod tests {
             Some(KEPT_CHANGES - BLOCK_CHANGES)
         );
     }
+
+    #[test]
+    fn long_keys_are_kept_up_to_eight_megabytes() {
+        let mut change_log = ChangeLog::default();
+        for main in 1..=257 {
+            change_log.record(main, &[0; 32 << 10], Change::Created);
+            change_log.trim(main);
+        }
+        let kept = [1, 2].map(|at| change_log.changes_since(at));
+        assert_eq!(kept, [None, Some(255)]);
+    }
 }

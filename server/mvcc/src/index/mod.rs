@@ -13,6 +13,8 @@ mod entry;
 mod inner_node;
 mod leaf;
 #[cfg(test)]
+mod memory_tests;
+#[cfg(test)]
 mod model_tests;
 mod packed_keys;
 mod range;

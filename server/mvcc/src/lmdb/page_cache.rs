@@ -215,7 +215,9 @@ mod tests {
     fn one_wait_makes_a_store_cold_for_a_while() {
         let (cache, now) = (PageCache::default(), Instant::now());
         read_cached(&cache, WARM_AFTER_ROWS, now);
+        assert_eq!(cache.waits(), 0);
         cache.note_wait(now);
+        assert_eq!(cache.waits(), 1);
         read_cached(&cache, WARM_AFTER_ROWS, now + COLD_FOR / 2);
         assert!(!admits(&cache, &[1]));
         read_cached(&cache, 1, now + COLD_FOR);

@@ -261,15 +261,22 @@ impl<'a> PageTree<'a> {
         offsets.step_by(2).map(node).collect()
     }
 
-    /// Asks for runs of pages, each given by its first page and its length. Adjacent runs become one request.
+    /// Asks for runs of pages, each given by its first page and its length.
     fn ask_for_runs(&self, mut runs: Vec<(u64, u64)>) {
-        runs.sort_unstable();
-        for adjacent in runs.chunk_by(|(page, pages), (next, _)| next - page == *pages) {
-            let pages: u64 = adjacent.iter().map(|(_, pages)| pages).sum();
-            let offset = adjacent[0].0.saturating_mul(self.page_bytes);
-            keystead_platform::read_ahead(self.file, offset, pages * self.page_bytes);
+        for (offset, bytes) in byte_ranges(&mut runs, self.page_bytes) {
+            keystead_platform::read_ahead(self.file, offset, bytes);
         }
     }
+}
+
+/// The offsets and sizes of runs of pages. Adjacent runs become one range.
+fn byte_ranges(runs: &mut [(u64, u64)], page_bytes: u64) -> impl Iterator<Item = (u64, u64)> {
+    runs.sort_unstable();
+    let groups = runs.chunk_by(|(page, pages), (next, _)| next - page == *pages);
+    groups.map(move |adjacent| {
+        let pages: u64 = adjacent.iter().map(|(_, pages)| pages).sum();
+        (adjacent[0].0.saturating_mul(page_bytes), pages * page_bytes)
+    })
 }
 
 /// The number of `len` bytes at `at`.
@@ -277,4 +284,100 @@ pub(super) fn number(bytes: &[u8], at: usize, len: usize) -> Option<u64> {
     let mut number = [0; 8];
     number[..len].copy_from_slice(bytes.get(at..at + len)?);
     Some(u64::from_le_bytes(number))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Options, Store};
+
+    /// Runs `check` on the tree of rows with values of these sizes, from revision 2 on.
+    fn with_tree(sizes: &[usize], check: impl FnOnce(PageTree<'_>)) {
+        let dir = tempfile::tempdir().expect("a directory");
+        let mut opened = Store::open(dir.path(), &Options::default()).expect("opens");
+        for size in sizes {
+            opened.writer.begin().put(b"key", &vec![0; *size], 0);
+        }
+        opened.writer.seal(1, "".into());
+        opened.flusher.flush(1).expect("flushed");
+
+        let snapshot = opened.flusher.env().snapshot().expect("readable");
+        check(snapshot.page_tree().expect("it has rows"));
+    }
+
+    fn span(first: u64, last: u64) -> Span {
+        Revision::new(first as i64, 0)..=Revision::new(last as i64, 0)
+    }
+
+    /// The first row that the limits leave out.
+    fn left_out(
+        tree: &PageTree<'_>,
+        spans: &[Span],
+        max_leaves: usize,
+        max_pages: u64,
+        pages_per_row: u64,
+    ) -> Option<u64> {
+        let asked = tree.ask(&Wanted {
+            spans,
+            max_leaves,
+            max_bytes: max_pages * tree.page_bytes,
+            pages_per_row,
+        });
+        let next = asked.expect("the pages are understood").next;
+        next.map(|revision| revision.main as u64)
+    }
+
+    #[test]
+    fn only_leaves_with_wanted_rows_count_against_the_limit() {
+        with_tree(&[1500; 600], |tree| {
+            let per_leaf = 600_u64.div_ceil(tree.leaf_pages);
+            let first_of = |leaf| 2 + leaf * per_leaf;
+            for leaf in 0..tree.leaf_pages - 3 {
+                let spans = [span(first_of(leaf), 999)];
+                assert_eq!(left_out(&tree, &spans, 3, 0, 0), Some(first_of(leaf + 3)));
+            }
+
+            let last = tree.leaf_pages - 1;
+            let scattered = [1, 4, last].map(|leaf| span(first_of(leaf), first_of(leaf)));
+            assert_eq!(left_out(&tree, &scattered, 2, 0, 0), Some(first_of(last)));
+            assert_eq!(left_out(&tree, &scattered, 3, 0, 0), None);
+            assert_eq!(tree.leaves_in(7 * tree.page_bytes), 7);
+        });
+    }
+
+    #[test]
+    fn only_overflow_pages_of_wanted_rows_count_against_the_limit() {
+        // The rows with even revisions are large.
+        with_tree(&[100_000, 1].repeat(5), |tree| {
+            let row_pages = tree.overflow_pages / 5;
+            for (max_pages, pages_per_row, expected) in [
+                (1, u64::MAX, Some(6)),
+                (2 * row_pages, u64::MAX, Some(8)),
+                (2 * row_pages + 1, u64::MAX, Some(10)),
+                (3, 1, Some(10)),
+                (4, 1, None),
+                (1, 0, None),
+            ] {
+                let found = left_out(&tree, &[span(4, 99)], 1, max_pages, pages_per_row);
+                assert_eq!(found, expected, "{max_pages} and {pages_per_row} pages");
+            }
+
+            let leaf_bytes = (1 + tree.overflow_pages) * tree.page_bytes;
+            assert_eq!([0, 900].map(|it| tree.leaves_in(it * leaf_bytes)), [2, 900]);
+        });
+    }
+
+    #[test]
+    fn a_page_of_another_kind_is_not_followed() {
+        with_tree(&[1], |tree| {
+            let mut buffer = vec![0; tree.page_bytes as usize];
+            assert!(tree.nodes(tree.root, BRANCH_PAGE, &mut buffer).is_none());
+        });
+    }
+
+    #[test]
+    fn adjacent_runs_become_one_request() {
+        let ranges = Vec::from_iter(byte_ranges(&mut [(9, 1), (5, 2), (2, 3)], 100));
+        assert_eq!(ranges, [(200, 500), (900, 100)]);
+    }
 }

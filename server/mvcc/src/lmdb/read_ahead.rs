@@ -109,3 +109,29 @@ impl ScanAhead {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scan_checks_for_waits_at_its_first_row_and_then_every_32_kilobytes() {
+        let mut ahead = ScanAhead::new(9);
+        for row in 0..70 {
+            // This thread may really have waited.
+            ahead.next = None;
+            ahead.reach(|| None, Revision::new(2, 0), 1000);
+            assert_eq!(ahead.unchecked_bytes, row % 32 * 1024);
+        }
+    }
+
+    #[test]
+    fn a_scan_asks_again_when_it_reaches_the_end_of_its_window() {
+        let (mut ahead, end) = (ScanAhead::new(9), Revision::new(5, 0));
+        ahead.next = Some(end);
+        for (main, next) in [(4, end), (5, END)] {
+            ahead.reach(|| None, Revision::new(main, 0), 1);
+            assert_eq!(ahead.next, Some(next));
+        }
+    }
+}

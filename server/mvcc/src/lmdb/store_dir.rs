@@ -211,4 +211,19 @@ mod tests {
         left.sort();
         assert_eq!(left, ["env-00000002", "env-x"]);
     }
+
+    #[test]
+    fn only_the_files_of_an_interrupted_first_start_count_as_a_new_store() {
+        let dir = tempfile::tempdir().expect("a directory");
+        for (name, expected) in [
+            (POINTER_TMP, "new"),
+            ("env-00000001", "new"),
+            ("env-00000002", "missing"),
+            (POINTER, "broken"),
+        ] {
+            fs::write(dir.path().join(name), [0xff]).expect("written");
+            assert_eq!(state(dir.path()), expected, "with {name}");
+        }
+        assert!(read(&dir.path().join(POINTER)).is_err());
+    }
 }

@@ -144,3 +144,18 @@ fn random_edit(random: &mut fastrand::Rng) -> Edit {
         _ => put(number, random.usize(0..50)),
     }
 }
+
+#[test]
+fn keys_that_the_last_revision_recreated_do_not_count_as_live_in_its_hash() {
+    for others in [vec![], vec![put(2, 1)]] {
+        let mut harness = Harness::new(tiny());
+        harness.entry(&[put(0, 1), put(1, 1)]);
+        harness.compact_entry(2);
+        let recreation = vec![Edit::Delete(key(0), vec![0]), put(0, 2), put(1, 2)];
+        harness.entry(&[recreation, others].concat());
+        assert_eq!(
+            harness.store.hash_kv(3).ok(),
+            Some(harness.model.hash_kv(3))
+        );
+    }
+}

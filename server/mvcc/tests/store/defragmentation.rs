@@ -1,5 +1,6 @@
 //! What a defragmentation makes of the rows. `threads.rs` runs it beside reads and writes.
 
+use std::cell::Cell;
 use std::fs;
 
 use bytes::Bytes;
@@ -87,4 +88,28 @@ fn a_damaged_row_ends_the_copy_and_leaves_the_store_in_place() {
     assert_eq!(opened.store.counters().damaged_reads, 1);
     assert!(data.exists() && !dir.path().join("env-00000002").exists());
     flush(&mut opened);
+}
+
+#[test]
+fn a_copy_can_be_cancelled_between_its_chunks() {
+    let (dir, mut opened) = filled();
+    for (wanted_chunks, is_cancelled) in [(5, true), (20, false)] {
+        let chunks = Cell::new(0);
+        let copy = opened.flusher.begin_defragment();
+        let copied = copy.copy_while(|| chunks.replace(chunks.get() + 1) < wanted_chunks);
+        assert_eq!(matches!(copied, Err(FlushError::Cancelled)), is_cancelled);
+        assert!(!dir.path().join("env-00000002").exists());
+    }
+}
+
+#[test]
+fn a_copy_of_a_store_that_was_replaced_is_refused() {
+    let (_dir, mut opened) = filled();
+    let begun = opened.flusher.begin_defragment();
+    let copied = opened.flusher.begin_defragment().copy().expect("copied");
+    opened.flusher.defragment().expect("defragmented");
+
+    assert!(matches!(begun.copy(), Err(FlushError::Overtaken)));
+    let finished = opened.flusher.finish_defragment(copied);
+    assert!(matches!(finished, Err(FlushError::Overtaken)));
 }

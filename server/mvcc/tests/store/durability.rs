@@ -305,8 +305,9 @@ fn importing_an_export_gives_the_same_store() {
         imported.store().hash_kv(0).expect("hashed"),
         source.store.hash_kv(0).expect("hashed")
     );
-    drop(export);
-    harness.flusher.install(imported).expect("installed");
+    let installed = harness.flusher.install(imported).expect("installed");
+    assert_eq!(installed.position, export.cut().position);
+    assert_eq!(installed.applied, export.cut().applied);
     harness.writer.reload();
     harness.model = source.model.clone();
     harness.sealed = vec![source.model.clone()];
@@ -383,4 +384,16 @@ fn freed_memory_does_not_reach_the_disk() {
         assert!(!data.windows(SECRET.len()).any(|bytes| bytes == SECRET));
     }
     assert_eq!(found, 1, "LMDB's file");
+}
+
+#[test]
+fn rows_without_a_durable_state_do_not_count_as_an_empty_store() {
+    let mut harness = Harness::new(tiny());
+    harness.put("key", "value");
+    harness.flush(0);
+    let dir = store_dir(harness.dir.path());
+    drop((harness.store, harness.writer, harness.flusher));
+
+    flip_bit_of(&dir.join("env-00000001/data.mdb"), b"durable");
+    assert!(matches!(reopened(&dir), Err(OpenError::CorruptMeta(_))));
 }

@@ -112,3 +112,17 @@ fn a_store_with_a_completely_full_map_still_reads_and_reopens() {
     assert!(opened.position > 0 && opened.position < full);
     assert_eq!(values(&opened.store), 8);
 }
+
+#[test]
+fn a_map_that_is_too_large_is_reported_as_a_lack_of_address_space() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let options = Options {
+        map_bytes: 1 << 60,
+        ..tiny()
+    };
+    let refused = Store::open(dir.path(), &options).err().expect("refused");
+    assert!(
+        refused.to_string().contains("no address space"),
+        "{refused}"
+    );
+}

@@ -260,6 +260,8 @@ impl Harness {
             .partition_point(|hash| hash.hash_revision <= through);
         let kept = &self.hashes[kept.saturating_sub(KEPT_HASHES)..kept];
         check(&self.store, &self.model, kept);
+        assert_eq!(self.writer.revision(), self.model.revision());
+        assert_eq!(self.writer.count(b"", b"\0"), self.store.sizes().keys);
     }
 }
 
@@ -323,6 +325,8 @@ pub fn check(store: &Store, model: &Model, kept: &[HashKv]) {
     for table in TABLES {
         assert_eq!(store.table(table).expect("readable"), model.table(table));
     }
+    assert_eq!(store.compaction_hashes(), kept);
+    assert_eq!(store.hash().ok(), store.hash_kv(0).ok().map(|it| it.hash));
     for hash in kept {
         assert_eq!(named(store.hash_kv(hash.hash_revision)), Ok(*hash));
     }

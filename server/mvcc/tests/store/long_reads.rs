@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use keystead_mvcc::Options;
+use keystead_mvcc::{FlushError, Options};
 
 use crate::harness::{Harness, exported, named, store_dir, tiny};
 
@@ -100,4 +100,60 @@ fn an_export_of_a_replaced_file_is_ended_when_the_disk_needs_that_space() {
     harness.flusher.remove_retired();
     assert!(!replaced.exists());
     assert_eq!(named(export.rows(1)), Err("compacted"));
+}
+
+#[test]
+fn an_export_is_not_ended_while_the_file_does_not_grow() {
+    let mut harness = filled(tiny());
+    (0..5).for_each(|_| overwrite(&mut harness));
+    harness.delete("key");
+    harness.compact_entry(harness.model.revision());
+    harness.flush(0);
+    harness.compact_physically();
+
+    // LMDB reuses a page two commits after it was freed.
+    let commit = |harness: &mut Harness| {
+        harness.put("small", "value");
+        harness.flush(0);
+    };
+    (0..2).for_each(|_| commit(&mut harness));
+    let _export = harness.store.export().expect("exports");
+    commit(&mut harness);
+    assert_eq!(harness.flusher.limit_long_reads(0), 0);
+}
+
+#[test]
+fn a_flush_that_lacks_space_ends_only_exports_that_keep_some() {
+    let mut harness = filled(Options {
+        map_bytes: MIB,
+        reserve_bytes: 0,
+        ..tiny()
+    });
+    let mut of_replaced_file = harness.store.export().expect("exports");
+    harness.flusher.defragment().expect("defragmented");
+    let mut current = harness.store.export().expect("exports");
+
+    harness.put("key", &"v".repeat(MIB as usize));
+    assert!(matches!(
+        harness.flusher.flush(u64::MAX),
+        Err(FlushError::Full)
+    ));
+    assert_eq!(named(of_replaced_file.rows(1)), Err("compacted"));
+    assert_eq!(exported(&mut current).len(), 1);
+}
+
+#[test]
+fn an_export_of_a_replaced_file_is_ended_when_it_stalls() {
+    let mut harness = filled(Options {
+        long_read_bytes: MIB / 2,
+        ..tiny()
+    });
+    let _export = harness.store.export().expect("exports");
+    harness.flusher.defragment().expect("defragmented");
+
+    let ended = [(); 3].map(|()| {
+        overwrite(&mut harness);
+        harness.flusher.limit_long_reads(LARGE_DISK_BYTES)
+    });
+    assert_eq!((ended[0], ended.iter().sum()), (0, 1));
 }

@@ -123,3 +123,15 @@ fn compactions_that_come_faster_than_checkpoints_still_remove_rows() {
     assert!(removes);
     harness.crash().check();
 }
+
+#[test]
+fn a_step_of_compaction_reads_16_rows_for_each_that_it_may_remove() {
+    let mut harness = Harness::new(tiny());
+    (0..100).for_each(|number| harness.put(&number.to_string(), "value"));
+    harness.compact_entry(harness.model.revision());
+    harness.flush(0);
+
+    // Three steps hash and three search. The last of the former is the first of the latter.
+    let done = [(); 5].map(|()| harness.flusher.compact_step().expect("a step").done);
+    assert_eq!(done, [false, false, false, false, true]);
+}

@@ -163,6 +163,33 @@ fn an_unknown_format_version_is_reported() {
 }
 
 #[test]
+fn impossible_revisions_and_versions_are_refused() {
+    // After the flags come twice the main revision, and the sub revision.
+    let entries: [(&[u8], bool); 10] = [
+        (&[FIRST_PUT, 2, 0], true),
+        (&[FIRST_PUT, 0, 0], false),
+        (&[FIRST_PUT, 2, 0xff, 0xff, 0xff, 0xff, 7], true),
+        (&[FIRST_PUT, 2, 0x80, 0x80, 0x80, 0x80, 8], false),
+        // The distance to the creation, and the version.
+        (&[0, 4, 0, 1, 1], true),
+        (&[0, 4, 0, 2, 1], false),
+        (&[0, 4, 0, 1, 0], false),
+        // One older version, with its distance and its sub revision.
+        (
+            &[TOMBSTONE | OLDER, 4, 0, 1, 1, 0x80, 0x80, 0x80, 0x80, 8],
+            true,
+        ),
+        (&[TOMBSTONE | OLDER, 4, 0, 1, 2, 0], false),
+        (&[TOMBSTONE | OLDER, 4, 0, 1, 0, 0], false),
+    ];
+    for (entry, is_valid) in entries {
+        let run = [&[RUN, 0, 1, b'k'], entry].concat();
+        let stream = framed(&[vec![HEAD, 1, 4], run, vec![END, 1]]);
+        assert_eq!(read(&stream).is_ok(), is_valid, "{entry:?}");
+    }
+}
+
+#[test]
 fn a_wrong_length_does_not_allocate_memory() {
     let frame = [0xff; FRAME_HEAD_BYTES + 3];
     assert!(matches!(read(&frame), Err(Damaged("a frame is cut short"))));
