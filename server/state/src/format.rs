@@ -86,3 +86,28 @@ impl fmt::Display for Format {
     newest = Format::NEWEST
 )]
 pub struct NewerFormat(pub Format);
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_record_needs_the_format_that_added_it() {
+        for (kind, number, passes_absent) in [
+            (RecordKind::Put, 1, false),
+            (RecordKind::Downgrade, 2, false),
+            (RecordKind::RoleChange, 3, true),
+            (RecordKind::Timeline, 4, false),
+            (RecordKind::RoleStep, 4, true),
+            (RecordKind::RecordAuthors, 5, false),
+        ] {
+            let mut record = Record::default();
+            record.set_kind(kind);
+            assert_eq!(Format::needed_by(&record).number(), number);
+            assert_eq!(Format::may_pass_absent_members(&record), passes_absent);
+
+            record.author = Some(Default::default());
+            assert_eq!(Format::needed_by(&record).to_string(), "5");
+        }
+    }
+}

@@ -287,4 +287,25 @@ mod tests {
             "{text}"
         );
     }
+
+    #[test]
+    fn a_key_is_escaped_as_in_go() {
+        let key = "\n\r\t\\";
+        let read = range(&RangeRequest {
+            key: key.into(),
+            ..RangeRequest::default()
+        });
+        let deleted = record(&Record {
+            kind: RecordKind::DeleteRange.into(),
+            payload: DeleteRangeRequest {
+                key: key.into(),
+                ..DeleteRangeRequest::default()
+            }
+            .encode_to_vec()
+            .into(),
+            ..Record::default()
+        });
+        assert_eq!(read, r#"key:"\n\r\t\\" "#);
+        assert_eq!(deleted, format!("delete_range:<{read}>"));
+    }
 }

@@ -101,4 +101,13 @@ mod tests {
         let last = (2..100).fold(first, |parent, id| branch(Some(&parent), id, 1));
         assert_eq!((last.history, last.ancestors.len()), (1, MAX_ANCESTORS));
     }
+
+    #[test]
+    fn a_claim_is_a_fence_with_the_low_half_of_its_promotion() {
+        assert_eq!(
+            claim(u64::from_be_bytes(*b"high1234")).to_be_bytes(),
+            *b"keys1234"
+        );
+        assert_eq!([FENCE, claim(7), 7].map(is_fence), [true, true, false]);
+    }
 }

@@ -370,3 +370,14 @@ fn an_installed_store_replaces_users_and_roles() {
     );
     assert_eq!((facts.auth_enabled, facts.auth_revision), (true, 11));
 }
+
+#[test]
+fn a_user_without_a_password_differs_from_an_unknown_one() {
+    let auth = machine_with_auth().reader.auth();
+    let names = ["ann", "bob", "eve"];
+    assert_eq!(names.map(|it| auth.has_user(it)), [true, true, false]);
+    assert_eq!(
+        names.map(|it| auth.is_without_password(it)),
+        [false, true, false]
+    );
+}

@@ -133,6 +133,34 @@ fn a_time_gives_its_revision_or_says_that_it_is_not_known() {
     assert_eq!(found(&loaded, 9), (0, 10), "the source was not empty then");
 }
 
+#[test]
+fn a_page_ends_at_its_limit_or_with_the_change_that_reaches_a_megabyte() {
+    let mut machine = Machine::new();
+    apply(&mut machine, &vec![put(&"k".repeat(400_000), "v"); 4]);
+    for (min_revision, limit, expected) in
+        [(0, 0, (3, true)), (4, 1, (1, true)), (4, 2, (2, false))]
+    {
+        let request = ChangesRequest {
+            min_revision,
+            limit,
+            ..every_key()
+        };
+        let page = changes(&machine.reader, &request).expect("a page");
+        assert_eq!((page.changes.len(), page.more), expected);
+    }
+}
+
+#[test]
+fn responses_report_whether_the_cluster_records_authors() {
+    let mut machine = Machine::new();
+    for expected in [false, true] {
+        let listed = changes(&machine.reader, &every_key()).expect("a page");
+        let found = revision_at(&machine.reader, 0).expect("a response");
+        assert_eq!([listed.enabled, found.enabled], [expected; 2]);
+        apply(&mut machine, &[]);
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
 

@@ -1,13 +1,14 @@
 //! Loads of snapshots: a standby reaches the state of its source across compactions and interruptions, or refuses.
 
 use bytes::Bytes;
-use keystead_mvcc::Read;
+use keystead_mvcc::{Options, Read};
 use keystead_proto::internal::{CopiedRow, Copy as CopyRecord, Record, Role};
-use keystead_state::SnapshotTables;
 use keystead_state::load::{Comparison, LoadError, SourceRow};
+use keystead_state::{AuthChange, SnapshotTables};
 use proptest::collection::vec;
 use proptest::prelude::*;
 
+use crate::auth_records::*;
 use crate::machine::{Machine, any_options};
 use crate::records::*;
 use crate::standby_records::*;
@@ -62,7 +63,7 @@ fn large(key: &str) -> Record {
     let mut put = put_of(key, "");
     put.value = Bytes::from(vec![b'v'; 512 << 10]);
     let put = record(keystead_proto::internal::RecordKind::Put, &put);
-    crate::auth_records::by("root", 1000, put)
+    by("root", 1000, put)
 }
 
 fn machine(records: &[Record]) -> Machine {
@@ -96,6 +97,7 @@ fn only_the_missing_rows_travel_and_keys_whose_tombstones_are_gone_are_deleted()
 #[test]
 fn a_store_with_another_history_is_refused() {
     let (a, b, c) = (|| put("a", "v"), || put("b", "v"), || put("c", "v"));
+    let b_and_c = if_then_else([], ["b", "c"].map(|key| op(put_of(key, "v"))), []);
     for (own, theirs, expected) in [
         (
             vec![a(), b()],
@@ -103,6 +105,11 @@ fn a_store_with_another_history_is_refused() {
             "Behind { snapshot: 2, store: 3 }",
         ),
         (vec![a(), b()], vec![a(), c(), b()], "Contradicts(3)"),
+        (
+            vec![a(), txn(&b_and_c)],
+            vec![a(), b(), compact(3)],
+            "Contradicts(3)",
+        ),
         (
             vec![a(), b()],
             vec![a(), c(), b(), compact(4)],
@@ -172,6 +179,85 @@ fn keys_that_a_restore_with_a_bump_has_lost_do_not_count_as_deleted() {
         matches!(refused, Err(LoadError::Contradicts(3))),
         "{refused:?}"
     );
+
+    // For a standby that has the bump, a missing key was deleted after it.
+    let mut current = Machine::new();
+    load(&mut current, &mut restored);
+    feed(
+        &mut restored,
+        &[delete("a", ""), put("b", "v"), compact(1004)],
+    );
+    remove_compacted(&mut restored);
+    load(&mut current, &mut restored);
+}
+
+#[test]
+fn a_copy_ends_with_the_revision_that_reaches_half_a_megabyte() {
+    let value = "v".repeat(200 << 10);
+    let pair = if_then_else([], ["a", "b"].map(|key| op(put_of(key, &value))), []);
+    let mut source = machine(&vec![txn(&pair); 5]);
+    let standby = Machine::with_options(&Options::default());
+    let copies = difference(&standby, &mut source).expect("the same history");
+    assert_eq!(
+        Vec::from_iter(copies.iter().map(|it| it.rows.len())),
+        [0, 4, 4, 2]
+    );
+}
+
+#[test]
+fn a_load_adds_changes_and_ends_leases_and_brings_the_sources_alarms() {
+    use keystead_proto::etcdserverpb::{AlarmType, alarm_request::AlarmAction};
+    let mut source = machine(&[1, 2, 3, 4, 5].map(|id| grant(id, 10)));
+    let mut standby = Machine::new();
+    load(&mut standby, &mut source);
+
+    let no_space = alarm(AlarmAction::Activate, 1, AlarmType::Nospace);
+    source.entry(&[revoke(1), revoke(2), grant(2, 20), no_space]);
+    load(&mut standby, &mut source);
+    feed(&mut standby, &[put("refused", "v")]);
+    assert_eq!(standby.reader.store().current(), 1);
+}
+
+#[test]
+fn a_load_revokes_only_the_tokens_that_the_source_has_revoked() {
+    use AuthChange::{Disabled, Enabled, Replaced, TokensRevoked};
+    let (mut source, mut standby) = (machine_with_auth(), Machine::new());
+    let revoked = |user: &str| TokensRevoked { user: user.into() };
+
+    for (record, expected) in [
+        (put("a", "v"), vec![Enabled, Replaced]),
+        (put("a", "v"), vec![]),
+        (revoke_permission("team", "a", "c"), vec![Replaced]),
+        (role_delete("team"), vec![Replaced]),
+        (
+            change_password("ann", "bmV3"),
+            vec![revoked("ann"), Replaced],
+        ),
+        (user_delete("bob"), vec![revoked("bob"), Replaced]),
+        (disable(), vec![Disabled, Replaced]),
+    ] {
+        source.apply(by_member(record)).expect("accepted");
+        let copies = difference(&standby, &mut source).expect("the same history");
+        let copies = Vec::from_iter(copies.iter().map(copy));
+        let applied = standby.entry(&[follow(&standby, &copies, false)]);
+        assert_eq!(applied.auth_changes, expected);
+        assert_eq!(contents(&standby), contents(&source));
+    }
+}
+
+#[test]
+fn a_snapshot_without_a_row_at_its_compaction_still_moves_the_revision() {
+    let mut standby = Machine::new();
+    let tables = SnapshotTables::read(&[]).expect("tables");
+    for skips in [true, false] {
+        let copies = Comparison::new(standby.reader.clone(), 9).finish(&tables);
+        let copies = copies.expect("the same history");
+        assert_eq!(copies.skips_revisions(), skips);
+
+        feed(&mut standby, &[copy(&copies.last())]);
+        let store = standby.reader.store();
+        assert_eq!((store.current(), store.compacted()), (9, 9));
+    }
 }
 
 /// What happens between two looks of the standby at its source.

@@ -1,12 +1,16 @@
 //! Roles: what a standby takes from its source and refuses to its clients, demotion and promotion.
 
-use keystead_mvcc::Read;
+use keystead_mvcc::{KeyValueRef, Read};
+use keystead_proto::authpb::User;
 use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction::{Activate, Deactivate};
-use keystead_proto::internal::{CopiedLease, CopiedRow, Copy as CopyRecord, Record, Role};
-use keystead_state::{Format, LeaseInfo, Refusal, keep_known_fields};
+use keystead_proto::internal::{
+    CopiedLease, CopiedRow, CopiedTables, Copy as CopyRecord, Record, Role,
+};
+use keystead_state::{Format, LeaseInfo, Refusal, Requests, keep_known_fields};
 use proptest::collection::vec;
 use proptest::prelude::*;
+use prost::Message as _;
 
 use crate::auth_records::*;
 use crate::machine::Machine;
@@ -71,7 +75,9 @@ fn changes_are_applied_once_and_only_by_a_cluster_without_data_of_its_own() {
     standby.script([(follow(&standby, &[], false), "HasOwnData")]);
     for own in [put("a", "v"), grant(7, 10), user_add("ann")] {
         let mut primary = Machine::new();
+        assert!(primary.reader.is_empty());
         primary.entry(&[own]);
+        assert!(!primary.reader.is_empty());
         primary.script([(first.clone(), "HasOwnData")]);
     }
 }
@@ -228,6 +234,78 @@ fn a_copy_that_no_store_could_hold_never_enters_the_log() {
         assert_eq!(Format::needed_by(&record), Format::REPLICATION);
         let refused = keep_known_fields(&mut record).expect_err(problem);
         assert!(refused.to_string().contains(problem), "{refused}");
+    }
+}
+
+#[test]
+fn a_copy_is_accepted_up_to_the_limits_of_the_store() {
+    let row = |main, sub, create_revision, version| {
+        let kv = KeyValueRef {
+            key: b"a",
+            create_revision,
+            mod_revision: main,
+            version,
+            ..KeyValueRef::default()
+        };
+        rows([CopiedRow {
+            main,
+            sub,
+            key_value: kv.encode(),
+            ..CopiedRow::default()
+        }])
+    };
+    let lease = |id, ttl_secs| {
+        copy(&CopyRecord {
+            leases: vec![CopiedLease { id, ttl_secs }],
+            ..CopyRecord::default()
+        })
+    };
+    let user = |name: Vec<u8>| {
+        let user = User {
+            name: name.into(),
+            ..User::default()
+        };
+        let tables = CopiedTables {
+            users: vec![user.encode_to_vec().into()],
+            ..CopiedTables::default()
+        };
+        copy(&CopyRecord {
+            tables: Some(tables),
+            ..CopyRecord::default()
+        })
+    };
+    let after_2 = |main| rows([created("a", 2, 0), created("b", main, 0)]);
+
+    for (mut accepted, mut refused) in [
+        (row(1 << 62, 0, 2, 1), row((1 << 62) + 1, 0, 2, 1)),
+        (row(2, (1 << 31) - 1, 2, 1), row(2, 1 << 31, 2, 1)),
+        (row(2, 0, 2, 1), row(2, 0, 3, 1)),
+        (row(2, 0, 2, 1), row(2, 0, 2, 0)),
+        (after_2(3), after_2(2)),
+        (lease(1, 0), lease(1, -1)),
+        (lease(1, 5), lease(0, 5)),
+        (user(vec![b'n'; 510]), user(vec![b'n'; 511])),
+        (user(vec![0x7f]), user(vec![0xff])),
+    ] {
+        assert!(keep_known_fields(&mut accepted).is_ok(), "{accepted:?}");
+        assert!(keep_known_fields(&mut refused).is_err(), "{refused:?}");
+    }
+}
+
+#[test]
+fn the_cost_of_a_copy_counts_its_rows_and_leases() {
+    let mut standby = Machine::new();
+    feed(&mut standby, &[grant(1, 10), grant(2, 10)]);
+    for (no_other_leases, keys) in [(false, 10), (true, 12)] {
+        let copied = copy(&CopyRecord {
+            rows: vec![created("a", 2, 0)],
+            leases: vec![CopiedLease { id: 1, ttl_secs: 9 }; 3],
+            ended_leases: vec![7; 5],
+            no_other_leases,
+            ..CopyRecord::default()
+        });
+        let requests = Requests::read(&[follow(&standby, &[copied], false)]).expect("sound");
+        assert_eq!(standby.state.estimate_keys(&requests), keys);
     }
 }
 

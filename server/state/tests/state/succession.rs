@@ -6,6 +6,7 @@ use keystead_proto::internal::{
     CopiedRow, Copy as CopyRecord, Promotion, Record, RecordKind, Role, RoleStep, Stage, TakeOver,
     Timeline,
 };
+use keystead_state::Requests;
 
 use crate::auth_records::by_member;
 use crate::machine::Machine;
@@ -215,4 +216,30 @@ fn a_first_load_has_no_whole_state() {
         (step(Step::BeginLoad(true)), "@1"),
         (take_over(1, true, 100), "StillLoading"),
     ]);
+    assert_eq!(standby.reader.whole_revision(), None);
+}
+
+#[test]
+fn a_primary_refuses_the_steps_of_a_standby() {
+    Machine::new().script([
+        (step(Step::Hold("lost".into())), "HasOwnData"),
+        (step(Step::BeginLoad(true)), "HasOwnData"),
+        (step(Step::SourceTimeline(first_timeline(5))), "HasOwnData"),
+    ]);
+}
+
+#[test]
+fn a_load_without_rows_is_promoted_only_by_force_and_compacts_nothing() {
+    let mut standby = Machine::new();
+    feed(&mut standby, &[grant(7, 10), put("a", "v"), put("b", "v")]);
+    standby.entry(&[step(Step::BeginLoad(true)), follow(&standby, &[], true)]);
+    let forced = Requests::read(&[take_over(1, true, 0)]).expect("sound");
+    assert_eq!(standby.state.estimate_keys(&forced), 3);
+
+    standby.script([
+        (take_over(1, false, 0), "StillLoading"),
+        (take_over(1, true, (1 << 62) - 3), "BumpTooLarge"),
+    ]);
+    assert_eq!(standby.apply_all(forced).compacted, None);
+    assert_eq!(standby.reader.role_state().source_revision, 3);
 }
