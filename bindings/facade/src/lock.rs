@@ -107,7 +107,7 @@ impl Lock {
 }
 
 /// The error for a lock that was not free within `limit`.
-pub(crate) fn not_free(name: &Bytes, limit: Option<Duration>) -> Error {
+fn not_free(name: &Bytes, limit: Option<Duration>) -> Error {
     let (name, limit) = (String::from_utf8_lossy(name), limit.unwrap_or_default());
     if limit.is_zero() {
         return Error::lock_timeout(format!("{name:?} was not free"));

@@ -12,9 +12,7 @@ use crate::call::Call;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
-use crate::lock::{
-    Guard, Held, SessionChoice, blocked, held_if_free, not_free, with_session_choice,
-};
+use crate::lock::{Guard, Held, SessionChoice, blocked, held_if_free, with_session_choice};
 use crate::session::Session;
 
 /// A reader-writer lock by name.
@@ -174,7 +172,8 @@ impl Semaphore {
                 Some(Duration::ZERO) => semaphore.try_acquire().await?,
                 Some(limit) => semaphore.try_acquire_for(limit).await?,
             };
-            held_if_free(&this.client, guard).ok_or_else(|| not_free(&this.name, limit))
+            held_if_free(&this.client, guard)
+                .ok_or_else(|| blocked(&this.client, &this.name, limit))
         })
     }
 

@@ -360,7 +360,9 @@ impl Acquisition {
                 "the response to the transaction lacks results",
             ));
         };
-        self.warn_of_conflicts(&oldest.kvs);
+        if turn.is_alone {
+            self.warn_of_conflicts(&oldest.kvs);
+        }
         let create_revision = if done.succeeded {
             done.header.revision
         } else {

@@ -139,7 +139,7 @@ impl<'a> Ticket<'a> {
         };
         // These start now and not in the past, because etcd sends history only every 100 ms.
         let watch = |key, no_put| {
-            self.store.client.watch(Watch {
+            self.store.client.watch_online(Watch {
                 no_put,
                 on_gap: OnGap::Fail,
                 ..Watch::new(KeyRange::key(key))
