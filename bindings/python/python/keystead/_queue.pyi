@@ -14,6 +14,7 @@ class ClaimedItem(Guard):
     It is also a guard, with all methods of `Guard`. The item returns to its place in the queue if the claim is lost,
     after `unlock`, and at the end of a `with` block that has not called `ack` or `retry`.
     """
+    def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
     @property
     def value(self) -> bytes:
         """The item, as bytes."""
@@ -22,7 +23,7 @@ class ClaimedItem(Guard):
         """The id of the item, which is the same in every delivery."""
     @property
     def deliveries(self) -> int:
-        """How often the item has been claimed, including this claim and those of consumers that crashed."""
+        """How often the item has been delivered, including this time and to consumers that crashed."""
     def ack(self) -> None:
         """Acknowledges the item, which removes it from the queue and ends the claim. Raises `LockLost` if the claim
         had ended before, so that another consumer may process the item too.
@@ -38,6 +39,7 @@ class AsyncClaimedItem(AsyncGuard):
     It is also a guard, with all methods of `Guard`. The item returns to its place in the queue if the claim is lost,
     after `unlock`, and at the end of a `with` block that has not called `ack` or `retry`.
     """
+    def __init__(self, native: Any, demand: Any, site: Any) -> None: ...
     @property
     def value(self) -> bytes:
         """The item, as bytes."""
@@ -46,7 +48,7 @@ class AsyncClaimedItem(AsyncGuard):
         """The id of the item, which is the same in every delivery."""
     @property
     def deliveries(self) -> int:
-        """How often the item has been claimed, including this claim and those of consumers that crashed."""
+        """How often the item has been delivered, including this time and to consumers that crashed."""
     def ack(self) -> Coroutine[Any, Any, None]:
         """Acknowledges the item, which removes it from the queue and ends the claim. Raises `LockLost` if the claim
         had ended before, so that another consumer may process the item too.
