@@ -12,8 +12,7 @@ use tokio::time::sleep;
 
 use super::guard::Guard;
 use super::queue_entry::{
-    LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, front_of, remove_key,
-    removed_while_waiting,
+    LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, remove_key, removed_while_waiting,
 };
 use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
@@ -217,8 +216,8 @@ impl Acquisition {
         let owns = match place {
             QueuePosition::Owner => Ok(true),
             _ if self.when_held == WhenHeld::GiveUp => Ok(false),
-            place => tokio::select! {
-                owns = self.wait(guard.entry(), place, &mut turn) => owns,
+            _ => tokio::select! {
+                owns = self.wait(guard.entry(), &mut turn) => owns,
                 loss = self.session.validity().lost() => Err(session_lost(loss)),
                 true = self.is_removed(&guard), if self.permits > 1 => Err(removed_while_waiting()),
                 () = reply.closed() => return,
@@ -248,14 +247,9 @@ impl Acquisition {
     }
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
-    async fn wait(
-        &self,
-        entry: &QueueEntry,
-        place: QueuePosition,
-        turn: &mut Turn,
-    ) -> Result<bool> {
+    async fn wait(&self, entry: &QueueEntry, turn: &mut Turn) -> Result<bool> {
         tokio::select! {
-            owns = entry.wait_for_turn(place, turn) => return owns.map(|()| true),
+            owns = entry.wait_for_turn(turn) => return owns.map(|()| true),
             () = self.limit.passed() => {}
         }
         // A watch is silent in an outage too, so only a read shows that the lock is still held.
@@ -389,9 +383,9 @@ impl Acquisition {
         };
 
         let mut read = oldest.kvs.iter();
-        let is_whole = oldest.kvs.len() as i64 == oldest.count;
+        let is_whole = !oldest.more && oldest.count <= oldest.kvs.len() as i64;
         let place = if is_whole || read.any(|kv| kv.create_revision >= create_revision) {
-            turn.front = front_of(oldest.kvs.iter(), done.header.revision);
+            turn.front = entry.front_of(oldest.kvs.iter(), done.header.revision);
             entry.place_in(&turn.front)
         } else {
             QueuePosition::Unknown

@@ -57,24 +57,22 @@ impl QueueEntry {
         Compare::create_revision(self.key.clone(), Relation::Equal, self.create_revision)
     }
 
-    /// Waits until the entry owns the lock. `place` is its place when it was created.
+    /// Waits until the entry owns the lock.
     ///
     /// # Errors
     /// `LockLost`: the entry was removed while waiting. Transient failures are retried.
-    pub(super) async fn wait_for_turn(
-        &self,
-        mut place: QueuePosition,
-        turn: &mut Turn,
-    ) -> Result<()> {
+    pub(super) async fn wait_for_turn(&self, turn: &mut Turn) -> Result<()> {
         turn.wait(self.create_revision, self.session.validity().lease())
             .await;
         turn.watches
             .take_if(|it| it.create_revision > self.create_revision || it.permits < self.permits);
-        if turn.watches.is_some() {
-            place = QueuePosition::FarBehind;
-        } else if self.is_contender() {
-            place = self.place_in(&turn.front);
-        }
+        let mut place = if turn.watches.is_some() {
+            QueuePosition::FarBehind
+        } else if turn.front.contains(&self.key, self.create_revision) {
+            self.place_in(&turn.front)
+        } else {
+            QueuePosition::Unknown
+        };
 
         let mut failures = 0;
         loop {
@@ -138,7 +136,7 @@ impl QueueEntry {
     /// never counts as the owner. It also reads ahead for the client's next waiters.
     async fn read_place(&self, turn: &mut Turn) -> Result<QueuePosition> {
         let own = Range {
-            keys_only: self.permits == 1,
+            keys_only: true,
             ..Range::new(KeyRange::key(self.key.clone()))
         };
         let older = Range {
@@ -162,8 +160,8 @@ impl QueueEntry {
             return Ok(QueuePosition::Gone);
         }
         if !older.more {
-            let entries = older.kvs.iter().rev().chain(&own.kvs).chain(&newer.kvs);
-            turn.front = front_of(entries, revision);
+            let entries = older.kvs.iter().rev().chain(&newer.kvs);
+            turn.front = self.front_of(entries, revision);
             return Ok(self.place_in(&turn.front));
         }
 
@@ -183,11 +181,35 @@ impl QueueEntry {
         Ok(QueuePosition::FarBehind)
     }
 
-    /// The place that follows from `front`. For a reader, that must have all older writers.
+    /// `entries` are the oldest contenders at `revision`, in order. This entry existed then.
+    pub(super) fn front_of<'a>(
+        &self,
+        entries: impl Iterator<Item = &'a KeyValue>,
+        revision: i64,
+    ) -> Front {
+        let others = entries.filter(|kv| kv.create_revision != self.create_revision);
+        let mut entries = Vec::from_iter(others.map(|kv| Contender {
+            key: kv.key.clone(),
+            create_revision: kv.create_revision,
+            permits: stated_permits(&kv.value),
+        }));
+
+        let own = Contender {
+            key: self.key.clone(),
+            create_revision: self.create_revision,
+            permits: Some(self.permits),
+        };
+        entries.insert(
+            entries.partition_point(|it| it.create_revision < own.create_revision),
+            own,
+        );
+        Front { revision, entries }
+    }
+
+    /// The place that follows from a front that has had this entry.
     pub(super) fn place_in(&self, front: &Front) -> QueuePosition {
-        let is_missing = self.is_contender() && !front.contains(&self.key, self.create_revision);
-        if is_missing && !failpoint!(SkipOwnKeyAfterWait) {
-            QueuePosition::Unknown
+        if !front.contains(&self.key, self.create_revision) && !failpoint!(SkipOwnKeyAfterWait) {
+            QueuePosition::Gone
         } else if front.has_room(self.create_revision, self.permits) {
             QueuePosition::Owner
         } else {
@@ -318,19 +340,6 @@ pub(super) fn contenders(prefix: &Bytes, permits: usize, order: Order) -> Range 
     Range {
         keys_only: permits == 1,
         ..oldest_entries(prefix, 2 * permits + SHORT_QUEUE, order)
-    }
-}
-
-/// `entries` are the oldest of a queue at `revision`, in order.
-pub(super) fn front_of<'a>(entries: impl Iterator<Item = &'a KeyValue>, revision: i64) -> Front {
-    let contender = |kv: &KeyValue| Contender {
-        key: kv.key.clone(),
-        create_revision: kv.create_revision,
-        permits: stated_permits(&kv.value),
-    };
-    Front {
-        revision,
-        entries: entries.map(contender).collect(),
     }
 }
 
