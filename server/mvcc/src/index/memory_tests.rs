@@ -1,5 +1,5 @@
-//! The memory of the index. A wrong split, merge or packing changes no response, only these figures.
-//! They are measured: update them when a change of the layout is intended.
+//! The memory of the index. A wrong split, merge or packing changes no response, only these
+//! figures. They are measured: update them when a change of the layout is intended.
 
 use super::{Checkpoint, KeyIndex, read_checkpoint};
 use crate::options::Options;

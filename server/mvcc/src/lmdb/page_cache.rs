@@ -191,6 +191,7 @@ impl RowReader<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Options, Store};
 
     fn admits(cache: &PageCache, reads: &[usize]) -> bool {
         let read = || reads.iter().for_each(|rows| drop(cache.begin(*rows)));
@@ -230,5 +231,23 @@ mod tests {
         read_cached(&cache, WARM_AFTER_ROWS, Instant::now());
         assert!(admits(&cache, &[QUICK_ROWS - 1, 1]));
         assert!(!admits(&cache, &[QUICK_ROWS - 1, 2, 1]));
+    }
+
+    #[test]
+    fn a_read_that_has_waited_is_refused_unless_it_is_complete() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let opened = Store::open(dir.path(), &Options::default()).expect("opens");
+        let snapshot = opened.flusher.env().snapshot().expect("readable");
+
+        for (rows, is_admitted) in [(1, true), (2, false)] {
+            let cache = PageCache::default();
+            let mut reader = cache.begin(rows).expect("this thread may wait");
+
+            // The first row seems slow, and the count of page faults seems to have changed.
+            reader.last_row = Some(Instant::now() - FASTEST_DISK);
+            read_ahead::FAULTS.set(u64::MAX);
+            let read = without_waiting(|| reader.row(&snapshot, Revision::new(2, 0), &[]));
+            assert_eq!((read.is_some(), cache.waits()), (is_admitted, 1));
+        }
     }
 }

@@ -20,11 +20,13 @@ const NODE_BYTES: usize = 24;
 
 const END: Revision = Revision::new(i64::MAX, u32::MAX);
 
+thread_local! {
+    /// The thread's major page faults at its last call of [`has_waited`].
+    pub(super) static FAULTS: Cell<u64> = const { Cell::new(0) };
+}
+
 /// Whether this thread has waited for a page since it last asked.
 pub(crate) fn has_waited() -> bool {
-    thread_local! {
-        static FAULTS: Cell<u64> = const { Cell::new(0) };
-    }
     let faults = keystead_platform::major_faults();
     FAULTS.replace(faults) != faults
 }

@@ -148,6 +148,7 @@ fn a_demotion_takes_effect_when_its_entry_ends() {
         (state.role, state.demoted_at, state.promoted_at),
         (Role::Primary, None, 4)
     );
+    assert_eq!(machine.restart().reader.role_state(), state);
 }
 
 #[test]

@@ -243,3 +243,12 @@ fn a_load_without_rows_is_promoted_only_by_force_and_compacts_nothing() {
     assert_eq!(standby.apply_all(forced).compacted, None);
     assert_eq!(standby.reader.role_state().source_revision, 3);
 }
+
+#[test]
+fn a_source_confirms_a_switchover_only_after_it_has_stopped_writing() {
+    let mut source = Machine::new();
+    let applied = source.entry(&[successor(1, Stage::Begun), successor(1, Stage::Committed)]);
+    assert_eq!(show(&applied.outcomes[1]), ENDED);
+
+    source.script([(successor(1, Stage::Committed), "@1")]);
+}

@@ -101,8 +101,7 @@ impl Task {
         {
             return;
         }
-        // Both files grow while the copy is made.
-        let needed_bytes = sizes.in_use_bytes + sizes.in_use_bytes / 4 + 2 * self.spare_bytes();
+        let needed_bytes = self.needed_bytes(sizes.in_use_bytes);
         let room_bytes = self.space.room()();
         if room_bytes < needed_bytes {
             self.metrics.auto_defrag.no_room.add(1);
@@ -177,6 +176,11 @@ impl Task {
                 .ok();
         }
         self.begin_requested();
+    }
+
+    /// The free space that an automatic copy needs to begin. Both files grow while it is made.
+    fn needed_bytes(&self, in_use_bytes: u64) -> u64 {
+        in_use_bytes + in_use_bytes / 4 + 2 * self.spare_bytes()
     }
 
     /// The free space that an automatic copy leaves on the disk, so that it never raises the alarm NOSPACE.
@@ -334,6 +338,12 @@ mod tests {
             assert!(task.defrag.running.is_none(), "{obstacle}");
             assert_eq!(counts(&task), [0, u64::from(obstacle == "room"), 0, 0]);
         }
+    }
+
+    #[test]
+    fn an_automatic_copy_needs_room_for_growth_and_four_times_the_reserve() {
+        let (_member, task) = Member::with_task(OPTIONS);
+        assert_eq!(task.needed_bytes(1000), 1250 + 4 * OPTIONS.reserve_bytes);
     }
 
     #[test]

@@ -280,3 +280,32 @@ impl Builder {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_header_decodes_to_what_was_encoded_in_every_byte() {
+        let long = |number: u64| 0x0807_0605_0403_0201 * number;
+        let header = Header {
+            records_crc: long(1) as u32,
+            records_len: long(2) as u32,
+            payloads_len: long(3),
+            log: long(4),
+            generation: long(5),
+            segment: long(6),
+            sequence: long(7),
+            previous: long(8) as u32,
+            version: long(9) as u16,
+            opens_segment: true,
+            committed: Some(EntryId {
+                term: long(10),
+                leader: long(11),
+                index: long(12),
+            }),
+        };
+        let (bytes, crc) = header.encode();
+        assert_eq!(Header::decode(&bytes), Some((header, crc)));
+    }
+}
