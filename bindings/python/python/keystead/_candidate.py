@@ -60,7 +60,7 @@ class CandidateMethods:
             if self._client.closed:
                 # Closing the client has revoked this leadership's lease. The next campaign raises `Closed`.
                 return
-            if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or str(error) == str(self._error):
+            if isinstance(error, Unavailable | DeadlineExceeded | LockLost) or type(error) is type(self._error):
                 _log.logger.warning("campaigning again for %s: %s", self._what, error)
             else:
                 # An operator must act, so this is also shown if the application has not set up logging.

@@ -114,7 +114,7 @@ def _log(level: int, at: float, module: str, message: str, lost_before: int) -> 
     record.created, record.msecs = at, at % 1 * 1000
     logger.handle(record)
     if module.endswith("::mistake") and _has_no_handler() and not logger.filters and _native.is_new_mistake(message):
-        print(f"keystead: {message}", file=sys.stderr)
+        print(f"keystead: {message}\n", end="", file=sys.stderr)
 
 
 def _in_child() -> None:
