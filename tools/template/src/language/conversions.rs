@@ -1,13 +1,16 @@
-//! Filters that convert stored text, with Ansible's names: `bool`, `b64encode` and `b64decode`.
+//! Filters that convert stored text, with Ansible's names: `bool`, `int`, `float`, `b64encode` and `b64decode`.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use minijinja::value::Kwargs;
 use minijinja::{Environment, Error, State, Value, filters};
 
 use super::mistake;
 
 pub(super) fn add(environment: &mut Environment) {
     environment.add_filter("bool", boolean);
+    environment.add_filter("int", int);
+    environment.add_filter("float", float);
     environment.add_filter("b64encode", encode);
     environment.add_filter("b64decode", decode);
 }
@@ -19,6 +22,32 @@ fn boolean(state: &State, value: &Value) -> Result<bool, Error> {
         Some("false" | "no" | "off" | "0" | "") => Ok(false),
         _ => filters::bool(state, value),
     }
+}
+
+fn int(
+    state: &State,
+    value: &Value,
+    default: Option<Value>,
+    base: Option<u32>,
+    kwargs: Kwargs,
+) -> Result<Value, Error> {
+    filters::int(state, &trimmed(value), default, base, kwargs)
+}
+
+fn float(
+    state: &State,
+    value: &Value,
+    default: Option<Value>,
+    kwargs: Kwargs,
+) -> Result<Value, Error> {
+    filters::float(state, &trimmed(value), default, kwargs)
+}
+
+/// A number that was stored from a file or with `echo` ends with a newline.
+fn trimmed(value: &Value) -> Value {
+    value
+        .as_str()
+        .map_or_else(|| value.clone(), |text| text.trim().into())
 }
 
 fn encode(state: &mut State, value: Value) -> Result<String, Error> {

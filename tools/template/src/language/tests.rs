@@ -56,6 +56,7 @@ fn templates_see_services_and_keys() {
         ("{% set a, b = 1, [2] %}{{ a + 2 }} {{ (b + b) | join }}", "3 22"),
         ("{{ ['false', 'False\n', 'no', 'OFF', '0', '', 0, none, []] | map('bool') | unique | join }}", "false"),
         ("{{ ['true', 'yes', 'on', '1', 'other', 2, [0]] | map('bool') | unique | join }}", "true"),
+        ("{{ '12\n' | int }} {{ ' 1.5\n' | float }}", "12 1.5"),
         ("{{ '5' | int > 10 }}", "false"),
         ("{{ key('config/color') | b64encode }} {{ 'w6\nk=\n' | b64decode }}", "cmVk é"),
         ("{{ ' a,b '.strip().split(',')[1].upper() }} {{ key('config/color').startswith('r') }}", "B true"),
