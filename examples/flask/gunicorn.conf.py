@@ -1,5 +1,6 @@
 """The workers share one address, which stays registered while any of them is healthy."""
 
+import contextlib
 from typing import Any
 
 import keystead
@@ -18,4 +19,6 @@ def post_worker_init(worker: Any) -> None:
 
 def worker_exit(server: Any, worker: Any) -> None:
     if hasattr(worker, "registration"):
-        worker.registration.withdraw()
+        # During an outage the registration expires by itself.
+        with contextlib.suppress(keystead.Unavailable, keystead.DeadlineExceeded):
+            worker.registration.withdraw()
