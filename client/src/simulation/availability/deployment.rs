@@ -1,6 +1,7 @@
 //! A model of two sites with three members each, and of what stands between them and their clients. All members share one
 //! store, so it models who serves a call, and not replication.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -8,6 +9,7 @@ use tokio::sync::watch;
 use tonic::Code;
 
 use super::costs::Costs;
+use crate::mutex::Mutex;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
 use crate::{Client, ConnectOptions, Credentials};
@@ -69,6 +71,8 @@ pub(super) struct State {
     pub health: [Health; 2 * SITE_SIZE],
     /// The members that the load balancer, the proxy or DNS lists.
     pub listed: Vec<usize>,
+    /// The member that was picked last, for connections and for each method.
+    picked: Mutex<HashMap<String, usize>>,
     pub primary_site: Option<usize>,
     pub leader: Option<usize>,
     pub proxy: Proxy,
@@ -127,10 +131,26 @@ impl Deployment {
 }
 
 impl State {
+    /// Picks a listed member at random. As in round robin, it does not pick a silent one twice in a
+    /// row: no client outlasts an unlimited run of bad luck.
+    pub(super) fn pick(&self, purpose: &str) -> Option<usize> {
+        let mut picked = self.picked.lock();
+        let avoided = picked
+            .get(purpose)
+            .filter(|it| self.health[**it] == Health::Silent);
+        let member = *self
+            .listed
+            .iter()
+            .min_by_key(|it| (Some(*it) == avoided, fastrand::u32(..)))?;
+        picked.insert(purpose.to_owned(), member);
+        Some(member)
+    }
+
     pub(super) fn healthy() -> State {
         State {
             health: [Health::Up; 2 * SITE_SIZE],
             listed: Vec::from_iter(0..SITE_SIZE),
+            picked: Mutex::default(),
             primary_site: Some(0),
             leader: Some(0),
             proxy: Proxy::Up,

@@ -93,7 +93,7 @@ impl Deployment {
         let state = self.state.borrow();
         let member = match self.topology {
             Topology::MemberList | Topology::TwoSites => endpoint[..1].parse().ok(),
-            Topology::OneAddress => fastrand::choice(&state.listed).copied(),
+            Topology::OneAddress => state.pick("connection"),
             Topology::ChangingName => Some(address.port().into()),
             Topology::GrpcProxy => None,
         };
@@ -167,7 +167,7 @@ impl Deployment {
         if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
             return rpc.http_error(404);
         }
-        let member = member.or_else(|| fastrand::choice(&self.state.borrow().listed).copied())?;
+        let member = member.or_else(|| self.state.borrow().pick(&rpc.method))?;
         let method = rpc.method.clone();
         let requires_leader = rpc.headers.contains_key("hasleader");
         let refusal = |state: &State| state.refusal(member, &method, requires_leader);
