@@ -10,7 +10,7 @@ use keystead_client::{
     Client, Endpoint, EventKind, KeyRange, Loss, Notice, Pick, Process, Put, Range, Register,
     Registration, RegistrationState, Resolve, Resolver, Watch,
 };
-use keystead_tests::{Link, Relay, Server, oracle};
+use keystead_tests::{Link, Relay, Server, metric, oracle};
 use tokio::time::timeout;
 
 use super::watch::copy_directory;
@@ -296,7 +296,12 @@ async fn a_deletion_during_an_interruption_is_not_undone() {
         let client = client_of([relay.address()]).with_deadline(TIMEOUT);
         let operator = connect(server);
         let registration = register(&client, "services/api").await;
-        wait_for_watch(&operator, &registration).await;
+        // `wait_for_watch` ends with a write. If its response were lost, the key would return.
+        eventually("the watch", async || {
+            let watchers = metric(server.address(), "etcd_debugging_mvcc_watcher_total").await;
+            (watchers > 0.0).then_some(())
+        })
+        .await;
         relay.set(Link::Refuse);
         operator.delete(KEY).await.expect("deleted");
         relay.set(Link::Open);
