@@ -1,4 +1,4 @@
-//! Decides whether a package's default retention applies. Whoever leads compacts the history of all members, so the
+//! Decides whether a package's default retention applies. The leader compacts the history of all members, so the
 //! default of one new host must not act on a cluster that keeps its history.
 //!
 //! It applies if the member has created its cluster, or once another member is seen to discard that history anyway. A
