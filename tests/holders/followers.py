@@ -252,7 +252,7 @@ def main() -> None:
     parser = argparse.ArgumentParser(description="Checks that no long-lived object goes stale in silence.")
     parser.add_argument("followers", nargs="+", metavar="NAME=COMMAND")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32), help="for the generated metadata")
-    parser.add_argument("--planted", help="a bug of failpoints/ that must cause a violation")
+    parser.add_argument("--planted", help="a bug of support/failpoints that must cause a violation")
     options = parser.parse_args()
     commands = dict(each.split("=", 1) for each in options.followers)
     if options.planted:
