@@ -13,9 +13,9 @@ pub struct Hello {
     /// The member that the dialing member expects to reach. 0 for an inquiry, which is sent before the members are known.
     #[prost(uint64, tag = "4")]
     pub to: u64,
-    #[prost(enumeration = "Line", tag = "5")]
-    pub line: i32,
-    /// The dialing member obeys `Answer.dial_back`.
+    #[prost(enumeration = "ConnectionPurpose", tag = "5")]
+    pub purpose: i32,
+    /// The dialing member obeys `PeerResponse.dial_back`.
     #[prost(bool, tag = "6")]
     pub dials_back: bool,
     /// The newest format that the dialing member understands. 0 stands for 1.
@@ -48,7 +48,7 @@ pub struct Claim {
     #[prost(bool, tag = "5")]
     pub had_leader: bool,
 }
-/// The answer to a Hello.
+/// The response to a Hello.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Welcome {
     /// The protocol version of the listener.
@@ -60,9 +60,9 @@ pub struct Welcome {
     /// The dialing member was removed from the cluster and must not join again.
     #[prost(bool, tag = "3")]
     pub removed: bool,
-    /// The answer to an inquiry.
+    /// The response to an inquiry.
     #[prost(message, optional, tag = "4")]
-    pub roster: ::core::option::Option<Roster>,
+    pub member_list: ::core::option::Option<MemberList>,
     /// The newest format that the listener understands. 0 stands for 1.
     #[prost(uint32, tag = "5")]
     pub newest_format: u32,
@@ -87,7 +87,7 @@ pub struct Durable {
 }
 /// The list of members that the listener knows.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Roster {
+pub struct MemberList {
     #[prost(uint64, tag = "1")]
     pub cluster_id: u64,
     /// etcdserverpb.Member, each
@@ -130,24 +130,27 @@ pub struct LogId {
     pub index: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Ask {
-    /// The Answer has the same id. All Asks of one log session share an id.
+pub struct PeerRequest {
+    /// The response has the same id. All requests of one log session share an id.
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "ask::What", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13")]
-    pub what: ::core::option::Option<ask::What>,
+    #[prost(
+        oneof = "peer_request::Body",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13"
+    )]
+    pub body: ::core::option::Option<peer_request::Body>,
 }
-/// Nested message and enum types in `Ask`.
-pub mod ask {
+/// Nested message and enum types in `PeerRequest`.
+pub mod peer_request {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum What {
+    pub enum Body {
         #[prost(message, tag = "2")]
-        Append(super::Append),
+        AppendEntries(super::AppendEntriesRequest),
         #[prost(message, tag = "3")]
-        Ballot(super::Ballot),
+        Vote(super::VoteRequest),
         #[prost(message, tag = "4")]
-        Transfer(super::Transfer),
-        /// Checks that the other member answers.
+        TransferLeader(super::TransferLeaderRequest),
+        /// Checks that the other member responds.
         #[prost(message, tag = "5")]
         Ping(super::Ping),
         /// Asks for the log index that a linearizable read must wait for.
@@ -157,7 +160,7 @@ pub mod ask {
         Forward(super::Forward),
         /// A LeaderRequest, encoded. Consensus does not interpret it.
         #[prost(bytes, tag = "8")]
-        Request(::prost::bytes::Bytes),
+        LeaderRequest(::prost::bytes::Bytes),
         #[prost(message, tag = "9")]
         SnapshotBegin(super::SnapshotBegin),
         #[prost(message, tag = "10")]
@@ -166,42 +169,45 @@ pub mod ask {
         SnapshotEnd(super::SnapshotEnd),
         /// A leader asks whether this is still the receiver's vote.
         #[prost(message, tag = "12")]
-        Backing(super::Vote),
+        ConfirmVote(super::Vote),
         /// Asks for the hash of the history up to this revision, as in HashKV.
         #[prost(int64, tag = "13")]
         HashAt(i64),
     }
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Answer {
+pub struct PeerResponse {
     #[prost(uint64, tag = "1")]
     pub id: u64,
-    #[prost(oneof = "answer::What", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
-    pub what: ::core::option::Option<answer::What>,
+    #[prost(
+        oneof = "peer_response::Body",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14"
+    )]
+    pub body: ::core::option::Option<peer_response::Body>,
 }
-/// Nested message and enum types in `Answer`.
-pub mod answer {
+/// Nested message and enum types in `PeerResponse`.
+pub mod peer_response {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum What {
+    pub enum Body {
         #[prost(message, tag = "2")]
-        Appended(super::Appended),
+        AppendEntries(super::AppendEntriesResponse),
         #[prost(message, tag = "3")]
-        Polled(super::Polled),
+        Vote(super::VoteResponse),
         #[prost(message, tag = "4")]
-        Transferred(super::Transferred),
-        /// With the id 0, it reports that the bytes of an Ask are arriving.
+        TransferLeader(super::TransferLeaderResponse),
+        /// With the id 0, it reports that the bytes of a request are arriving.
         #[prost(message, tag = "5")]
-        Ping(super::Pong),
+        Pong(super::Pong),
         /// The read must wait until this log index is applied.
         #[prost(uint64, tag = "6")]
         ReadIndex(u64),
         #[prost(message, tag = "7")]
         Refused(super::Refused),
         #[prost(bytes, tag = "8")]
-        Response(::prost::bytes::Bytes),
+        LeaderResponse(::prost::bytes::Bytes),
         /// The forwarded records are in the log, or were before. The log shows their outcome.
         #[prost(message, tag = "9")]
-        Taken(super::Nothing),
+        ForwardAccepted(super::Empty),
         /// The receiver needs the rows from this revision on.
         #[prost(message, tag = "10")]
         SnapshotFrom(super::SnapshotRevision),
@@ -210,20 +216,20 @@ pub mod answer {
         SnapshotInstalled(super::Vote),
         /// The vote is still the receiver's.
         #[prost(message, tag = "12")]
-        Backed(super::Nothing),
+        VoteConfirmed(super::Empty),
         #[prost(message, tag = "13")]
         Hash(super::Hash),
-        /// Answers no Ask. The listener cannot dial the receiver, and asks it for a connection.
+        /// Sent without a request. The listener cannot dial the receiver, and asks it for a connection.
         #[prost(message, tag = "14")]
-        DialBack(super::Nothing),
+        DialBack(super::Empty),
     }
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Ping {
-    /// The receiver must sync its log, unless it has just done so. The answer does not wait for that.
+    /// The receiver must sync its log, unless it has just done so. The response does not wait for that.
     #[prost(bool, tag = "1")]
     pub sync: bool,
-    /// The receiver must run this probe before it answers. Earlier releases ignore it.
+    /// The receiver must run this probe before it responds. Earlier releases ignore it.
     #[prost(message, optional, tag = "2")]
     pub probe: ::core::option::Option<LinkProbe>,
     /// Ignored. A probe sends its bytes here.
@@ -286,7 +292,7 @@ pub struct Disks {
     /// A sync of the log has just ended, so `log_ms` is not low merely because the log is idle.
     #[prost(bool, tag = "3")]
     pub synced: bool,
-    /// One of the disks is slow, does not answer or has a fault, so the sender should not lead.
+    /// One of the disks is slow, does not respond or has a fault, so the sender should not lead.
     #[prost(bool, tag = "4")]
     pub slow: bool,
     /// The faults: space has run out, or a read has found damage in the store.
@@ -299,7 +305,7 @@ pub struct Disks {
     pub withdrawn: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Nothing {}
+pub struct Empty {}
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReadIndex {
     /// The sender's vote. If it is the leader's, the leader needs no heartbeat to know that the sender follows it.
@@ -308,7 +314,7 @@ pub struct ReadIndex {
 }
 /// Raft's AppendEntries. Without entries it is a heartbeat.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Append {
+pub struct AppendEntriesRequest {
     #[prost(message, optional, tag = "1")]
     pub vote: ::core::option::Option<Vote>,
     /// The log id before the first entry. Unset if the entries begin the log.
@@ -329,21 +335,21 @@ pub struct Entry {
     pub stored: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct Appended {
-    /// How many Asks of the session are answered so far, this one included.
+pub struct AppendEntriesResponse {
+    /// How many requests of the session have a response so far, this one included.
     #[prost(uint64, tag = "1")]
     pub count: u64,
     /// With a conflict: some of the receiver's log ids, in order, up to its last one. Without them the leader searches for the
     /// end of the common log, and sends entries with every attempt.
     #[prost(message, repeated, tag = "5")]
     pub hint: ::prost::alloc::vec::Vec<LogId>,
-    #[prost(oneof = "appended::How", tags = "2, 3, 4")]
-    pub how: ::core::option::Option<appended::How>,
+    #[prost(oneof = "append_entries_response::Outcome", tags = "2, 3, 4")]
+    pub outcome: ::core::option::Option<append_entries_response::Outcome>,
 }
-/// Nested message and enum types in `Appended`.
-pub mod appended {
+/// Nested message and enum types in `AppendEntriesResponse`.
+pub mod append_entries_response {
     #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum How {
+    pub enum Outcome {
         /// Everything up to this log id is on disk. Empty if there was nothing to write.
         #[prost(message, tag = "2")]
         Matched(super::LogId),
@@ -352,12 +358,12 @@ pub mod appended {
         Conflict(super::LogId),
         /// The receiver has granted a higher vote.
         #[prost(message, tag = "4")]
-        Higher(super::Vote),
+        HigherVote(super::Vote),
     }
 }
 /// Raft's RequestVote, or a pre-vote.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Ballot {
+pub struct VoteRequest {
     #[prost(message, optional, tag = "1")]
     pub vote: ::core::option::Option<Vote>,
     #[prost(message, optional, tag = "2")]
@@ -367,10 +373,10 @@ pub struct Ballot {
     pub transfer: bool,
     /// A pre-vote: asks whether the vote would be granted, and changes nothing.
     #[prost(bool, tag = "4")]
-    pub pre: bool,
+    pub pre_vote: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Polled {
+pub struct VoteResponse {
     #[prost(message, optional, tag = "1")]
     pub vote: ::core::option::Option<Vote>,
     #[prost(bool, tag = "2")]
@@ -464,7 +470,7 @@ pub struct Hash {
 }
 /// A leadership transfer.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Transfer {
+pub struct TransferLeaderRequest {
     #[prost(message, optional, tag = "1")]
     pub from: ::core::option::Option<Vote>,
     #[prost(uint64, tag = "2")]
@@ -474,7 +480,7 @@ pub struct Transfer {
     pub last: ::core::option::Option<LogId>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct Transferred {
+pub struct TransferLeaderResponse {
     /// The receiver's vote, if it has changed. Unset if the transfer was accepted.
     #[prost(message, optional, tag = "1")]
     pub vote_changed_to: ::core::option::Option<Vote>,
@@ -484,7 +490,7 @@ pub struct Transferred {
     #[prost(message, optional, tag = "3")]
     pub flushed: ::core::option::Option<LogId>,
 }
-/// Writes of the sender's clients, for the leader to add to the log. The answer says only whether they were added; their
+/// Writes of the sender's clients, for the leader to add to the log. The response says only whether they were added; their
 /// outcome is in the log.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Forward {
@@ -500,16 +506,16 @@ pub struct Forward {
     #[prost(bytes = "bytes", repeated, tag = "4")]
     pub records: ::prost::alloc::vec::Vec<::prost::bytes::Bytes>,
 }
-/// The content of an Ask's `request`: operations that only the leader can do.
+/// The content of `PeerRequest.leader_request`: operations that only the leader can do.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct LeaderRequest {
-    #[prost(oneof = "leader_request::What", tags = "1, 2, 3, 4")]
-    pub what: ::core::option::Option<leader_request::What>,
+    #[prost(oneof = "leader_request::Body", tags = "1, 2, 3, 4")]
+    pub body: ::core::option::Option<leader_request::Body>,
 }
 /// Nested message and enum types in `LeaderRequest`.
 pub mod leader_request {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum What {
+    pub enum Body {
         /// Renews this lease.
         #[prost(int64, tag = "1")]
         Renew(i64),
@@ -546,13 +552,13 @@ pub struct ListedToken {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberChange {
-    #[prost(oneof = "member_change::What", tags = "1, 2, 3, 4")]
-    pub what: ::core::option::Option<member_change::What>,
+    #[prost(oneof = "member_change::Kind", tags = "1, 2, 3, 4")]
+    pub kind: ::core::option::Option<member_change::Kind>,
 }
 /// Nested message and enum types in `MemberChange`.
 pub mod member_change {
     #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
-    pub enum What {
+    pub enum Kind {
         /// etcdserverpb.Member
         #[prost(bytes, tag = "1")]
         Add(::prost::bytes::Bytes),
@@ -571,16 +577,16 @@ pub struct MemberUrls {
     #[prost(string, repeated, tag = "2")]
     pub peer_urls: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
-/// The content of an Answer's `response`.
+/// The content of `PeerResponse.leader_response`.
 #[derive(Clone, PartialEq, ::prost::Message)]
-pub struct LeaderAnswer {
-    #[prost(oneof = "leader_answer::What", tags = "1, 2, 3, 4, 5")]
-    pub what: ::core::option::Option<leader_answer::What>,
+pub struct LeaderResponse {
+    #[prost(oneof = "leader_response::Body", tags = "1, 2, 3, 4, 5")]
+    pub body: ::core::option::Option<leader_response::Body>,
 }
-/// Nested message and enum types in `LeaderAnswer`.
-pub mod leader_answer {
+/// Nested message and enum types in `LeaderResponse`.
+pub mod leader_response {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
-    pub enum What {
+    pub enum Body {
         /// The lease's TTL in seconds; 0 if the lease does not exist.
         #[prost(int64, tag = "1")]
         Renewed(i64),
@@ -670,7 +676,7 @@ impl Relation {
 /// The purpose of a connection. Each purpose has its own connection, so that none waits for another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
-pub enum Line {
+pub enum ConnectionPurpose {
     /// Never sent.
     Unspecified = 0,
     /// Votes, heartbeats and forwarded requests.
@@ -679,16 +685,16 @@ pub enum Line {
     Log = 2,
     /// One snapshot.
     Snapshot = 3,
-    /// A request for the list of members, from a server that is not a member yet. The answer is in the Welcome, and
+    /// A request for the list of members, from a server that is not a member yet. The response is in the Welcome, and
     /// nothing follows.
     Inquiry = 4,
     /// One request for a hash of the history. A member may send it before it takes part in consensus.
     Hash = 5,
-    /// A connection that the listener asked for with `Answer.dial_back`. After the Welcome the two sides change roles, and
+    /// A connection that the listener asked for with `PeerResponse.dial_back`. After the Welcome the two sides change roles, and
     /// the listener sends a Hello.
     DialBack = 6,
 }
-impl Line {
+impl ConnectionPurpose {
     /// String value of the enum field names used in the ProtoBuf definition.
     ///
     /// The values are not transformed in any way and thus are considered stable

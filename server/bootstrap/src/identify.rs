@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_raft::{
-    EmptyMember, Identity, NoRoster, PeerListener, PeerTls, RestorePermit, Roster, Start,
-    ask_for_members,
+    EmptyMember, Identity, MemberList, MemberListError, PeerListener, PeerTls, RestorePermit,
+    Start, fetch_member_list,
 };
 use tokio::runtime::Builder;
 use tokio::sync::watch;
@@ -56,7 +56,7 @@ pub fn identify(
                 initial_members: Vec::new(),
             })),
         (None, ClusterState::Existing) => join(config, interrupted, |others, agrees| {
-            ask_for_members(others, ports.tls, JOIN_TIMEOUT, agrees).map_err(cannot_join)
+            fetch_member_list(others, ports.tls, JOIN_TIMEOUT, agrees).map_err(cannot_join)
         }),
         (None, ClusterState::New) => {
             as_initial_member(plan(config, interrupted)?, ports, interrupted)
@@ -90,11 +90,11 @@ fn as_initial_member(
 ) -> Result<Bootstrap, BootstrapError> {
     let others = others(&bootstrap);
     if !others.is_empty() {
-        let objects = |roster: &Roster| fit_into(&bootstrap, roster).is_err();
-        return match ask_for_members(&others, ports.tls, BOOTSTRAP_TIMEOUT, objects) {
-            Ok(roster) => fit_into(&bootstrap, &roster),
-            Err(NoRoster::Etcd(url)) => Err(BootstrapError::Etcd(url)),
-            Err(NoRoster::Unanswered(_)) => Ok(bootstrap),
+        let objects = |member_list: &MemberList| fit_into(&bootstrap, member_list).is_err();
+        return match fetch_member_list(&others, ports.tls, BOOTSTRAP_TIMEOUT, objects) {
+            Ok(member_list) => fit_into(&bootstrap, &member_list),
+            Err(MemberListError::Etcd(url)) => Err(BootstrapError::Etcd(url)),
+            Err(MemberListError::NoResponse(_)) => Ok(bootstrap),
         };
     }
     // A sole initial member has no peer to query, and would serve immediately. If it has peer certificates, its cluster may
@@ -176,10 +176,10 @@ fn block_on<T>(
 }
 
 /// Returns the error of a member that got no member list, and logs what failed at each peer URL.
-fn cannot_join(why: NoRoster) -> BootstrapError {
+fn cannot_join(why: MemberListError) -> BootstrapError {
     match why {
-        NoRoster::Etcd(url) => BootstrapError::Etcd(url),
-        NoRoster::Unanswered(errors) => {
+        MemberListError::Etcd(url) => BootstrapError::Etcd(url),
+        MemberListError::NoResponse(errors) => {
             for error in errors {
                 tracing::warn!(error, "failed to get cluster response");
             }

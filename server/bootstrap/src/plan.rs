@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_raft::advice::{ADD_MEMBER, REPLACE_MEMBER};
-use keystead_raft::{Format, Identity, NewerFormat, Roster};
+use keystead_raft::{Format, Identity, MemberList, NewerFormat};
 use tokio::sync::watch;
 
 use crate::config::{ClusterState, Config, Discovery};
@@ -254,9 +254,12 @@ pub(crate) fn others(bootstrap: &Bootstrap) -> Vec<String> {
 ///
 /// # Errors
 /// [`BootstrapError::Bootstrapped`] if it has. A member has client URLs once it has run.
-pub(crate) fn check_is_new(bootstrap: &Bootstrap, roster: &Roster) -> Result<(), BootstrapError> {
+pub(crate) fn check_is_new(
+    bootstrap: &Bootstrap,
+    member_list: &MemberList,
+) -> Result<(), BootstrapError> {
     let me = bootstrap.identity.member_id;
-    let mut members = roster.members.iter();
+    let mut members = member_list.members.iter();
     match members.find(|member| member.id == me) {
         Some(member) if !member.client_urls.is_empty() => Err(BootstrapError::Bootstrapped(me)),
         _ => Ok(()),
@@ -269,20 +272,24 @@ pub(crate) fn check_is_new(bootstrap: &Bootstrap, roster: &Roster) -> Result<(),
 /// The other member has a cluster that this one cannot be part of as planned.
 pub(crate) fn fit_into(
     bootstrap: &Bootstrap,
-    roster: &Roster,
+    member_list: &MemberList,
 ) -> Result<Bootstrap, BootstrapError> {
-    check_is_new(bootstrap, roster)?;
-    if !roster.has_data() {
+    check_is_new(bootstrap, member_list)?;
+    if !member_list.has_data() {
         return Ok(bootstrap.clone());
     }
     let Identity {
         cluster_id,
         member_id,
     } = bootstrap.identity;
-    if roster.cluster_id != cluster_id {
-        return Err(BootstrapError::OtherCluster(roster.cluster_id));
+    if member_list.cluster_id != cluster_id {
+        return Err(BootstrapError::OtherCluster(member_list.cluster_id));
     }
-    if !roster.members.iter().any(|member| member.id == member_id) {
+    if !member_list
+        .members
+        .iter()
+        .any(|member| member.id == member_id)
+    {
         return Err(BootstrapError::NotListed(member_id));
     }
     // Without a log of its own, the member cannot elect a leader that lacks the other's data.
@@ -294,7 +301,7 @@ pub(crate) fn fit_into(
 
 /// Determines the ids of a member that was added to a running cluster, by its peer URLs.
 ///
-/// `ask` gets the peer URLs of the other members and returns the member list of one that responds.
+/// `fetch` gets the peer URLs of the other members and returns the member list of one that responds.
 /// It should prefer a list for which the given function returns true: a member that lags behind may
 /// still list the removed member that this one replaces.
 ///
@@ -303,40 +310,40 @@ pub(crate) fn fit_into(
 pub(crate) fn join(
     config: &Config,
     interrupted: &watch::Receiver<bool>,
-    ask: impl FnOnce(&[String], &dyn Fn(&Roster) -> bool) -> Result<Roster, BootstrapError>,
+    fetch: impl FnOnce(&[String], &dyn Fn(&MemberList) -> bool) -> Result<MemberList, BootstrapError>,
 ) -> Result<Bootstrap, BootstrapError> {
     let named = initial_cluster(config, interrupted)?;
     let others = named.iter().filter(|(name, _)| **name != config.name);
     let others: Vec<_> = others.flat_map(|(_, urls)| urls.clone()).collect();
-    let bootstrap_from = |roster: &Roster| {
-        if roster.format > Format::NEWEST {
-            return Err(NewerFormat(roster.format).into());
+    let bootstrap_from = |member_list: &MemberList| {
+        if member_list.format > Format::NEWEST {
+            return Err(NewerFormat(member_list.format).into());
         }
         let bootstrap = Bootstrap {
-            identity: find_ids(config, &named, roster)?,
+            identity: find_ids(config, &named, member_list)?,
             initial_members: Vec::new(),
         };
-        check_is_new(&bootstrap, roster)?;
+        check_is_new(&bootstrap, member_list)?;
         Ok(bootstrap)
     };
-    let agrees = |roster: &Roster| bootstrap_from(roster).is_ok();
-    bootstrap_from(&ask(&others, &agrees)?)
+    let agrees = |member_list: &MemberList| bootstrap_from(member_list).is_ok();
+    bootstrap_from(&fetch(&others, &agrees)?)
 }
 
 /// Finds this member's ids in the cluster's member list, which must match `--initial-cluster`.
 fn find_ids(
     config: &Config,
     named: &BTreeMap<String, Vec<String>>,
-    roster: &Roster,
+    member_list: &MemberList,
 ) -> Result<Identity, BootstrapError> {
-    if roster.members.len() != named.len() {
+    if member_list.members.len() != named.len() {
         return Err(BootstrapError::MemberCount {
             listed: named.len(),
-            existing: roster.members.len(),
+            existing: member_list.members.len(),
         });
     }
     let id_of = |urls: &Vec<String>| {
-        let mut members = roster.members.iter();
+        let mut members = member_list.members.iter();
         let found = members.find(|member| {
             let mut theirs = member.peer_urls.clone();
             theirs.sort_unstable();
@@ -349,7 +356,7 @@ fn find_ids(
         id_of(urls)?;
     }
     Ok(Identity {
-        cluster_id: roster.cluster_id,
+        cluster_id: member_list.cluster_id,
         member_id: id_of(&named[&config.name])?,
     })
 }
@@ -474,18 +481,18 @@ mod tests {
         }
     }
 
-    fn roster(members: &[(u64, &str, &str)]) -> Roster {
+    fn member_list(members: &[(u64, &str, &str)]) -> MemberList {
         let member = |(id, peer_url, client_url): &(u64, &str, &str)| Member {
             id: *id,
             peer_urls: vec![(*peer_url).to_owned()],
             client_urls: Vec::from_iter((!client_url.is_empty()).then(|| (*client_url).to_owned())),
             ..Member::default()
         };
-        Roster {
+        MemberList {
             format: Format::FIRST,
             cluster_id: 0xc1,
             members: members.iter().map(member).collect(),
-            ..Roster::default()
+            ..MemberList::default()
         }
     }
 
@@ -496,18 +503,18 @@ mod tests {
             initial_cluster: Some(format!("default={ours},m1={theirs}")),
             ..Config::default()
         };
-        let joined = |responses: &[&Roster]| {
+        let joined = |responses: &[&MemberList]| {
             join(&config, &uninterrupted(), |others, agrees| {
                 assert_eq!(others, [theirs]);
-                let matching = responses.iter().find(|roster| agrees(roster));
+                let matching = responses.iter().find(|member_list| agrees(member_list));
                 let response = matching.or(responses.first()).copied().cloned();
                 response.ok_or(BootstrapError::NoResponse)
             })
         };
-        let both = roster(&[(7, theirs, "http://one:2379"), (9, ours, "")]);
-        let not_added = roster(&[(7, theirs, "")]);
-        let elsewhere = roster(&[(7, theirs, ""), (9, "http://other:1", "")]);
-        let predecessor = roster(&[(7, theirs, ""), (8, ours, "http://localhost:2379")]);
+        let both = member_list(&[(7, theirs, "http://one:2379"), (9, ours, "")]);
+        let not_added = member_list(&[(7, theirs, "")]);
+        let elsewhere = member_list(&[(7, theirs, ""), (9, "http://other:1", "")]);
+        let predecessor = member_list(&[(7, theirs, ""), (8, ours, "http://localhost:2379")]);
         for behind in [None, Some(&not_added), Some(&elsewhere), Some(&predecessor)] {
             let responses = Vec::from_iter(behind.into_iter().chain([&both]));
             let bootstrap = joined(&responses).expect("joined");
@@ -534,12 +541,12 @@ mod tests {
             plan_for("default=http://localhost:2380,m1=http://one:2380").expect("a valid cluster");
         assert_eq!(others(&bootstrap), ["http://one:2380"]);
         let me = bootstrap.identity.member_id;
-        let first = roster(&[
+        let first = member_list(&[
             (me, "http://localhost:2380", ""),
             (7, "http://one:2380", ""),
         ]);
         assert_eq!(check_is_new(&bootstrap, &first), Ok(()));
-        let again = roster(&[(me, "http://localhost:2380", "http://localhost:2379")]);
+        let again = member_list(&[(me, "http://localhost:2380", "http://localhost:2379")]);
         assert_eq!(
             check_is_new(&bootstrap, &again),
             Err(BootstrapError::Bootstrapped(me))
@@ -557,9 +564,9 @@ mod tests {
         let fit = |cluster_id, members: &[_]| {
             fit_into(
                 &planned,
-                &Roster {
+                &MemberList {
                     cluster_id,
-                    ..roster(members)
+                    ..member_list(members)
                 },
             )
         };

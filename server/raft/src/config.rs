@@ -61,7 +61,7 @@ pub struct Config {
     pub flush_interval: Duration,
     /// Once this many bytes wait for a flush, it starts early.
     pub flush_bytes: u64,
-    /// Proposals wait while more bytes than this wait for a flush. The reserve for a full disk is sized accordingly.
+    /// Backpressure threshold for unflushed writes. It also sizes the reserve for a full disk.
     pub unflushed_limit_bytes: u64,
     /// The largest size of the store's file. This is LMDB's limit, far above the quota.
     pub map_bytes: u64,

@@ -60,7 +60,7 @@ pub use keystead_storage::data_dir::Identity;
 pub use member_state::faults::DiskFault;
 pub use member_state::tails::Head;
 pub use membership::MemberChange;
-pub use peers::{NoRoster, Roster, ask_for_members};
+pub use peers::{MemberList, MemberListError, fetch_member_list};
 pub use proposing::priority::Priority;
 pub use serving::PeerListener;
 pub use starting::auto::{EmptyMember, RestorePermit, Start};

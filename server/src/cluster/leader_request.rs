@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{
-    self, LeaderAnswer, LeaderRequest, LeaseRemaining, MemberUrls, Members, Status, TokenList,
-    leader_answer, leader_request, member_change,
+    self, LeaderRequest, LeaderResponse, LeaseRemaining, MemberUrls, Members, Status, TokenList,
+    leader_request, leader_response, member_change,
 };
 use keystead_raft::{Consensus, MemberChange};
 use keystead_state::Refusal;
@@ -30,33 +30,33 @@ pub(crate) async fn respond(
     tokens: Arc<Tokens>,
     request: Bytes,
 ) -> Option<Bytes> {
-    let what = Some(match LeaderRequest::decode(request.clone()).ok()?.what? {
-        leader_request::What::Change(change) => {
+    let body = Some(match LeaderRequest::decode(request.clone()).ok()?.body? {
+        leader_request::Body::Change(change) => {
             encode_result(changes.submit(read_change(change)?).await)
         }
-        leader_request::What::Tokens(list) => {
+        leader_request::Body::Tokens(list) => {
             let tokens = tokens.simple()?;
             tokens.merge(list, Duration::ZERO);
-            leader_answer::What::Tokens(tokens.list())
+            leader_response::Body::Tokens(tokens.list())
         }
         _ => return respond_about_leases(lessor, request).await,
     });
-    Some(LeaderAnswer { what }.encode_to_vec().into())
+    Some(LeaderResponse { body }.encode_to_vec().into())
 }
 
 /// Handles a lease request. Returns None if this member is not the leader or the request is not about leases.
 pub async fn respond_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
-    let what = match LeaderRequest::decode(request).ok()?.what? {
-        leader_request::What::Renew(id) => match lessor.renew(id).await {
-            Renewal::Alive { ttl_secs } => leader_answer::What::Renewed(ttl_secs),
-            Renewal::Gone => leader_answer::What::Renewed(0),
+    let body = match LeaderRequest::decode(request).ok()?.body? {
+        leader_request::Body::Renew(id) => match lessor.renew(id).await {
+            Renewal::Alive { ttl_secs } => leader_response::Body::Renewed(ttl_secs),
+            Renewal::Gone => leader_response::Body::Renewed(0),
             Renewal::NotLeading => return None,
         },
-        leader_request::What::Change(_) | leader_request::What::Tokens(_) => return None,
-        leader_request::What::Remaining(_) if !lessor.is_leading() => return None,
-        leader_request::What::Remaining(id) => {
+        leader_request::Body::Change(_) | leader_request::Body::Tokens(_) => return None,
+        leader_request::Body::Remaining(_) if !lessor.is_leading() => return None,
+        leader_request::Body::Remaining(id) => {
             let remaining = lessor.remaining(id);
-            leader_answer::What::Remaining(remaining.map_or_else(LeaseRemaining::default, |it| {
+            leader_response::Body::Remaining(remaining.map_or_else(LeaseRemaining::default, |it| {
                 LeaseRemaining {
                     exists: true,
                     remaining_secs: it.remaining_secs,
@@ -65,20 +65,20 @@ pub async fn respond_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option
             }))
         }
     };
-    let what = Some(what);
-    Some(LeaderAnswer { what }.encode_to_vec().into())
+    let body = Some(body);
+    Some(LeaderResponse { body }.encode_to_vec().into())
 }
 
 /// Encodes the result of a membership change.
-fn encode_result(changed: Result<Vec<Member>, GrpcStatus>) -> leader_answer::What {
+fn encode_result(changed: Result<Vec<Member>, GrpcStatus>) -> leader_response::Body {
     match changed {
         Ok(members) => {
             let members = members.iter().map(|member| member.encode_to_vec().into());
-            leader_answer::What::Changed(Members {
+            leader_response::Body::Changed(Members {
                 members: members.collect(),
             })
         }
-        Err(status) => leader_answer::What::Refused(Status {
+        Err(status) => leader_response::Body::Refused(Status {
             code: status.code.into(),
             text: status.message.into_owned(),
         }),
@@ -86,26 +86,26 @@ fn encode_result(changed: Result<Vec<Member>, GrpcStatus>) -> leader_answer::Wha
 }
 
 fn read_change(change: peer::MemberChange) -> Option<MemberChange> {
-    Some(match change.what? {
-        member_change::What::Add(record) => MemberChange::Add(Member::decode(record).ok()?),
-        member_change::What::Remove(id) => MemberChange::Remove(id),
-        member_change::What::Update(MemberUrls { id, peer_urls }) => {
+    Some(match change.kind? {
+        member_change::Kind::Add(record) => MemberChange::Add(Member::decode(record).ok()?),
+        member_change::Kind::Remove(id) => MemberChange::Remove(id),
+        member_change::Kind::Update(MemberUrls { id, peer_urls }) => {
             MemberChange::Update { id, peer_urls }
         }
-        member_change::What::Promote(id) => MemberChange::Promote(id),
+        member_change::Kind::Promote(id) => MemberChange::Promote(id),
     })
 }
 
 fn write_change(change: MemberChange) -> peer::MemberChange {
-    let what = match change {
-        MemberChange::Add(record) => member_change::What::Add(record.encode_to_vec().into()),
-        MemberChange::Remove(id) => member_change::What::Remove(id),
+    let kind = match change {
+        MemberChange::Add(record) => member_change::Kind::Add(record.encode_to_vec().into()),
+        MemberChange::Remove(id) => member_change::Kind::Remove(id),
         MemberChange::Update { id, peer_urls } => {
-            member_change::What::Update(MemberUrls { id, peer_urls })
+            member_change::Kind::Update(MemberUrls { id, peer_urls })
         }
-        MemberChange::Promote(id) => member_change::What::Promote(id),
+        MemberChange::Promote(id) => member_change::Kind::Promote(id),
     };
-    peer::MemberChange { what: Some(what) }
+    peer::MemberChange { kind: Some(kind) }
 }
 
 /// Asks the leader to change the membership. Returns the members after the change, or the leader's
@@ -115,13 +115,13 @@ pub(crate) async fn change(
     change: MemberChange,
     timeout: Duration,
 ) -> Option<Changed> {
-    let what = leader_request::What::Change(write_change(change));
-    match ask(consensus, what, timeout).await.ok()? {
-        leader_answer::What::Changed(Members { members }) => {
+    let body = leader_request::Body::Change(write_change(change));
+    match call_leader(consensus, body, timeout).await.ok()? {
+        leader_response::Body::Changed(Members { members }) => {
             let members: Result<_, _> = members.into_iter().map(Member::decode).collect();
             members.ok().map(Ok)
         }
-        leader_answer::What::Refused(Status { code, text }) => {
+        leader_response::Body::Refused(Status { code, text }) => {
             Some(Err(GrpcStatus::new(Code::from_i32(code), text)))
         }
         _ => None,
@@ -137,9 +137,9 @@ pub(crate) async fn renew(
     id: i64,
     timeout: Duration,
 ) -> Result<Renewal, Refusal> {
-    match ask(consensus, leader_request::What::Renew(id), timeout).await? {
-        leader_answer::What::Renewed(0) => Ok(Renewal::Gone),
-        leader_answer::What::Renewed(ttl_secs) => Ok(Renewal::Alive { ttl_secs }),
+    match call_leader(consensus, leader_request::Body::Renew(id), timeout).await? {
+        leader_response::Body::Renewed(0) => Ok(Renewal::Gone),
+        leader_response::Body::Renewed(ttl_secs) => Ok(Renewal::Alive { ttl_secs }),
         _ => Err(Refusal::NoLeader),
     }
 }
@@ -153,8 +153,8 @@ pub(crate) async fn remaining(
     id: i64,
     timeout: Duration,
 ) -> Result<Option<Remaining>, Refusal> {
-    match ask(consensus, leader_request::What::Remaining(id), timeout).await? {
-        leader_answer::What::Remaining(it) => Ok(it.exists.then_some(Remaining {
+    match call_leader(consensus, leader_request::Body::Remaining(id), timeout).await? {
+        leader_response::Body::Remaining(it) => Ok(it.exists.then_some(Remaining {
             remaining_secs: it.remaining_secs,
             granted_secs: it.granted_secs,
         })),
@@ -168,23 +168,23 @@ pub(crate) async fn exchange_tokens(
     own: TokenList,
     timeout: Duration,
 ) -> Option<TokenList> {
-    match ask(consensus, leader_request::What::Tokens(own), timeout).await {
-        Ok(leader_answer::What::Tokens(list)) => Some(list),
+    match call_leader(consensus, leader_request::Body::Tokens(own), timeout).await {
+        Ok(leader_response::Body::Tokens(list)) => Some(list),
         _ => None,
     }
 }
 
-async fn ask(
+async fn call_leader(
     consensus: &Consensus,
-    what: leader_request::What,
+    body: leader_request::Body,
     timeout: Duration,
-) -> Result<leader_answer::What, Refusal> {
-    let what = Some(what);
-    let request = LeaderRequest { what }.encode_to_vec();
-    let response = consensus.ask_leader(request.into(), timeout).await?;
-    let response = LeaderAnswer::decode(response).ok();
+) -> Result<leader_response::Body, Refusal> {
+    let body = Some(body);
+    let request = LeaderRequest { body }.encode_to_vec();
+    let response = consensus.call_leader(request.into(), timeout).await?;
+    let response = LeaderResponse::decode(response).ok();
     response
-        .and_then(|response| response.what)
+        .and_then(|response| response.body)
         .ok_or(Refusal::NoLeader)
 }
 

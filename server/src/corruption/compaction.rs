@@ -156,7 +156,7 @@ mod tests {
         let third = peer_hash(9, COMPACTED);
         let (later, missing) = (
             peer_hash(8, COMPACTED + 1),
-            Err(HashError::Unanswered("unreachable".into())),
+            Err(HashError::NoResponse("unreachable".into())),
         );
         for (given, expected) in [
             (vec![&equal, &equal], Verdict::Equal),

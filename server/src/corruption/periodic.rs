@@ -176,7 +176,7 @@ mod tests {
             after: kv(9, 6, 25),
         };
         let equal = Ok((7, 5, 20));
-        let missing = Err(HashError::Unanswered("unreachable".to_owned()));
+        let missing = Err(HashError::NoResponse("unreachable".to_owned()));
         for (said, expected) in [
             (vec![], None),
             (vec![equal.clone(), equal.clone()], None),

@@ -27,14 +27,14 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 /// The clients that wait for their handshake. The limit of connections bounds their number.
 #[derive(Default)]
 pub struct HandshakeQueue {
-    state: Mutex<State>,
+    state: Mutex<Waiters>,
     arrived: Notify,
     /// The clients that have waited for longer than [`LONG_WAIT`], including those that have left.
     pub(crate) delayed: SharedCounter,
 }
 
 #[derive(Default)]
-struct State {
+struct Waiters {
     /// By order of arrival.
     waiting: BTreeMap<u64, oneshot::Sender<OwnedSemaphorePermit>>,
     arrivals: u64,

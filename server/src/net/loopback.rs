@@ -40,7 +40,7 @@ pub struct Requests(Outgoing);
 
 /// Receives the responses of one call.
 pub struct Responses {
-    state: State,
+    state: ResponseState,
     pool: Pool,
     /// Whether a large message waits for memory. The only response of a call must not: the service holds memory for it.
     waits: bool,
@@ -49,7 +49,7 @@ pub struct Responses {
     memory: Option<Share>,
 }
 
-enum State {
+enum ResponseState {
     /// The headers have not arrived.
     Awaited(ResponseFuture),
     Open(Box<Incoming>),
@@ -95,7 +95,7 @@ impl Loopback {
         };
         let (response, requests) = begun.await.map_err(|_| Refusal::Stopped)?;
         let responses = Responses {
-            state: State::Awaited(response),
+            state: ResponseState::Awaited(response),
             pool: self.budget().responses.clone(),
             waits: is_stream,
             reservation: None,
@@ -147,16 +147,17 @@ impl Responses {
         &mut self,
         cx: &mut Context<'_>,
     ) -> Poll<Result<Option<Received>, GrpcStatus>> {
-        if let State::Awaited(response) = &mut self.state {
+        if let ResponseState::Awaited(response) = &mut self.state {
             let (head, body) = ready!(Pin::new(response).poll(cx))
                 .map_err(|_| Refusal::Stopped)?
                 .into_parts();
             // The response to a refused call has only headers, which then contain the status.
             check_status(&head.headers)?;
             // Responses of the member's own services need no size limit.
-            self.state = State::Open(Box::new(Incoming::new(body, usize::MAX, false, None)));
+            self.state =
+                ResponseState::Open(Box::new(Incoming::new(body, usize::MAX, false, None)));
         }
-        let State::Open(incoming) = &mut self.state else {
+        let ResponseState::Open(incoming) = &mut self.state else {
             return Poll::Ready(Ok(None));
         };
         let bytes = ready!(incoming.poll_size(cx));

@@ -198,8 +198,8 @@ impl Kv {
             Some(Err(refusal)) => responder.refuse(&refusal.into()),
             None => {
                 let kv = self.clone();
-                let response = move |metadata, responder| then(&kv, metadata, responder);
-                self.reads.add(metadata, responder, response);
+                let respond = move |metadata, responder| then(&kv, metadata, responder);
+                self.reads.add(metadata, responder, respond);
             }
         }
     }

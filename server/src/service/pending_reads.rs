@@ -31,7 +31,7 @@ struct PendingRead {
     metadata: Metadata,
     responder: Responder,
     deadline: Instant,
-    response: Box<dyn FnOnce(Metadata, Responder)>,
+    respond: Box<dyn FnOnce(Metadata, Responder)>,
 }
 
 impl PendingReads {
@@ -43,13 +43,13 @@ impl PendingReads {
         })
     }
 
-    /// Calls `response` when the applied state is current. Refuses the read if that takes longer than the server or the
+    /// Calls `respond` when the applied state is current. Refuses the read if that takes longer than the server or the
     /// client allows.
     pub(super) fn add(
         self: &Rc<Self>,
         metadata: Metadata,
         responder: Responder,
-        response: impl FnOnce(Metadata, Responder) + 'static,
+        respond: impl FnOnce(Metadata, Responder) + 'static,
     ) {
         if self.count.get() == MAX_READS {
             return responder.refuse(&Refusal::TooManyRequests.into());
@@ -61,15 +61,15 @@ impl PendingReads {
             metadata,
             responder,
             deadline,
-            response: Box::new(response),
+            respond: Box::new(respond),
         });
         if arrived.len() == 1 {
             // The task runs after all connections that are ready now, so it finds their reads, too.
-            spawn_local(self.clone().response_arrived());
+            spawn_local(self.clone().respond_to_arrived());
         }
     }
 
-    async fn response_arrived(self: Rc<Self>) {
+    async fn respond_to_arrived(self: Rc<Self>) {
         let mut reads = self.arrived.take();
         let mut barrier = pin!(self.member.primary_read_barrier());
         while let Some(deadline) = reads.iter().map(|read| read.deadline).min() {
@@ -94,7 +94,7 @@ impl PendingReads {
 impl PendingRead {
     fn end(self, current: &Result<(), Refusal>) {
         match current {
-            Ok(()) => (self.response)(self.metadata, self.responder),
+            Ok(()) => (self.respond)(self.metadata, self.responder),
             Err(refusal) => self.responder.refuse(&refusal.clone().into()),
         }
     }

@@ -9,7 +9,7 @@ use keystead_storage::data_dir::{DataDirError, Identity, RestoredDir};
 use super::etcd_log;
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, build};
-use super::source::{LOG, Source};
+use super::source::{LOG, SourceFile};
 
 /// Converts the files of etcd in `data_dir`, and returns the ids of their member. `wal_dir` is the log's own directory, if it
 /// has one. Blocks.
@@ -24,7 +24,7 @@ pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity,
         file: data_dir.to_owned(),
         ..Restore::default()
     };
-    let source = Source::open(data_dir, &Progress::default());
+    let source = SourceFile::open(data_dir, &Progress::default());
     let source = source.map_err(|problem| problem.of(data_dir))?;
     // etcd may have run with its log elsewhere. etcdutl leaves the database at the entry that adds the last member.
     let facts = source.buckets.facts();

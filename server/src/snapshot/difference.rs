@@ -11,11 +11,11 @@ use super::bolt::Damage;
 use super::buckets::FileRow;
 use super::file_error::FileProblem;
 use super::progress::Progress;
-use super::source::Source;
+use super::source::SourceFile;
 
 /// A file whose history continues that of a store.
 pub(crate) struct Difference {
-    source: Source,
+    source: SourceFile,
     copies: Copies,
 }
 
@@ -42,7 +42,7 @@ impl From<Damage> for DifferenceError {
 impl Difference {
     /// Reads the whole file and compares it with the store. The caller must have checked the file's digest.
     pub(crate) fn of(file: &Path, reader: Reader) -> Result<Self, DifferenceError> {
-        let source = Source::open(file, &Progress::default())?;
+        let source = SourceFile::open(file, &Progress::default())?;
         let facts = source.buckets.facts()?;
         let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
         let mut comparison = Comparison::new(reader, compacted.unwrap_or(-1));

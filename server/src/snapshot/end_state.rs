@@ -8,7 +8,7 @@ use keystead_proto::internal::{CopiedLease, CopiedRow};
 
 use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
-use super::source::Source;
+use super::source::SourceFile;
 
 /// The state at the end of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,7 +49,7 @@ pub fn rows_at(path: &Path, revision: i64) -> Result<Option<Vec<CopiedRow>>, Fil
 
 /// Leaves out the rows after the revision `last`.
 fn read(path: &Path, last: i64) -> Result<EndState, FileProblem> {
-    let buckets = Source::open(path, &Progress::default())?.buckets;
+    let buckets = SourceFile::open(path, &Progress::default())?.buckets;
     let facts = buckets.facts()?;
     let compacted = facts.scheduled_compaction.max(facts.finished_compaction);
     let compacted = compacted.unwrap_or(0).max(0);

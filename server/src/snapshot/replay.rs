@@ -20,7 +20,7 @@ use super::buckets::Origin;
 use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, Restored, build};
 use super::save::{Snapshot, Stamps, file_tables};
-use super::source::Source;
+use super::source::SourceFile;
 use crate::config::{Config, REPORTED_VERSION};
 
 /// How many bytes of changes wait in memory for a flush.
@@ -285,7 +285,7 @@ impl Replay {
 fn load(file: &Path, dir: &Path) -> Result<Restored, RestoreError> {
     let (_never, interrupted) = tokio::sync::watch::channel(false);
     let founding = bootstrap::plan(&Config::default().bootstrap(), &interrupted)?;
-    let checked = Source::open(file, &Progress::default()).and_then(|source| {
+    let checked = SourceFile::open(file, &Progress::default()).and_then(|source| {
         let digest = source.digest()?;
         digest.map_or(Ok(()), |digest| source.verify(digest))?;
         Ok(source)

@@ -28,7 +28,7 @@ use super::buckets::{Buckets, Facts, FileRow};
 use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
 use super::replaced::{Changes, Replaced};
-use super::source::Source;
+use super::source::SourceFile;
 use crate::config::Config;
 
 /// How many bytes of rows one transaction writes. LMDB keeps them in memory until the commit.
@@ -121,7 +121,7 @@ pub fn restore(
     let founding = bootstrap::plan(&config.bootstrap(), &interrupted)?;
     check_log_dir(config)?;
     let in_file = |problem: FileProblem| problem.of(&what.file);
-    let source = &Source::open(&what.file, progress).map_err(in_file)?;
+    let source = &SourceFile::open(&what.file, progress).map_err(in_file)?;
     source.check_log().map_err(in_file)?;
     let digest = match what.skip_hash_check {
         true => None,
@@ -182,7 +182,7 @@ pub fn initial_members(config: &Config) -> Result<(u64, Vec<Member>), RestoreErr
 
 /// Builds the store in `dir`. Returns what it has, and the incarnation that all members with this state get.
 pub(super) fn build(
-    source: &Source,
+    source: &SourceFile,
     what: &Restore,
     founding: Bootstrap,
     dir: &Path,
@@ -272,7 +272,7 @@ fn check_log_dir(config: &Config) -> Result<(), RestoreError> {
 }
 
 /// Reads everything but the values, with temporary files in `dir`.
-fn read_changes(source: &Source, dir: &Path) -> Result<(Facts, Replaced), FileProblem> {
+fn read_changes(source: &SourceFile, dir: &Path) -> Result<(Facts, Replaced), FileProblem> {
     let facts = source.buckets.facts()?;
     let mut changes = Changes::new(dir, source.buckets.size_bytes())?;
     source

@@ -25,7 +25,7 @@ const SECTOR_BYTES: u64 = 512;
 const READ_BYTES: usize = 1 << 20;
 
 /// An open file with etcd's buckets.
-pub struct Source {
+pub struct SourceFile {
     /// The buckets.
     pub buckets: Buckets,
     file: File,
@@ -34,7 +34,7 @@ pub struct Source {
     member: Option<PathBuf>,
 }
 
-impl Source {
+impl SourceFile {
     /// Opens a file, or the database in the data directory of an etcd member.
     ///
     /// # Errors

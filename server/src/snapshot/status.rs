@@ -9,7 +9,7 @@ use super::buckets::{FileRow, bucket};
 use super::file_error::{FileError, FileProblem};
 use super::progress::Progress;
 use super::replaced::Changes;
-use super::source::Source;
+use super::source::SourceFile;
 
 /// The contents of a snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +36,7 @@ pub fn status(path: &Path, progress: &Progress) -> Result<FileStatus, FileError>
 }
 
 fn read(path: &Path, progress: &Progress) -> Result<FileStatus, FileProblem> {
-    let buckets = Source::open(path, progress)?.buckets;
+    let buckets = SourceFile::open(path, progress)?.buckets;
     let size_bytes = buckets.size_bytes();
     progress.expect(size_bytes);
     let dir = env::temp_dir();

@@ -21,7 +21,7 @@ use super::hub_state::{Core, Match};
 use super::message::Head;
 use super::registry::Registry;
 use super::round::{Round, RoundMemory, RoundRead, Stuck};
-use super::send_buffer::{HeaderRevision, Source};
+use super::send_buffer::{HeaderRevision, RowBatch};
 
 /// The most revisions that a round reads. etcd has the same limit.
 const ROUND_REVISIONS: i64 = 1000;
@@ -219,7 +219,7 @@ impl<H: History> Core<H> {
         }
         let matches = sorted_matches(&ranges, rows);
         self.start_messages(rows.len());
-        let source = Source {
+        let source = RowBatch {
             rows,
             versions: &round.previous,
             header_revision: HeaderRevision::Published,

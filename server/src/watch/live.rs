@@ -5,7 +5,7 @@ use keystead_mvcc::Row;
 use super::event::key_of;
 use super::history::{History, PreviousVersions};
 use super::hub_state::{Core, Match, Watcher, wake};
-use super::send_buffer::{HeaderRevision, Source};
+use super::send_buffer::{HeaderRevision, RowBatch};
 
 /// A dispatch is delivered in parts of about this many events for all watchers together, cut between revisions. This limits
 /// the memory of the matches, and how far one part can overfill the send buffers.
@@ -58,7 +58,7 @@ impl<H: History> Core<H> {
         let mut matches = std::mem::take(&mut self.matches);
         matches.sort_unstable();
         self.start_messages(rows.len());
-        let source = Source {
+        let source = RowBatch {
             rows,
             versions: &PreviousVersions::new(),
             header_revision: HeaderRevision::LastEvent,

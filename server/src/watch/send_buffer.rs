@@ -16,7 +16,7 @@ use super::shared_events::{Block, Selection};
 const COUNTED_STEP_BYTES: usize = 64 << 10;
 
 /// The rows that are being delivered.
-pub(super) struct Source<'a> {
+pub(super) struct RowBatch<'a> {
     pub(super) rows: &'a [Row],
     pub(super) versions: &'a PreviousVersions,
     pub(super) header_revision: HeaderRevision,
@@ -46,7 +46,7 @@ impl<H: History> Core<H> {
         &mut self,
         slot: u32,
         matches: &[Match],
-        source: &Source<'_>,
+        source: &RowBatch<'_>,
     ) -> Option<i64> {
         let (watcher, mut hits) = (
             &self.watchers[slot as usize],
@@ -60,7 +60,7 @@ impl<H: History> Core<H> {
         unsent
     }
 
-    fn put_events(&mut self, slot: u32, hits: &[u32], source: &Source<'_>) -> Option<i64> {
+    fn put_events(&mut self, slot: u32, hits: &[u32], source: &RowBatch<'_>) -> Option<i64> {
         let Watcher {
             stream, prev_kv, ..
         } = self.watchers[slot as usize];
@@ -104,7 +104,7 @@ impl<H: History> Core<H> {
         &mut self,
         hits: &[u32],
         prev_kv: bool,
-        source: &Source<'_>,
+        source: &RowBatch<'_>,
     ) -> (usize, usize) {
         let Limits {
             mut message_bytes,
@@ -135,7 +135,12 @@ impl<H: History> Core<H> {
     }
 
     /// Finds or encodes the block with the events of one revision. None if previous versions or memory are missing.
-    fn block_of(&mut self, hits: &[u32], prev_kv: bool, source: &Source<'_>) -> Option<Arc<Block>> {
+    fn block_of(
+        &mut self,
+        hits: &[u32],
+        prev_kv: bool,
+        source: &RowBatch<'_>,
+    ) -> Option<Arc<Block>> {
         let row_of = |hit: &u32| &source.rows[*hit as usize];
         let selection = Selection {
             revision: row_of(hits.first()?).revision.main,
@@ -163,7 +168,7 @@ impl<H: History> Core<H> {
         &mut self,
         hits: &[u32],
         prev_kv: bool,
-        source: &Source<'_>,
+        source: &RowBatch<'_>,
     ) -> impl Iterator<Item = Option<usize>> {
         let (events, history) = (&mut self.events, &self.history);
         let measure =

@@ -86,7 +86,7 @@ pub enum LeaseChange {
 
 /// The leases, by id. Only the applier changes them. Services may see a change shortly before the revision that it
 /// belongs to.
-pub(crate) struct Lessor {
+pub(crate) struct LeaseTable {
     leases: RwLock<BTreeMap<i64, Lease>>,
     keys_per_lock: usize,
 }
@@ -107,7 +107,7 @@ impl Lease {
     }
 }
 
-impl Lessor {
+impl LeaseTable {
     /// Replaces all leases.
     pub(crate) fn replace(&self, other: Self) {
         *self.leases.write() = other.leases.into_inner();
@@ -251,17 +251,17 @@ impl Lessor {
 /// Grants a lease. The server must have chosen its id and raised its time to live to the minimum before the proposal.
 pub(crate) fn grant(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &LeaseGrantRequest,
 ) -> Result<LeaseGrantResponse, Refusal> {
     if request.id == 0 {
         return Err(Refusal::LeaseNotFound);
     }
-    if lessor.get(request.id).is_some() {
+    if lease_table.get(request.id).is_some() {
         return Err(Refusal::LeaseExists);
     }
     let info = LeaseInfo::granted(request.ttl);
-    lessor.insert(request.id, info);
+    lease_table.insert(request.id, info);
     writer.set(LEASE, &request.id.to_be_bytes(), Some(&encode(info)));
     let header = Some(header(writer.begin().commit()));
     Ok(LeaseGrantResponse {
@@ -275,15 +275,15 @@ pub(crate) fn grant(
 /// Revokes a lease and deletes its keys, in order and in one revision. A lease without keys uses no revision.
 pub(crate) fn revoke(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &LeaseRevokeRequest,
 ) -> Result<LeaseRevokeResponse, Refusal> {
-    if lessor.get(request.id).is_none() {
+    if lease_table.get(request.id).is_none() {
         return Err(Refusal::LeaseNotFound);
     }
-    unstore(writer, lessor, request.id);
+    unstore(writer, lease_table, request.id);
     let mut txn = writer.begin();
-    let mut keys = lessor.keys_after(request.id, None);
+    let mut keys = lease_table.keys_after(request.id, None);
     if failpoint!(RemoveInOwnOrder) {
         static TURNED: AtomicBool = AtomicBool::new(false);
         if TURNED.fetch_xor(true, Ordering::Relaxed) {
@@ -294,9 +294,9 @@ pub(crate) fn revoke(
         for key in &keys {
             txn.delete_range(key, b"", &mut |_, _| ());
         }
-        keys = lessor.keys_after(request.id, Some(last));
+        keys = lease_table.keys_after(request.id, Some(last));
     }
-    lessor.remove(request.id);
+    lease_table.remove(request.id);
     Ok(LeaseRevokeResponse {
         header: Some(header(txn.commit())),
     })
@@ -306,14 +306,14 @@ pub(crate) fn revoke(
 /// Leases that no longer exist are skipped.
 pub(crate) fn checkpoint(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &LeaseCheckpointRequest,
     changes: &mut Vec<LeaseChange>,
 ) {
     for checkpoint in &request.checkpoints {
         let id = checkpoint.id;
         let remaining_secs = Some(checkpoint.remaining_ttl).filter(|secs| *secs > 0);
-        if let Some(info) = lessor.set_remaining(id, remaining_secs) {
+        if let Some(info) = lease_table.set_remaining(id, remaining_secs) {
             writer.set(LEASE, &id.to_be_bytes(), Some(&encode(info)));
             changes.push(LeaseChange::Checkpointed { id, remaining_secs });
         }
@@ -323,10 +323,10 @@ pub(crate) fn checkpoint(
 /// Removes all checkpoints, so that every lease has its whole time to live.
 pub(crate) fn clear_checkpoints(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     changes: &mut Vec<LeaseChange>,
 ) {
-    let leases = lessor.all().into_iter();
+    let leases = lease_table.all().into_iter();
     let checkpoints = leases
         .filter(|(_, info)| info.remaining_secs.is_some())
         .map(|(id, _)| LeaseCheckpoint {
@@ -336,7 +336,7 @@ pub(crate) fn clear_checkpoints(
         .collect();
     checkpoint(
         writer,
-        lessor,
+        lease_table,
         &LeaseCheckpointRequest { checkpoints },
         changes,
     );
@@ -345,18 +345,18 @@ pub(crate) fn clear_checkpoints(
 /// Adds a lease of a source, or changes its time to live.
 pub(crate) fn adopt(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     (id, ttl_secs): (i64, i64),
     changes: &mut Vec<LeaseChange>,
 ) {
-    if lessor
+    if lease_table
         .get(id)
         .is_some_and(|known| known.ttl_secs == ttl_secs)
     {
         return;
     }
     let info = LeaseInfo::granted(ttl_secs);
-    lessor.insert(id, info);
+    lease_table.insert(id, info);
     writer.set(LEASE, &id.to_be_bytes(), Some(&encode(info)));
     changes.push(LeaseChange::Granted { id, ttl_secs });
 }
@@ -364,28 +364,28 @@ pub(crate) fn adopt(
 /// Removes a lease that has ended at a source, unless it still has keys.
 pub(crate) fn remove_unused(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     id: i64,
     changes: &mut Vec<LeaseChange>,
 ) {
-    if lessor.get(id).is_some() && lessor.key_count(id) == 0 {
-        unstore(writer, lessor, id);
-        lessor.remove(id);
+    if lease_table.get(id).is_some() && lease_table.key_count(id) == 0 {
+        unstore(writer, lease_table, id);
+        lease_table.remove(id);
         changes.push(LeaseChange::Revoked { id });
     }
 }
 
 /// Marks all leases as ending. They keep their keys until they expire or are revoked.
-pub(crate) fn end_all(writer: &mut Writer, lessor: &Lessor) {
-    for (id, lease) in lessor.leases.write().iter_mut() {
+pub(crate) fn end_all(writer: &mut Writer, lease_table: &LeaseTable) {
+    for (id, lease) in lease_table.leases.write().iter_mut() {
         lease.is_ending = true;
         writer.set(ENDING_LEASE, &id.to_be_bytes(), Some(ENDING));
     }
 }
 
-fn unstore(writer: &mut Writer, lessor: &Lessor, id: i64) {
+fn unstore(writer: &mut Writer, lease_table: &LeaseTable, id: i64) {
     writer.set(LEASE, &id.to_be_bytes(), None);
-    if lessor.is_ending(id) {
+    if lease_table.is_ending(id) {
         writer.set(ENDING_LEASE, &id.to_be_bytes(), None);
     }
 }

@@ -14,7 +14,7 @@ use parking_lot::RwLock;
 
 use crate::alarm::{Alarms, Effect};
 use crate::auth::{Authorizer, CurrentAuth, FIRST_REVISION};
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 use crate::member::Members;
 use crate::standby::lineage;
 use crate::table::ALARM;
@@ -30,7 +30,7 @@ pub struct Reader {
 
 /// The state beside the store. The applier changes it, readers read it.
 pub(crate) struct Shared {
-    pub lessor: Lessor,
+    pub lease_table: LeaseTable,
     pub alarms: RwLock<Alarms>,
     pub members: RwLock<Members>,
     pub auth: CurrentAuth,
@@ -47,7 +47,7 @@ impl Shared {
             lineage: RwLock::new(Arc::new(lineage::load(store)?)),
             role_state: RwLock::new(role_state),
             role: AtomicI32::new(role_state.role.into()),
-            lessor: Lessor::load(store)?,
+            lease_table: LeaseTable::load(store)?,
             alarms: RwLock::new(Alarms::load(store, ALARM)?),
             members: RwLock::new(Members::load(store)?),
             auth: CurrentAuth::load(store)?,
@@ -56,7 +56,7 @@ impl Shared {
 
     /// Replaces the whole state.
     pub(crate) fn replace(&self, other: Self) {
-        self.lessor.replace(other.lessor);
+        self.lease_table.replace(other.lease_table);
         *self.alarms.write() = other.alarms.into_inner();
         *self.members.write() = other.members.into_inner();
         self.auth.replace(other.auth);
@@ -85,7 +85,7 @@ impl Shared {
     pub(crate) fn is_empty(&self, revision: i64, role_state: &RoleState) -> bool {
         revision == 1
             && *role_state == RoleState::default()
-            && self.lessor.count() == 0
+            && self.lease_table.count() == 0
             && self.auth.load_auth().revision() == FIRST_REVISION
     }
 
@@ -104,7 +104,7 @@ impl Shared {
         };
         check(&Authorizer {
             auth: &self.auth.load_auth(),
-            lessor: &self.lessor,
+            lease_table: &self.lease_table,
             caller,
             writable: Cell::new(0),
         })
@@ -127,22 +127,22 @@ impl Reader {
 
     /// A lease. `None` if it does not exist.
     pub fn lease(&self, id: i64) -> Option<LeaseInfo> {
-        self.shared.lessor.get(id)
+        self.shared.lease_table.get(id)
     }
 
     /// The keys attached to a lease, in order. Empty if the lease does not exist.
     pub fn lease_keys(&self, id: i64) -> Vec<Bytes> {
-        self.shared.lessor.keys(id)
+        self.shared.lease_table.keys(id)
     }
 
     /// Whether a lease dates from before writes were lost, so that it must not be renewed.
     pub fn lease_is_ending(&self, id: i64) -> bool {
-        self.shared.lessor.is_ending(id)
+        self.shared.lease_table.is_ending(id)
     }
 
     /// All leases, by id.
     pub fn leases(&self) -> Vec<(i64, LeaseInfo)> {
-        self.shared.lessor.all()
+        self.shared.lease_table.all()
     }
 
     /// The raised alarms, by member.

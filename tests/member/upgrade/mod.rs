@@ -11,7 +11,9 @@ use keystead_proto::etcdserverpb::{
     DowngradeRequest, MemberAddRequest, PutRequest, RangeRequest, StatusRequest,
 };
 use keystead_proto::internal::{Downgrade, Record, RecordKind};
-use keystead_proto::peer::{Forward, Hello, Reason, Roster, Welcome, answer, ask};
+use keystead_proto::peer::{
+    Forward, Hello, MemberList, Reason, Welcome, peer_request, peer_response,
+};
 use keystead_proto::replication::DemoteRequest;
 use keystead_proto::replication::replication_client::ReplicationClient;
 use keystead_tests::{Cluster, Kind, Server, Unary, free_address};
@@ -76,9 +78,9 @@ impl WithLearner {
             ..Forward::default()
         };
         let (mut peer, _) = self.dial_as(newest_format).await;
-        match peer.call(ask::What::Forward(forward)).await {
-            answer::What::Taken(_) => None,
-            answer::What::Refused(refused) if refused.reason() == Reason::NotUnderstood => {
+        match peer.call(peer_request::Body::Forward(forward)).await {
+            peer_response::Body::ForwardAccepted(_) => None,
+            peer_response::Body::Refused(refused) if refused.reason() == Reason::NotUnderstood => {
                 Some(refused.text)
             }
             other => panic!("{other:?}"),
@@ -243,14 +245,14 @@ async fn a_member_that_is_too_old_for_its_cluster_exits_and_says_why() {
         while let Ok((socket, _)) = listener.accept().await {
             let mut peer = Peer(socket);
             let is_inquiry = peer.receive::<Hello>().await.is_none_or(|it| it.to == 0);
-            let roster = Roster {
+            let member_list = MemberList {
                 format: FUTURE,
                 members: vec![Vec::new().into()],
-                ..Roster::default()
+                ..MemberList::default()
             };
             let welcome = Welcome {
                 version: 1,
-                roster: is_inquiry.then_some(roster),
+                member_list: is_inquiry.then_some(member_list),
                 cluster_format: if is_inquiry { 0 } else { FUTURE },
                 ..Welcome::default()
             };

@@ -1,6 +1,8 @@
 //! Plays a member of another release on the peer port.
 
-use keystead_proto::peer::{Answer, Ask, Hello, Line, Welcome, answer, ask};
+use keystead_proto::peer::{
+    ConnectionPurpose, Hello, PeerRequest, PeerResponse, Welcome, peer_request, peer_response,
+};
 use prost::Message;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -15,7 +17,7 @@ impl Peer {
         let mut peer = Peer(socket.expect("the peer port listens"));
         let hello = Hello {
             version: 1,
-            line: Line::Calls.into(),
+            purpose: ConnectionPurpose::Calls.into(),
             ..hello
         };
         peer.send(&hello).await;
@@ -23,11 +25,11 @@ impl Peer {
         (peer, welcome)
     }
 
-    pub async fn call(&mut self, what: ask::What) -> answer::What {
-        let what = Some(what);
-        self.send(&Ask { id: 1, what }).await;
-        let response: Answer = self.receive().await.expect("a response");
-        response.what.expect("a known response")
+    pub async fn call(&mut self, body: peer_request::Body) -> peer_response::Body {
+        let body = Some(body);
+        self.send(&PeerRequest { id: 1, body }).await;
+        let response: PeerResponse = self.receive().await.expect("a response");
+        response.body.expect("a known response")
     }
 
     /// Does nothing if the other side has closed the connection.

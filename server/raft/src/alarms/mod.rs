@@ -79,7 +79,7 @@ impl Alarms {
     }
 
     /// Does not wait for a dial.
-    async fn ask(&self, member: u64) -> Option<Pong> {
+    async fn ping(&self, member: u64) -> Option<Pong> {
         if !self.peers.connected().contains(&member) {
             return None;
         }

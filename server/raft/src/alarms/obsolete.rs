@@ -22,7 +22,7 @@ impl Alarms {
         if !member_ids(&self.raft).contains(&alarm.member_id) {
             return self.reader.was_removed(alarm.member_id);
         }
-        let disks = self.ask(alarm.member_id).await.and_then(|pong| pong.disks);
+        let disks = self.ping(alarm.member_id).await.and_then(|pong| pong.disks);
         disks.is_some_and(|disks| match alarm.alarm() {
             AlarmType::Nospace => disks.withdrawn && disks.full,
             AlarmType::Corrupt => disks.withdrawn && disks.damaged,

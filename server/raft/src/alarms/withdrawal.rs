@@ -50,7 +50,7 @@ impl Alarms {
             }
             return;
         };
-        let others = self.ask_others().await;
+        let others = self.ping_others().await;
         let withdraws = matches!(others, Others::Suffice(_));
         match (faults.set_withdrawn(withdraws), withdraws) {
             (true, true) => tracing::error!("{fault}"),
@@ -66,7 +66,7 @@ impl Alarms {
         }
     }
 
-    async fn ask_others(&self) -> Others {
+    async fn ping_others(&self) -> Others {
         let membership = self
             .raft
             .metrics()
@@ -75,7 +75,7 @@ impl Alarms {
             .clone();
         let (membership, me) = (membership.membership(), self.peers.shared.me.member_id);
         let others = Vec::from_iter(membership.voter_ids().filter(|id| *id != me));
-        let pongs = join_all(Vec::from_iter(others.iter().map(|id| self.ask(*id)))).await;
+        let pongs = join_all(Vec::from_iter(others.iter().map(|id| self.ping(*id)))).await;
 
         let (mut responding, mut faulty, mut healthy) = (vec![me], vec![me], Vec::new());
         for (id, pong) in others.into_iter().zip(pongs) {

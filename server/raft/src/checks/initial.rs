@@ -11,7 +11,7 @@ use keystead_state::Reader;
 use tokio::runtime::Builder;
 
 use crate::advice::REPLACE_MEMBER;
-use crate::checks::peer_hashes::{MemberHash, ask_for_hashes};
+use crate::checks::peer_hashes::{MemberHash, fetch_hashes};
 use crate::config::Config;
 
 /// Why the check failed.
@@ -57,8 +57,8 @@ pub(crate) fn check(config: &Config, reader: &Reader) -> Result<(), CheckError> 
         .map_err(CheckError::Runtime)?;
     let max_wait = config.proposal_deadline();
     let tls = config.tls.clone();
-    let asked = ask_for_hashes(me, tls, members, own.hash_revision, max_wait);
-    let responses = runtime.block_on(asked);
+    let fetching = fetch_hashes(me, tls, members, own.hash_revision, max_wait);
+    let responses = runtime.block_on(fetching);
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
     responses.iter().for_each(|response| tell(&own, response));
@@ -125,7 +125,7 @@ mod tests {
             compact_revision: 5,
             hash_revision: 9,
         };
-        let said = |response: Result<(u32, i64), HashError>| MemberHash {
+        let member_hash = |response: Result<(u32, i64), HashError>| MemberHash {
             member_id: 2,
             response: response.map(|(hash, compact_revision)| PeerHash {
                 hash: HashKv {
@@ -142,9 +142,9 @@ mod tests {
             (Ok((8, 6)), false),
             (Err(HashError::Future), false),
             (Err(HashError::Compacted), false),
-            (Err(HashError::Unanswered("gone".to_owned())), false),
+            (Err(HashError::NoResponse("gone".to_owned())), false),
         ] {
-            let response = said(response);
+            let response = member_hash(response);
             assert_eq!(differs(&own, &response), expected, "{response:?}");
         }
     }

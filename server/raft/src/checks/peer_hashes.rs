@@ -9,7 +9,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use keystead_mvcc::HashKv;
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::peer::{Answer, Ask, Hash, Line, Reason, answer, ask};
+use keystead_proto::peer::{
+    ConnectionPurpose, Hash, PeerRequest, PeerResponse, Reason, peer_request, peer_response,
+};
 use keystead_storage::data_dir::Identity;
 use tokio::io::{ReadHalf, WriteHalf};
 use tokio::time::timeout;
@@ -41,18 +43,18 @@ pub enum HashError {
     Future,
     /// The member could not be reached, or refused for the reason given.
     #[error("{0}")]
-    Unanswered(String),
+    NoResponse(String),
 }
 
 impl From<HandshakeError> for HashError {
     fn from(error: HandshakeError) -> Self {
-        Self::Unanswered(error.to_string())
+        Self::NoResponse(error.to_string())
     }
 }
 
 impl From<io::Error> for HashError {
     fn from(error: io::Error) -> Self {
-        Self::Unanswered(error.to_string())
+        Self::NoResponse(error.to_string())
     }
 }
 
@@ -67,7 +69,7 @@ pub struct MemberHash {
 
 /// Asks all `members` except `me` at once for their hash at `revision`, and sorts the responses by member id. A member that
 /// takes longer than `max_wait` for the hash counts as unanswered.
-pub(crate) async fn ask_for_hashes(
+pub(crate) async fn fetch_hashes(
     me: Identity,
     tls: Option<PeerTls>,
     members: Vec<Member>,
@@ -79,7 +81,7 @@ pub(crate) async fn ask_for_hashes(
     let asked = others.map(|member| async move {
         MemberHash {
             member_id: member.id,
-            response: ask_one(me, dialler, &member, revision, max_wait).await,
+            response: fetch_hash(me, dialler, &member, revision, max_wait).await,
         }
     });
     let mut responses = join_all(asked).await;
@@ -88,14 +90,14 @@ pub(crate) async fn ask_for_hashes(
 }
 
 /// Asks at the first peer URL at which the member responds.
-async fn ask_one(
+async fn fetch_hash(
     me: Identity,
     dialler: &Dialler,
     member: &Member,
     revision: i64,
     max_wait: Duration,
 ) -> Result<PeerHash, HashError> {
-    let mut failed = HashError::Unanswered("the member's peer URLs are not known".to_owned());
+    let mut failed = HashError::NoResponse("the member's peer URLs are not known".to_owned());
     for url in &member.peer_urls {
         match dial(me, dialler, member.id, url).await {
             Ok((frames, writer)) => {
@@ -119,7 +121,7 @@ async fn dial(
 ) -> Result<(Reader, Writer), HandshakeError> {
     let (reader, mut writer) = tokio::io::split(dialler.connect(url).await?);
     let mut frames = FrameReader::new(reader, frame::HANDSHAKE_BYTES);
-    let hello = hello(me, to, Line::Hash);
+    let hello = hello(me, to, ConnectionPurpose::Hash);
     // A member that is still starting accepts connections but does not respond.
     dialler
         .step(handshake(&hello, &mut frames, &mut writer))
@@ -132,18 +134,18 @@ async fn request_hash(
     mut writer: Writer,
     revision: i64,
 ) -> Result<PeerHash, HashError> {
-    let what = Some(ask::What::HashAt(revision));
-    send(&mut writer, &Ask { id: 1, what }).await?;
-    let response = frames.next::<Answer>().await?;
-    match response.and_then(|response| response.what) {
-        Some(answer::What::Hash(hash)) => Ok(parse_hash(&hash)),
-        Some(answer::What::Refused(refused)) => Err(match refused.reason() {
+    let body = Some(peer_request::Body::HashAt(revision));
+    send(&mut writer, &PeerRequest { id: 1, body }).await?;
+    let response = frames.next::<PeerResponse>().await?;
+    match response.and_then(|response| response.body) {
+        Some(peer_response::Body::Hash(hash)) => Ok(parse_hash(&hash)),
+        Some(peer_response::Body::Refused(refused)) => Err(match refused.reason() {
             Reason::Compacted => HashError::Compacted,
             Reason::Future => HashError::Future,
-            _ => HashError::Unanswered(refused.text),
+            _ => HashError::NoResponse(refused.text),
         }),
         // A release without this request closes the connection.
-        _ => Err(HashError::Unanswered(
+        _ => Err(HashError::NoResponse(
             "the member does not support hash requests".to_owned(),
         )),
     }

@@ -7,7 +7,7 @@ use keystead_mvcc::{HashKv, ReadError};
 
 use super::Consensus;
 use crate::checks::own_hash::hash_store;
-use crate::checks::peer_hashes::{MemberHash, ask_for_hashes};
+use crate::checks::peer_hashes::{MemberHash, fetch_hashes};
 
 impl Consensus {
     /// The hash of this member's history up to `revision`; 0 means the current revision. Reads the whole history at low
@@ -28,6 +28,6 @@ impl Consensus {
     ) -> BoxFuture<'static, Vec<MemberHash>> {
         let tls = self.0.peers.shared.tls.clone();
         // With an `async fn`, the calling crate would compile dialling and TLS again.
-        ask_for_hashes(self.0.identity, tls, self.members(), revision, max_wait).boxed()
+        fetch_hashes(self.0.identity, tls, self.members(), revision, max_wait).boxed()
     }
 }

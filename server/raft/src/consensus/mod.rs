@@ -14,7 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Record;
-use keystead_proto::peer::{answer, ask};
+use keystead_proto::peer::{peer_request, peer_response};
 use keystead_state::{Outcome, Refusal};
 use keystead_storage::blocking::Worker;
 use keystead_storage::data_dir::{DataDir, Identity};
@@ -271,12 +271,14 @@ impl Consensus {
     ///
     /// # Errors
     /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond or was replaced. It may have received the request.
-    pub async fn ask_leader(&self, request: Bytes, max_wait: Duration) -> Result<Bytes, Refusal> {
+    pub async fn call_leader(&self, request: Bytes, max_wait: Duration) -> Result<Bytes, Refusal> {
         let leader = self.0.raft.metrics().borrow_watched().current_leader;
         let leader = leader.filter(|leader| *leader != self.0.identity.member_id);
         let leader = leader.ok_or(Refusal::NoLeader)?;
         let connections = self.0.peers.connections(leader);
-        let asking = connections.calls.call(ask::What::Request(request));
+        let call = connections
+            .calls
+            .call(peer_request::Body::LeaderRequest(request));
         let mut metrics = self.0.raft.server_metrics();
         let replaced = async {
             while metrics.changed().await.is_ok() {
@@ -288,8 +290,8 @@ impl Consensus {
         };
         tokio::select! {
             biased;
-            response = tokio::time::timeout(max_wait, asking) => match response {
-                Ok(Ok(answer::What::Response(response))) => Ok(response),
+            response = tokio::time::timeout(max_wait, call) => match response {
+                Ok(Ok(peer_response::Body::LeaderResponse(response))) => Ok(response),
                 _ => Err(Refusal::NoLeader),
             },
             () = replaced => Err(Refusal::NoLeader),

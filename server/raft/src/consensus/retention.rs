@@ -22,8 +22,8 @@ impl Consensus {
     /// The shortest retention among the other members that respond within `limit`.
     pub async fn shortest_retention_of_others(&self, limit: Duration) -> Option<Duration> {
         let peers = &self.0.peers;
-        let ask = |id| timeout(limit, peers.ping(id, Ping::default()));
-        let pongs = join_all(Vec::from_iter(peers.connected().into_iter().map(ask))).await;
+        let ping = |id| timeout(limit, peers.ping(id, Ping::default()));
+        let pongs = join_all(Vec::from_iter(peers.connected().into_iter().map(ping))).await;
 
         let announced = pongs
             .into_iter()

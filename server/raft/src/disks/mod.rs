@@ -87,11 +87,11 @@ pub(crate) struct Disks {
     pub(crate) interval: Duration,
     /// A wait of this length makes the log's disk slow.
     limit: Duration,
-    state: Mutex<State>,
+    state: Mutex<DiskHealth>,
 }
 
 #[derive(Default)]
-struct State {
+struct DiskHealth {
     /// In the order of [`Disk::ALL`].
     speeds: [Speed; 2],
     /// The slow disk, if a majority has faster ones.

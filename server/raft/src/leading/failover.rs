@@ -142,7 +142,7 @@ impl Failover {
             .filter(|id| ![self.me, leader].contains(id))
             .collect();
         loop {
-            let mut reports = self.ask(&others, follower.vote).await;
+            let mut reports = self.collect_reports(&others, follower.vote).await;
             let is_complete = reports.len() == others.len() || began.elapsed() >= self.max_wait;
             reports.insert(self.me, follower.last);
             if best(&reports) != Some(self.me) && !failpoint!(CampaignTogether) {
@@ -158,7 +158,7 @@ impl Failover {
     }
 
     /// The reports of those `voters` that have lost the leader with this vote.
-    async fn ask(&self, voters: &BTreeSet<u64>, vote: Vote) -> Reports {
+    async fn collect_reports(&self, voters: &BTreeSet<u64>, vote: Vote) -> Reports {
         let responses = join_all(voters.iter().map(|voter| self.report_of(*voter))).await;
         let losses = responses.into_iter().flatten();
         losses

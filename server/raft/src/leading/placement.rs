@@ -82,7 +82,7 @@ impl LeaderPlacement {
         }
         let voters = membership.voter_ids();
         let others = voters.filter(|id| *id != me && connected.contains(id));
-        let responses = join_all(others.map(|voter| self.ask_for_connections(voter))).await;
+        let responses = join_all(others.map(|voter| self.fetch_connections(voter))).await;
         // The responses are newer than the periodic pings, whose reports may outlast a short outage.
         let own = reach(me, connected);
         let reaches = responses.into_iter().flatten();
@@ -96,7 +96,7 @@ impl LeaderPlacement {
     }
 
     /// `None` also for a voter with a slow disk, which would hand the leadership back.
-    async fn ask_for_connections(&self, voter: u64) -> Option<(u64, Vec<u64>)> {
+    async fn fetch_connections(&self, voter: u64) -> Option<(u64, Vec<u64>)> {
         let ping = self.peers.ping(voter, Ping::default());
         let pong = timeout(self.interval, ping).await.ok()??;
         let callees = &self.peers.shared.callees;

@@ -75,7 +75,7 @@ impl DiskComparison {
         };
         let me = self.peers.shared.me.member_id;
         let others = voters.iter().filter(|voter| **voter != me);
-        let reports = join_all(others.map(|voter| self.ask(*voter))).await;
+        let reports = join_all(others.map(|voter| self.fetch_disks(*voter))).await;
         slow.into_iter().find_map(|(disk, own)| {
             let mut fast: Vec<_> = reports.iter().flatten().collect();
             fast.retain(|(_, theirs)| {
@@ -96,7 +96,7 @@ impl DiskComparison {
         })
     }
 
-    async fn ask(&self, voter: u64) -> Option<(u64, Option<peer::Disks>)> {
+    async fn fetch_disks(&self, voter: u64) -> Option<(u64, Option<peer::Disks>)> {
         let ping = self.peers.ping(
             voter,
             Ping {

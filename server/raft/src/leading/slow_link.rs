@@ -11,7 +11,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use keystead_proto::peer::{LinkProbe, Ping, ask};
+use keystead_proto::peer::{LinkProbe, Ping, peer_request};
 use keystead_storage::Position;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
@@ -147,12 +147,13 @@ impl LinkComparison {
             to = format!("{successor:016x}"),
             "giving up the leadership, because entries do not reach a quorum and the other members' links are faster; check the bandwidth and MTU of this member's network"
         );
-        let transfer = translate::transfer(&TransferLeaderRequest::new(vote, successor, None));
+        let transfer =
+            translate::transfer_request(&TransferLeaderRequest::new(vote, successor, None));
         let connections = self.peers.connections(successor);
         // After a failure, the next comparison tries again.
         connections
             .calls
-            .call(ask::What::Transfer(transfer))
+            .call(peer_request::Body::TransferLeader(transfer))
             .await
             .ok();
     }

@@ -5,7 +5,7 @@
 
 use keystead_storage::halt::halt;
 
-use super::member_list::ask_each;
+use super::member_list::fetch_member_lists;
 use super::{DIAL_TIMEOUT, Peers};
 use crate::advice::ADD_MEMBER;
 
@@ -18,9 +18,9 @@ pub(crate) async fn run(peers: Peers) {
     }
     let me = shared.me.member_id;
     let urls = shared.member_state.addresses.of(me);
-    let rosters = ask_each(&urls, shared.tls.as_ref(), None, DIAL_TIMEOUT).await;
-    for (url, roster) in urls.iter().zip(rosters) {
-        if roster.is_ok_and(|it| {
+    let member_lists = fetch_member_lists(&urls, shared.tls.as_ref(), None, DIAL_TIMEOUT).await;
+    for (url, member_list) in urls.iter().zip(member_lists) {
+        if member_list.is_ok_and(|it| {
             (it.cluster_id, it.member_id) == (shared.me.cluster_id, me)
                 && it.process != shared.process
         }) {

@@ -3,7 +3,7 @@
 use std::io;
 use std::pin::pin;
 
-use keystead_proto::peer::{Hello, Line, Welcome};
+use keystead_proto::peer::{ConnectionPurpose, Hello, Welcome};
 use keystead_state::Format;
 use tokio::time::{sleep, timeout};
 
@@ -16,23 +16,23 @@ use super::socket::OpenConnection;
 pub(crate) async fn connect(
     shared: &Shared,
     target: u64,
-    line: Line,
+    purpose: ConnectionPurpose,
 ) -> Result<OpenConnection, HandshakeError> {
-    let mut direct = pin!(directly(shared, target, line));
+    let mut direct = pin!(directly(shared, target, purpose));
     match timeout(shared.timing.election / 4, &mut direct).await {
         // Invalid data is a refused certificate or another protocol, which the operator must correct.
         Ok(Err(HandshakeError::Io(error))) if error.kind() != io::ErrorKind::InvalidData => {
             tokio::select! {
                 biased;
-                connection = by_dial_back(shared, target, line) => connection.ok_or(error.into()),
+                connection = by_dial_back(shared, target, purpose) => connection.ok_or(error.into()),
                 // The fault may also have lost the request for a dial back. Once it ends, a direct dial succeeds sooner.
-                connection = redial(shared, target, line) => Ok(connection),
+                connection = redial(shared, target, purpose) => Ok(connection),
             }
         }
         Ok(dialled) => dialled,
         Err(_) => tokio::select! {
             dialled = direct => dialled,
-            connection = until_dialled_back(shared, target, line) => Ok(connection),
+            connection = until_dialled_back(shared, target, purpose) => Ok(connection),
         },
     }
 }
@@ -41,13 +41,13 @@ pub(crate) async fn connect(
 pub(crate) async fn directly(
     shared: &Shared,
     target: u64,
-    line: Line,
+    purpose: ConnectionPurpose,
 ) -> Result<OpenConnection, HandshakeError> {
     let mut failed = io::Error::other("the member's peer URLs are not known").into();
     for url in shared.member_state.addresses.of(target) {
         let dialling = async {
             let socket = shared.dialler.connect(&url).await?;
-            greet(shared, target, line, OpenConnection::over(socket)).await
+            greet(shared, target, purpose, OpenConnection::over(socket)).await
         };
         match dialling.await {
             Ok(connection) => return Ok(connection),
@@ -58,10 +58,10 @@ pub(crate) async fn directly(
 }
 
 /// Dials `target` until it responds.
-async fn redial(shared: &Shared, target: u64, line: Line) -> OpenConnection {
+async fn redial(shared: &Shared, target: u64, purpose: ConnectionPurpose) -> OpenConnection {
     loop {
         sleep(shared.timing.election / 4).await;
-        if let Ok(connection) = directly(shared, target, line).await {
+        if let Ok(connection) = directly(shared, target, purpose).await {
             return connection;
         }
     }
@@ -80,25 +80,33 @@ pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
 }
 
 /// Asks for a dial back now, and again whenever `target` connects: the hanging dial may go to the address of its former host.
-async fn until_dialled_back(shared: &Shared, target: u64, line: Line) -> OpenConnection {
+async fn until_dialled_back(
+    shared: &Shared,
+    target: u64,
+    purpose: ConnectionPurpose,
+) -> OpenConnection {
     loop {
-        if let Some(connection) = by_dial_back(shared, target, line).await {
+        if let Some(connection) = by_dial_back(shared, target, purpose).await {
             return connection;
         }
         shared.inbound.next_arrival(target).await;
     }
 }
 
-async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenConnection> {
+async fn by_dial_back(
+    shared: &Shared,
+    target: u64,
+    purpose: ConnectionPurpose,
+) -> Option<OpenConnection> {
     // A new member learns the peer URLs from its log, and cannot dial before that.
     let has_dialled = !shared.member_state.addresses.of(target).is_empty();
     let connection = tokio::select! {
         biased;
         // The member may have died, and requests for it must not wait until its successor has long been elected.
         () = shared.inbound.all_closed(target) => None,
-        connection = shared.dial_backs.ask(target, shared.dialler.limit) => connection,
+        connection = shared.dial_backs.request_connection(target, shared.dialler.limit) => connection,
     }?;
-    let connection = greet(shared, target, line, connection).await.ok()?;
+    let connection = greet(shared, target, purpose, connection).await.ok()?;
     if has_dialled {
         tracing::warn!(
             peer = format!("{target:016x}"),
@@ -111,14 +119,14 @@ async fn by_dial_back(shared: &Shared, target: u64, line: Line) -> Option<OpenCo
 async fn greet(
     shared: &Shared,
     target: u64,
-    line: Line,
+    purpose: ConnectionPurpose,
     mut connection: OpenConnection,
 ) -> Result<OpenConnection, HandshakeError> {
     let OpenConnection { frames, writer } = &mut connection;
     let hello = Hello {
         seen: shared.older_copy_check.seen(target),
         claim: Some(shared.histories.claim(target)),
-        ..hello(shared.me, target, line)
+        ..hello(shared.me, target, purpose)
     };
     let welcome = shared
         .dialler

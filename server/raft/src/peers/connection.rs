@@ -13,7 +13,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Buf as _;
-use keystead_proto::peer::{Answer, Appended, Ping, answer, ask};
+use keystead_proto::peer::{
+    AppendEntriesResponse, PeerResponse, Ping, peer_request, peer_response,
+};
 use keystead_storage::halt::halt;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
@@ -53,20 +55,20 @@ pub(crate) enum ConnectionError {
 #[derive(Debug)]
 pub(crate) enum LogEvent {
     /// A response of the peer.
-    Appended(Appended),
+    Response(AppendEntriesResponse),
     /// The session has ended, so no more responses follow.
     Ended(ConnectionError),
 }
 
 /// Where the response to a call goes.
 struct Caller {
-    response: oneshot::Sender<Result<answer::What, ConnectionError>>,
+    response: oneshot::Sender<Result<peer_response::Body, ConnectionError>>,
     /// See [`PeerConnection::call_in_turn`].
     _turn: Option<OwnedMutexGuard<()>>,
 }
 
 enum Command {
-    Call(ask::What, Caller),
+    Call(peer_request::Body, Caller),
     OpenLog(u64, mpsc::UnboundedSender<LogEvent>),
     Append(u64, AppendEntriesRequest<TypeConfig>),
 }
@@ -126,27 +128,30 @@ impl PeerConnection {
     }
 
     /// Sends a request and waits for its response, at most until the connection breaks.
-    pub(crate) async fn call(&self, what: ask::What) -> Result<answer::What, ConnectionError> {
-        self.call_with(what, None).await
+    pub(crate) async fn call(
+        &self,
+        body: peer_request::Body,
+    ) -> Result<peer_response::Body, ConnectionError> {
+        self.call_with(body, None).await
     }
 
     /// Like [`call`](Self::call), but first waits for the response to the previous call of this kind, even if its caller has
     /// left. So a slow peer does not get such requests at the rate at which faster peers respond to theirs.
     pub(crate) async fn call_in_turn(
         &self,
-        what: ask::What,
-    ) -> Result<answer::What, ConnectionError> {
+        body: peer_request::Body,
+    ) -> Result<peer_response::Body, ConnectionError> {
         let turn = self.turn.clone().lock_owned().await;
-        self.call_with(what, Some(turn)).await
+        self.call_with(body, Some(turn)).await
     }
 
     async fn call_with(
         &self,
-        what: ask::What,
+        body: peer_request::Body,
         _turn: Option<OwnedMutexGuard<()>>,
-    ) -> Result<answer::What, ConnectionError> {
+    ) -> Result<peer_response::Body, ConnectionError> {
         let (response, responded) = oneshot::channel();
-        self.queue(Command::Call(what, Caller { response, _turn }))?;
+        self.queue(Command::Call(body, Caller { response, _turn }))?;
         responded
             .await
             .unwrap_or_else(|_| Err(ConnectionError::Lost("the member is stopping".into())))
@@ -331,12 +336,12 @@ impl ConnectionTask {
         self.backoff = Some((error, until, (2 * backoff).min(LONGEST_BACKOFF)));
     }
 
-    fn warn_once(&mut self, what: &str) {
-        if self.last_warning.as_deref() != Some(what) {
+    fn warn_once(&mut self, warning: &str) {
+        if self.last_warning.as_deref() != Some(warning) {
             // Start scripts search for this error as a whole field.
-            let (error, detail) = match what.split_once(": ") {
+            let (error, detail) = match warning.split_once(": ") {
                 Some((OTHER_CLUSTER, detail)) => (OTHER_CLUSTER, Some(detail)),
-                _ => (what, None),
+                _ => (warning, None),
             };
             tracing::warn!(
                 peer = format!("{:016x}", self.target),
@@ -345,7 +350,7 @@ impl ConnectionTask {
                 detail,
                 "no connection to a peer"
             );
-            self.last_warning = Some(what.to_owned());
+            self.last_warning = Some(warning.to_owned());
         }
     }
 
@@ -412,7 +417,7 @@ impl Exchange {
         loop {
             tokio::select! {
                 biased;
-                response = frames.next::<Answer>() => match response? {
+                response = frames.next::<PeerResponse>() => match response? {
                     Some(response) => self.receive(response)?,
                     None => return Ok(()),
                 },
@@ -438,10 +443,10 @@ impl Exchange {
         match command {
             // On a slow link, a request may have timed out in the queue.
             Command::Call(_, caller) if caller.response.is_closed() => {}
-            Command::Call(what, caller) => {
+            Command::Call(body, caller) => {
                 let id = next(&self.last_id);
                 self.waiters.insert(id, Waiter::Call(caller));
-                self.out.put(id, what);
+                self.out.put(id, body);
             }
             Command::OpenLog(id, events) => {
                 self.waiters
@@ -450,33 +455,35 @@ impl Exchange {
             }
             // An append of a session that was opened on an earlier connection is dropped.
             Command::Append(id, request) if self.waiters.contains_key(&id) => {
-                self.out
-                    .put(id, ask::What::Append(translate::append(&request)));
+                self.out.put(
+                    id,
+                    peer_request::Body::AppendEntries(translate::append_request(&request)),
+                );
             }
             Command::Append(..) => {}
         }
     }
 
-    fn receive(&mut self, Answer { id, what }: Answer) -> io::Result<()> {
+    fn receive(&mut self, PeerResponse { id, body }: PeerResponse) -> io::Result<()> {
         self.last_received = Instant::now();
-        let Some(what) = what else {
+        let Some(body) = body else {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 "the response is empty",
             ));
         };
-        match (self.waiters.get(&id), what) {
-            (Some(Waiter::Log(events)), answer::What::Appended(appended)) => {
+        match (self.waiters.get(&id), body) {
+            (Some(Waiter::Log(events)), peer_response::Body::AppendEntries(appended)) => {
                 // The session was dropped.
-                if events.send(LogEvent::Appended(appended)).is_err() {
+                if events.send(LogEvent::Response(appended)).is_err() {
                     self.waiters.remove(&id);
                 }
             }
-            (_, answer::What::DialBack(_)) => self.shared.dial_backs.request(self.target),
-            (_, what) => {
+            (_, peer_response::Body::DialBack(_)) => self.shared.dial_backs.request(self.target),
+            (_, body) => {
                 if let Some(Waiter::Call(caller)) = self.waiters.remove(&id) {
                     // The caller may have stopped waiting.
-                    caller.response.send(Ok(what)).ok();
+                    caller.response.send(Ok(body)).ok();
                 }
             }
         }
@@ -499,7 +506,7 @@ impl Exchange {
         if self.last_received.elapsed() > self.response_timeout / 4 {
             let id = next(&self.last_id);
             self.waiters.insert(id, Waiter::Ping);
-            self.out.put(id, ask::What::Ping(Ping::default()));
+            self.out.put(id, peer_request::Body::Ping(Ping::default()));
         }
         Ok(())
     }

@@ -1,9 +1,9 @@
 //! Lets a member use connections that the other side dialled, when it cannot dial that member itself.
 //!
 //! ```text
-//!  A cannot dial B     A ── Answer::DialBack ─────────► B    on the connection for calls that B has opened
-//!                      A ◄─ Hello(Line::DialBack) ───── B    on a new connection
-//!                      A ── Hello(the wanted line) ───► B    from here on as if A had dialled
+//!  A cannot dial B     A ── PeerResponse(DialBack) ───► B    on the connection for calls that B has opened
+//!                      A ◄─ Hello(DialBack) ─────────── B    on a new connection
+//!                      A ── Hello(its purpose) ───────► B    from here on as if A had dialled
 //! ```
 //!
 //! So two members can talk if either can dial the other. Otherwise the followers of a leader whose port stalls would hear its
@@ -12,7 +12,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use keystead_proto::peer::{Answer, Nothing, answer};
+use keystead_proto::peer::{Empty, PeerResponse, peer_response};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::timeout;
@@ -33,7 +33,7 @@ pub(crate) struct DialBacks {
 #[derive(Default)]
 struct Caller {
     /// The responses on its connection for calls. `None` after it ignored a request, until it is heard again.
-    responses: Option<mpsc::WeakSender<Answer>>,
+    responses: Option<mpsc::WeakSender<PeerResponse>>,
     /// The dials that wait for a connection from it.
     waiting: VecDeque<oneshot::Sender<OpenConnection>>,
 }
@@ -49,19 +49,23 @@ impl DialBacks {
     }
 
     /// Notes that `member` is alive and reads `responses`.
-    pub(crate) fn heard(&self, member: u64, responses: &mpsc::Sender<Answer>) {
+    pub(crate) fn heard(&self, member: u64, responses: &mpsc::Sender<PeerResponse>) {
         self.callers.lock().entry(member).or_default().responses = Some(responses.downgrade());
     }
 
     /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `max_wait`.
-    pub(crate) async fn ask(&self, member: u64, max_wait: Duration) -> Option<OpenConnection> {
+    pub(crate) async fn request_connection(
+        &self,
+        member: u64,
+        max_wait: Duration,
+    ) -> Option<OpenConnection> {
         let (deliver, delivered) = oneshot::channel();
         {
             let mut callers = self.callers.lock();
             let caller = callers.get_mut(&member)?;
-            let what = Some(answer::What::DialBack(Nothing {}));
+            let body = Some(peer_response::Body::DialBack(Empty {}));
             let responses = caller.responses.as_ref()?.upgrade()?;
-            responses.try_send(Answer { id: 0, what }).ok()?;
+            responses.try_send(PeerResponse { id: 0, body }).ok()?;
             caller.waiting.retain(|dial| !dial.is_closed());
             caller.waiting.push_back(deliver);
         }

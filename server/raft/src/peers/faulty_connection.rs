@@ -60,9 +60,9 @@ pub fn inject_faults(faults: Rc<dyn NetworkFaults>) {
     FAULTS.set(Some(faults));
 }
 
-fn with_faults<T>(sound: T, ask: impl FnOnce(&dyn NetworkFaults) -> T) -> T {
+fn with_faults<T>(sound: T, query: impl FnOnce(&dyn NetworkFaults) -> T) -> T {
     let faults = FAULTS.with_borrow(Clone::clone);
-    faults.map_or(sound, |faults| ask(&*faults))
+    faults.map_or(sound, |faults| query(&*faults))
 }
 
 /// Resolves `host:port` in the simulated network.

@@ -177,7 +177,7 @@ fn invalid(error: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Er
 mod tests {
     use super::*;
     use futures::FutureExt as _;
-    use keystead_proto::peer::{Ask, Hello, ask};
+    use keystead_proto::peer::{Hello, PeerRequest, peer_request};
     use tokio::io::AsyncWriteExt as _;
 
     fn hello(from: u64) -> Hello {
@@ -218,13 +218,13 @@ mod tests {
     async fn a_small_message_does_not_keep_its_read_buffer_in_memory() {
         let mut out = BytesMut::new();
         for bytes in [100, COPIED_BYTES, 100] {
-            let what = Some(ask::What::Request(vec![0; bytes].into()));
-            put(&mut out, &Ask { id: 1, what });
+            let body = Some(peer_request::Body::LeaderRequest(vec![0; bytes].into()));
+            put(&mut out, &PeerRequest { id: 1, body });
         }
         let mut frames = FrameReader::new(&out[..], HANDSHAKE_BYTES);
         for alone in [true, false, true] {
-            let message = frames.next::<Ask>().await.unwrap().unwrap();
-            let Some(ask::What::Request(request)) = message.what else {
+            let message = frames.next::<PeerRequest>().await.unwrap().unwrap();
+            let Some(peer_request::Body::LeaderRequest(request)) = message.body else {
                 panic!("{message:?}");
             };
             assert_eq!(request.is_unique(), alone);
@@ -234,14 +234,16 @@ mod tests {
     #[tokio::test]
     async fn a_large_message_that_arrives_in_parts_is_not_moved() {
         let mut out = BytesMut::new();
-        let what = Some(ask::What::Request(vec![7; 4 * READ_BYTES].into()));
-        put(&mut out, &Ask { id: 1, what });
+        let body = Some(peer_request::Body::LeaderRequest(
+            vec![7; 4 * READ_BYTES].into(),
+        ));
+        put(&mut out, &PeerRequest { id: 1, body });
         let (near, mut far) = tokio::io::duplex(out.len());
         let mut frames = FrameReader::new(near, MAX_BYTES);
         let mut places = Vec::new();
         for part in out[..out.len() - 1].chunks(READ_BYTES / 4) {
             far.write_all(part).await.unwrap();
-            assert!(frames.next::<Ask>().now_or_never().is_none());
+            assert!(frames.next::<PeerRequest>().now_or_never().is_none());
             places.push((frames.buffer.as_ptr(), frames.buffer.capacity()));
         }
         places.dedup();
@@ -263,8 +265,10 @@ mod tests {
             assert!(read(&out[..end]).await.map_or(true, |read| read.len() < 2));
         }
         let mut long = BytesMut::new();
-        let what = Some(ask::What::Request(vec![0; HANDSHAKE_BYTES + 1].into()));
-        put(&mut long, &Ask { id: 1, what });
+        let body = Some(peer_request::Body::LeaderRequest(
+            vec![0; HANDSHAKE_BYTES + 1].into(),
+        ));
+        put(&mut long, &PeerRequest { id: 1, body });
         let refused = read(&long).await.unwrap_err().to_string();
         assert!(refused.contains("a message of 65"), "{refused}");
     }

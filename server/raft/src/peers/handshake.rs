@@ -5,7 +5,7 @@
 use std::io;
 
 use bytes::BytesMut;
-use keystead_proto::peer::{Hello, Line, Welcome};
+use keystead_proto::peer::{ConnectionPurpose, Hello, Welcome};
 use keystead_state::{Format, NewerFormat};
 use keystead_storage::data_dir::Identity;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
@@ -36,13 +36,13 @@ pub(crate) enum HandshakeError {
 }
 
 /// The first message of a connection from `me` to the member `to`.
-pub(crate) fn hello(me: Identity, to: u64, line: Line) -> Hello {
+pub(crate) fn hello(me: Identity, to: u64, purpose: ConnectionPurpose) -> Hello {
     Hello {
         version: VERSION,
         cluster_id: me.cluster_id,
         from: me.member_id,
         to,
-        line: line.into(),
+        purpose: purpose.into(),
         dials_back: true,
         newest_format: Format::NEWEST.number(),
         ..Hello::default()
@@ -101,7 +101,7 @@ pub(crate) fn refusal(hello: &Hello, me: Identity) -> Option<String> {
     if hello.version != VERSION {
         return Some(other_version(hello.version));
     }
-    if hello.line() == Line::Inquiry {
+    if hello.purpose() == ConnectionPurpose::Inquiry {
         return None;
     }
     if hello.cluster_id != me.cluster_id {
@@ -124,7 +124,7 @@ pub(crate) fn refusal(hello: &Hello, me: Identity) -> Option<String> {
             hello.from
         ));
     }
-    if hello.line() == Line::Unspecified {
+    if hello.purpose() == ConnectionPurpose::Unspecified {
         return Some(
             "unknown purpose of the connection: this member needs a newer release".to_owned(),
         );
@@ -173,13 +173,13 @@ mod tests {
             cluster_id: 0xc1,
             from: 1,
             to: 2,
-            line: Line::Log.into(),
+            purpose: ConnectionPurpose::Log.into(),
             ..Hello::default()
         };
         assert_eq!(refusal(&right, ME), None);
         let inquiry = Hello {
             version: VERSION,
-            line: Line::Inquiry.into(),
+            purpose: ConnectionPurpose::Inquiry.into(),
             ..Hello::default()
         };
         assert_eq!(refusal(&inquiry, ME), None);
@@ -214,7 +214,7 @@ mod tests {
             ),
             (
                 Hello {
-                    line: 99,
+                    purpose: 99,
                     ..right.clone()
                 },
                 "unknown purpose",

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use keystead_proto::peer::{answer, ask};
+use keystead_proto::peer::{peer_request, peer_response};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -66,12 +66,12 @@ impl Heartbeats {
     ) -> Option<AppendResult> {
         let now = Instant::now();
         self.check_delay(now);
-        let heartbeat = ask::What::Append(translate::append(request));
+        let heartbeat = peer_request::Body::AppendEntries(translate::append_request(request));
         let limit = FORGOTTEN_AFTER * self.shared.timing.election;
         self.in_flight.push(Box::pin(async move {
             match timeout(limit, connections.calls.call(heartbeat)).await {
-                Ok(Ok(answer::What::Appended(it))) => {
-                    Some((now, translate::parse_appended(&it).ok()?))
+                Ok(Ok(peer_response::Body::AppendEntries(it))) => {
+                    Some((now, translate::parse_append_response(&it).ok()?))
                 }
                 _ => None,
             }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
-use keystead_proto::peer::{LinkProbe, Ping, ask};
+use keystead_proto::peer::{LinkProbe, Ping, peer_request};
 use tokio::time::timeout;
 
 use super::Peers;
@@ -33,7 +33,7 @@ async fn send(peers: &Peers, member: u64, bytes: u64) -> Option<u64> {
     let connections = peers.connections(member);
     for _ in 0..=bytes / PADDING.len() as u64 {
         let padding = Bytes::from_static(&PADDING);
-        let ping = ask::What::Ping(Ping {
+        let ping = peer_request::Body::Ping(Ping {
             padding,
             ..Ping::default()
         });

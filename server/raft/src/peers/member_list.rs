@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::TryFutureExt as _;
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::peer::{Hello, Line};
+use keystead_proto::peer::{ConnectionPurpose, Hello};
 use keystead_state::Format;
 use keystead_storage::data_dir::Identity;
 use prost::Message as _;
@@ -34,16 +34,16 @@ const ETCD_RESPONSE_BYTES: u64 = 4096;
 
 /// Why no peer sent a member list.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NoRoster {
+pub enum MemberListError {
     /// An etcd member listens at this peer URL.
     Etcd(String),
     /// The peer URLs that failed, each with its error. The others were silent.
-    Unanswered(Vec<String>),
+    NoResponse(Vec<String>),
 }
 
 /// The member list of a cluster, as one member knows it.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Roster {
+pub struct MemberList {
     /// The cluster's id.
     pub cluster_id: u64,
     /// The format that the cluster uses.
@@ -62,7 +62,7 @@ pub struct Roster {
     pub admission: Option<Result<u64, String>>,
 }
 
-impl Roster {
+impl MemberList {
     /// Whether the cluster has more than the first entry that each initial member writes: it had a leader, or was restored.
     pub fn has_data(&self) -> bool {
         self.last.1 > 0 || self.members.iter().any(|it| !it.client_urls.is_empty())
@@ -74,57 +74,57 @@ impl Roster {
 /// silent for `max_wait`.
 ///
 /// # Errors
-/// There was no such response: see [`NoRoster`].
-pub fn ask_for_members(
+/// There was no such response: see [`MemberListError`].
+pub fn fetch_member_list(
     peer_urls: &[String],
     tls: Option<&PeerTls>,
     max_wait: Duration,
-    fits: impl Fn(&Roster) -> bool,
-) -> Result<Roster, NoRoster> {
+    fits: impl Fn(&MemberList) -> bool,
+) -> Result<MemberList, MemberListError> {
     let runtime = Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| NoRoster::Unanswered(vec![error.to_string()]))?;
+    let runtime = runtime.map_err(|error| MemberListError::NoResponse(vec![error.to_string()]))?;
     let urls = peer_urls.to_vec();
     let (mut found, mut etcd, mut failures) = (None, None, Vec::new());
     runtime.block_on(async {
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for url in urls {
             let dialler = Dialler::new(tls, max_wait);
-            asked.spawn(boxed(async move { ask_or_probe(&url, &dialler).await }));
+            requests.spawn(boxed(async move { fetch_or_probe(&url, &dialler).await }));
         }
-        while let Some(response) = asked.join_next().await {
+        while let Some(response) = requests.join_next().await {
             match response {
-                Ok(Ok(roster)) if fits(&roster) => {
-                    found = Some(roster);
+                Ok(Ok(member_list)) if fits(&member_list) => {
+                    found = Some(member_list);
                     return;
                 }
-                Ok(Ok(roster)) if found.is_none() && !roster.members.is_empty() => {
-                    found = Some(roster);
+                Ok(Ok(member_list)) if found.is_none() && !member_list.members.is_empty() => {
+                    found = Some(member_list);
                 }
-                Ok(Err(NoRoster::Etcd(url))) => etcd = Some(url),
-                Ok(Err(NoRoster::Unanswered(errors))) => failures.extend(errors),
+                Ok(Err(MemberListError::Etcd(url))) => etcd = Some(url),
+                Ok(Err(MemberListError::NoResponse(errors))) => failures.extend(errors),
                 Ok(Ok(_)) | Err(_) => {}
             }
         }
     });
     // Does not wait for a name resolution that is still running.
     runtime.shutdown_background();
-    found.ok_or_else(|| etcd.map_or(NoRoster::Unanswered(failures), NoRoster::Etcd))
+    found.ok_or_else(|| etcd.map_or(MemberListError::NoResponse(failures), MemberListError::Etcd))
 }
 
-async fn ask_or_probe(url: &str, dialler: &Dialler) -> Result<Roster, NoRoster> {
-    let etcd = || Err(NoRoster::Etcd(url.to_owned()));
-    let mut asking = pin!(ask(url, dialler, None));
-    let response = match timeout(ETCD_PROBE_DELAY, &mut asking).await {
+async fn fetch_or_probe(url: &str, dialler: &Dialler) -> Result<MemberList, MemberListError> {
+    let etcd = || Err(MemberListError::Etcd(url.to_owned()));
+    let mut fetching = pin!(fetch(url, dialler, None));
+    let response = match timeout(ETCD_PROBE_DELAY, &mut fetching).await {
         Ok(Err(_)) if matches!(is_etcd(url, dialler).await, Ok(true)) => return etcd(),
         Ok(response) => response,
         Err(_) => tokio::select! {
-            response = asking => response,
+            response = fetching => response,
             Ok(true) = is_etcd(url, dialler) => return etcd(),
         },
     };
     response.map_err(|error| {
         let failure = (!is_silence(&error)).then(|| format!("{url}: {error}"));
-        NoRoster::Unanswered(Vec::from_iter(failure))
+        MemberListError::NoResponse(Vec::from_iter(failure))
     })
 }
 
@@ -154,53 +154,55 @@ pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
 
 /// Asks all `urls` at once, and returns their results in the same order. A peer may be silent for `limit`.
 /// `join` is sent as a request to join.
-pub(crate) async fn ask_each(
+pub(crate) async fn fetch_member_lists(
     urls: &[String],
     tls: Option<&PeerTls>,
     join: Option<&Member>,
     limit: Duration,
-) -> Vec<Result<Roster, String>> {
+) -> Vec<Result<MemberList, String>> {
     let dialler = Dialler::new(tls, limit);
-    let asking = urls.iter().map(|url| {
-        ask(url, &dialler, join).map_err(|error| match is_silence(&error) {
+    let fetching = urls.iter().map(|url| {
+        fetch(url, &dialler, join).map_err(|error| match is_silence(&error) {
             true => "no response".to_owned(),
             false => error.to_string(),
         })
     });
-    join_all(Vec::from_iter(asking)).await
+    join_all(Vec::from_iter(fetching)).await
 }
 
-async fn ask(
+async fn fetch(
     url: &str,
     dialler: &Dialler,
     join: Option<&Member>,
-) -> Result<Roster, HandshakeError> {
+) -> Result<MemberList, HandshakeError> {
     let nobody = Identity {
         cluster_id: 0,
         member_id: 0,
     };
     let inquiry = Hello {
         join: join.map(Member::encode_to_vec).unwrap_or_default().into(),
-        ..hello(nobody, 0, Line::Inquiry)
+        ..hello(nobody, 0, ConnectionPurpose::Inquiry)
     };
     let (reader, mut writer) = tokio::io::split(dialler.connect(url).await?);
     let mut frames = FrameReader::new(reader, frame::MAX_BYTES);
     let welcome = dialler
         .step(handshake(&inquiry, &mut frames, &mut writer))
         .await?;
-    let roster = welcome.roster.unwrap_or_default();
-    let members = roster.members.into_iter().map(Member::decode);
-    Ok(Roster {
-        cluster_id: roster.cluster_id,
-        format: Format::numbered(roster.format),
+    let member_list = welcome.member_list.unwrap_or_default();
+    let members = member_list.members.into_iter().map(Member::decode);
+    Ok(MemberList {
+        cluster_id: member_list.cluster_id,
+        format: Format::numbered(member_list.format),
         members: members
             .collect::<Result<_, _>>()
             .map_err(io::Error::other)?,
-        member_id: roster.member_id,
-        process: roster.process,
-        has_leader: roster.has_leader,
-        last: roster.last.map_or((0, 0), |last| (last.term, last.index)),
-        admission: match (roster.admitted, roster.not_admitted) {
+        member_id: member_list.member_id,
+        process: member_list.process,
+        has_leader: member_list.has_leader,
+        last: member_list
+            .last
+            .map_or((0, 0), |last| (last.term, last.index)),
+        admission: match (member_list.admitted, member_list.not_admitted) {
             (0, reason) => (!reason.is_empty()).then_some(Err(reason)),
             (id, _) => Some(Ok(id)),
         },

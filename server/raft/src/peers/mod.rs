@@ -45,7 +45,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_proto::peer::{self, LeaderLoss, Ping, Pong, answer, ask};
+use keystead_proto::peer::{self, LeaderLoss, Ping, Pong, peer_request, peer_response};
 use keystead_state::Reader;
 use keystead_storage::data_dir::Identity;
 use parking_lot::Mutex;
@@ -54,7 +54,7 @@ use tokio::sync::Notify;
 
 pub(crate) use connection::ConnectionError;
 pub(crate) use member_list::is_from_etcd;
-pub use member_list::{NoRoster, Roster, ask_for_members};
+pub use member_list::{MemberList, MemberListError, fetch_member_list};
 pub(crate) use pings::send as send_pings;
 
 use crate::callbacks::Observer;
@@ -155,11 +155,11 @@ enum Purpose {
 }
 
 impl Purpose {
-    fn wire(self) -> peer::Line {
+    fn wire(self) -> peer::ConnectionPurpose {
         match self {
-            Self::Calls => peer::Line::Calls,
-            Self::Log => peer::Line::Log,
-            Self::Snapshot => peer::Line::Snapshot,
+            Self::Calls => peer::ConnectionPurpose::Calls,
+            Self::Log => peer::ConnectionPurpose::Log,
+            Self::Snapshot => peer::ConnectionPurpose::Snapshot,
         }
     }
 
@@ -235,8 +235,8 @@ impl Peers {
     /// Pings a member. Returns `None` if the connection fails.
     pub(crate) async fn ping(&self, target: u64, ping: Ping) -> Option<Pong> {
         let connections = self.connections(target);
-        match connections.calls.call(ask::What::Ping(ping)).await {
-            Ok(answer::What::Ping(pong)) => Some(pong),
+        match connections.calls.call(peer_request::Body::Ping(ping)).await {
+            Ok(peer_response::Body::Pong(pong)) => Some(pong),
             _ => None,
         }
     }

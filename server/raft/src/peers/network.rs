@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::Stream;
 use futures::StreamExt as _;
 use futures::stream::unfold;
-use keystead_proto::peer::{answer, ask};
+use keystead_proto::peer::{peer_request, peer_response};
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -92,28 +92,33 @@ fn invalid_response(error: &InvalidMessage) -> RPCError<TypeConfig> {
 
 impl Peer {
     /// Sends a request on the connection for calls. `read` returns `None` for a response of the wrong kind.
-    async fn ask<T>(
+    async fn call<T>(
         &self,
-        what: ask::What,
-        read: impl FnOnce(answer::What) -> Option<Result<T, InvalidMessage>>,
+        body: peer_request::Body,
+        read: impl FnOnce(peer_response::Body) -> Option<Result<T, InvalidMessage>>,
     ) -> RpcResult<T> {
-        let response = self.connections.calls.call(what).await;
+        let response = self.connections.calls.call(body).await;
         let response = response.map_err(|error| rpc_error(&error))?;
         read(response)
-            .unwrap_or(Err(InvalidMessage::Missing("answer")))
+            .unwrap_or(Err(InvalidMessage::Missing("response")))
             .map_err(|error| invalid_response(&error))
     }
 
     async fn request_vote(
         &self,
         request: VoteRequest<TypeConfig>,
-        pre: bool,
+        pre_vote: bool,
     ) -> RpcResult<VoteResponse<TypeConfig>> {
-        let ballot = translate::ballot(&request, pre);
-        self.ask(ask::What::Ballot(ballot), |response| match response {
-            answer::What::Polled(polled) => Some(translate::parse_polled(&polled)),
-            _ => None,
-        })
+        let message = translate::vote_request(&request, pre_vote);
+        self.call(
+            peer_request::Body::Vote(message),
+            |response| match response {
+                peer_response::Body::Vote(response) => {
+                    Some(translate::parse_vote_response(&response))
+                }
+                _ => None,
+            },
+        )
         .await
     }
 }
@@ -216,13 +221,16 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         request: TransferLeaderRequest<TypeConfig>,
         _option: RPCOption,
     ) -> RpcResult<TransferLeaderResponse<TypeConfig>> {
-        let transfer = translate::transfer(&request);
-        self.ask(ask::What::Transfer(transfer), |response| match response {
-            answer::What::Transferred(transferred) => {
-                Some(translate::parse_transferred(&transferred, &request))
-            }
-            _ => None,
-        })
+        let transfer = translate::transfer_request(&request);
+        self.call(
+            peer_request::Body::TransferLeader(transfer),
+            |response| match response {
+                peer_response::Body::TransferLeader(response) => {
+                    Some(translate::parse_transfer_response(&response, &request))
+                }
+                _ => None,
+            },
+        )
         .await
     }
 }
@@ -300,15 +308,15 @@ impl<S> Pipeline<S> {
 
     fn receive(&mut self, event: LogEvent) -> RpcResult<AppendResult<TypeConfig>> {
         let appended = match event {
-            LogEvent::Appended(appended) => appended,
+            LogEvent::Response(appended) => appended,
             LogEvent::Ended(error) => return Err(rpc_error(&error)),
         };
         if !self.window.record_responses(appended.count) {
             let excess = InvalidMessage::Missing("request");
             return Err(invalid_response(&excess));
         }
-        let result =
-            translate::parse_appended(&appended).map_err(|error| invalid_response(&error))?;
+        let result = translate::parse_append_response(&appended)
+            .map_err(|error| invalid_response(&error))?;
         Ok(result.map(|matched| self.window.acknowledged(matched)))
     }
 }

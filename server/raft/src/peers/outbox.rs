@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::io::IoSlice;
 
 use bytes::{Buf, Bytes, BytesMut};
-use keystead_proto::peer::{Append, Ask, ask};
+use keystead_proto::peer::{AppendEntriesRequest, PeerRequest, peer_request};
 use prost::Message as _;
 use prost::encoding::{WireType, encode_key, encode_varint};
 
@@ -17,7 +17,7 @@ use super::frame;
 const COPIED_BYTES: usize = 4 << 10;
 
 // The numbers of the fields in peer.proto that lead to an entry's bytes.
-const ASK_APPEND: u32 = 2;
+const REQUEST_APPEND_ENTRIES: u32 = 2;
 const APPEND_ENTRIES: u32 = 4;
 const ENTRY_STORED: u32 = 2;
 
@@ -32,30 +32,30 @@ pub(super) struct Outbox {
 
 impl Outbox {
     /// Adds the frame of a request.
-    pub(super) fn put(&mut self, id: u64, what: ask::What) {
-        match what {
-            ask::What::Append(append) if append.encoded_len() > COPIED_BYTES => {
-                let body = encode_in_parts(id, append);
-                self.last.extend_from_slice(&frame::head(&body));
+    pub(super) fn put(&mut self, id: u64, body: peer_request::Body) {
+        match body {
+            peer_request::Body::AppendEntries(append) if append.encoded_len() > COPIED_BYTES => {
+                let parts = encode_in_parts(id, append);
+                self.last.extend_from_slice(&frame::head(&parts));
                 let before = self.last.split().freeze();
-                for part in [before].into_iter().chain(body) {
+                for part in [before].into_iter().chain(parts) {
                     self.parts_bytes += part.len();
                     self.parts.push_back(part);
                 }
             }
             other => {
-                let what = Some(other);
-                frame::put(&mut self.last, &Ask { id, what });
+                let body = Some(other);
+                frame::put(&mut self.last, &PeerRequest { id, body });
             }
         }
     }
 }
 
 /// Encodes the request for an append. Each large entry is a part of its own, and no part is empty.
-fn encode_in_parts(id: u64, mut append: Append) -> Vec<Bytes> {
+fn encode_in_parts(id: u64, mut append: AppendEntriesRequest) -> Vec<Bytes> {
     let (mut parts, mut copied) = (Vec::new(), BytesMut::new());
-    Ask { id, what: None }.encode_raw(&mut copied);
-    begin_field(&mut copied, ASK_APPEND, append.encoded_len());
+    PeerRequest { id, body: None }.encode_raw(&mut copied);
+    begin_field(&mut copied, REQUEST_APPEND_ENTRIES, append.encoded_len());
     let entries = std::mem::take(&mut append.entries);
     append.encode_raw(&mut copied);
     for mut entry in entries {
@@ -119,13 +119,13 @@ mod tests {
 
     use super::*;
 
-    fn append(entries: &[Bytes]) -> ask::What {
+    fn append(entries: &[Bytes]) -> peer_request::Body {
         let id = |index| Some(LogId { term: 3, index });
         let entry = |(index, stored): (u64, &Bytes)| Entry {
             id: id(index),
             stored: stored.clone(),
         };
-        ask::What::Append(Append {
+        peer_request::Body::AppendEntries(AppendEntriesRequest {
             vote: Some(Vote::default()),
             prev: id(7),
             committed: id(5),
@@ -138,7 +138,7 @@ mod tests {
         let [small, limit, large] =
             [1, COPIED_BYTES, COPIED_BYTES + 1].map(|bytes| Bytes::from(vec![9; bytes]));
         let requests = [
-            ask::What::Ping(Ping::default()),
+            peer_request::Body::Ping(Ping::default()),
             append(&[large.clone(), large.clone()]),
             append(&[small.clone(), large, limit.clone()]),
             append(&[limit]),
@@ -146,10 +146,10 @@ mod tests {
         ];
         for step in [1, 7, 5000, usize::MAX] {
             let (mut outbox, mut expected) = (Outbox::default(), BytesMut::new());
-            for (id, what) in (0..).zip(requests.clone()) {
-                outbox.put(id, what.clone());
-                let what = Some(what);
-                frame::put(&mut expected, &Ask { id, what });
+            for (id, body) in (0..).zip(requests.clone()) {
+                outbox.put(id, body.clone());
+                let body = Some(body);
+                frame::put(&mut expected, &PeerRequest { id, body });
             }
             let mut sent = Vec::<u8>::new();
             while outbox.has_remaining() {

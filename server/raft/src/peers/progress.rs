@@ -5,19 +5,19 @@
 
 use std::time::Duration;
 
-use keystead_proto::peer::{Answer, Pong, answer};
+use keystead_proto::peer::{PeerResponse, Pong, peer_response};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 /// Sends the reports of one connection.
 pub(crate) struct ProgressReports {
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
     interval: Duration,
     last: Instant,
 }
 
 impl ProgressReports {
-    pub(crate) fn new(responses: &mpsc::Sender<Answer>, election_timeout: Duration) -> Self {
+    pub(crate) fn new(responses: &mpsc::Sender<PeerResponse>, election_timeout: Duration) -> Self {
         Self {
             responses: responses.clone(),
             interval: election_timeout / 4,
@@ -29,9 +29,9 @@ impl ProgressReports {
     pub(crate) fn report(&mut self) {
         if self.last.elapsed() >= self.interval && !failpoint!(TimeWholeMessages) {
             self.last = Instant::now();
-            let what = Some(answer::What::Ping(Pong::default()));
+            let body = Some(peer_response::Body::Pong(Pong::default()));
             // If the queue is full, its responses serve the purpose.
-            self.responses.try_send(Answer { id: 0, what }).ok();
+            self.responses.try_send(PeerResponse { id: 0, body }).ok();
         }
     }
 }

@@ -11,8 +11,8 @@ use bytes::{Bytes, BytesMut};
 use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, Export, ReadError, Revision, Row};
 use keystead_proto::peer::{
-    Answer, Ask, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
-    SnapshotRows, SnapshotTableEntry, answer, ask,
+    PeerRequest, PeerResponse, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision,
+    SnapshotRow, SnapshotRows, SnapshotTableEntry, peer_request, peer_response,
 };
 use keystead_storage::blocking::{run_blocking, simulated};
 use tokio::io::{AsyncRead, AsyncWriteExt as _};
@@ -75,14 +75,14 @@ pub(super) async fn send(
         return Err(SendError::Stopped);
     };
     let mut export = run_blocking(move || store.export()).await??;
-    let begin = ask::What::SnapshotBegin(SnapshotBegin {
+    let begin = peer_request::Body::SnapshotBegin(SnapshotBegin {
         vote: Some(translate::vote(&vote)),
         cut: Some(cut(export.cut())),
     });
     send_message(&mut connection, &metrics, begin).await?;
     let from = match receive(&mut connection.frames).await? {
-        answer::What::SnapshotFrom(from) => from,
-        answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
+        peer_response::Body::SnapshotFrom(from) => from,
+        peer_response::Body::SnapshotInstalled(vote) => return receiver_vote(vote),
         _ => return Err(SendError::InvalidResponse),
     };
     tracing::info!(
@@ -105,7 +105,7 @@ pub(super) async fn send(
             digest = crc32c_append(digest, &row.payload);
         }
         let rows = rows.into_iter().map(row).collect();
-        let rows = ask::What::SnapshotRows(SnapshotRows { rows });
+        let rows = peer_request::Body::SnapshotRows(SnapshotRows { rows });
         send_message(&mut connection, &metrics, rows).await?;
     }
     let tables = export.tables().iter().map(|entry| SnapshotTableEntry {
@@ -113,7 +113,7 @@ pub(super) async fn send(
         key: entry.key.clone(),
         value: entry.value.clone(),
     });
-    let end = ask::What::SnapshotEnd(SnapshotEnd {
+    let end = peer_request::Body::SnapshotEnd(SnapshotEnd {
         rows: sent,
         digest,
         tables: tables.collect(),
@@ -124,8 +124,8 @@ pub(super) async fn send(
     loop {
         match receive(&mut connection.frames).await? {
             // The receiver is still working.
-            answer::What::Ping(_) => {}
-            answer::What::SnapshotInstalled(vote) => return receiver_vote(vote),
+            peer_response::Body::Pong(_) => {}
+            peer_response::Body::SnapshotInstalled(vote) => return receiver_vote(vote),
             _ => return Err(SendError::InvalidResponse),
         }
     }
@@ -142,11 +142,11 @@ fn read(mut export: Export) -> (Result<Vec<Row>, ReadError>, Export) {
 async fn send_message(
     connection: &mut OpenConnection,
     metrics: &PeerMetrics,
-    what: ask::What,
+    body: peer_request::Body,
 ) -> Result<(), SendError> {
     let mut out = BytesMut::new();
-    let what = Some(what);
-    frame::put(&mut out, &Ask { id: 1, what });
+    let body = Some(body);
+    frame::put(&mut out, &PeerRequest { id: 1, body });
     metrics.sent_bytes.add(out.len() as u64);
     let OpenConnection { frames, writer } = connection;
     loop {
@@ -159,7 +159,7 @@ async fn send_message(
         // A full socket accepts more only when much of it has drained, so the receiver's reports count too.
         tokio::select! {
             biased;
-            response = receive(frames) => if !matches!(response?, answer::What::Ping(_)) {
+            response = receive(frames) => if !matches!(response?, peer_response::Body::Pong(_)) {
                 return Err(SendError::InvalidResponse);
             },
             is_sent = writing => if is_sent? { return Ok(()) },
@@ -169,11 +169,11 @@ async fn send_message(
 
 async fn receive(
     frames: &mut FrameReader<impl AsyncRead + Unpin>,
-) -> Result<answer::What, SendError> {
-    let response = timeout(SILENCE_TIMEOUT, frames.next::<Answer>()).await??;
-    match response.and_then(|response| response.what) {
-        Some(answer::What::Refused(refused)) => Err(SendError::Refused(refused.text)),
-        what => what.ok_or(SendError::InvalidResponse),
+) -> Result<peer_response::Body, SendError> {
+    let response = timeout(SILENCE_TIMEOUT, frames.next::<PeerResponse>()).await??;
+    match response.and_then(|response| response.body) {
+        Some(peer_response::Body::Refused(refused)) => Err(SendError::Refused(refused.text)),
+        body => body.ok_or(SendError::InvalidResponse),
     }
 }
 

@@ -1,7 +1,7 @@
 //! Converts openraft's messages to protobuf and back. Pure functions without state.
 
 use keystead_proto::peer;
-use keystead_proto::peer::appended::How;
+use keystead_proto::peer::append_entries_response::Outcome;
 use openraft::raft::{
     AppendEntriesRequest, AppendError, ConflictHint, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -49,12 +49,14 @@ pub(crate) fn parse_vote(vote: Option<peer::Vote>) -> Result<Vote, InvalidMessag
     })
 }
 
-pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>) -> peer::Append {
+pub(crate) fn append_request(
+    request: &AppendEntriesRequest<TypeConfig>,
+) -> peer::AppendEntriesRequest {
     let entry = |entry: &Entry| peer::Entry {
         id: Some(log_id(&entry.log_id)),
         stored: encoding::payload(&entry.payload),
     };
-    peer::Append {
+    peer::AppendEntriesRequest {
         vote: Some(vote(&request.vote)),
         prev: request.prev_log_id.as_ref().map(log_id),
         committed: request.leader_commit.as_ref().map(log_id),
@@ -62,8 +64,8 @@ pub(crate) fn append(request: &AppendEntriesRequest<TypeConfig>) -> peer::Append
     }
 }
 
-pub(crate) fn parse_append(
-    append: peer::Append,
+pub(crate) fn parse_append_request(
+    append: peer::AppendEntriesRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, InvalidMessage> {
     let entry = |entry: peer::Entry| {
         Ok::<_, InvalidMessage>(Entry {
@@ -83,11 +85,11 @@ pub(crate) fn parse_append(
     })
 }
 
-pub(crate) fn appended(count: u64, result: &AppendResult) -> peer::Appended {
-    let how = match result {
-        Ok(matched) => matched.as_ref().map(|id| How::Matched(log_id(id))),
-        Err(AppendError::Conflict { log_id: id, .. }) => Some(How::Conflict(log_id(id))),
-        Err(AppendError::HigherVote(higher)) => Some(How::Higher(vote(higher))),
+pub(crate) fn append_response(count: u64, result: &AppendResult) -> peer::AppendEntriesResponse {
+    let outcome = match result {
+        Ok(matched) => matched.as_ref().map(|id| Outcome::Matched(log_id(id))),
+        Err(AppendError::Conflict { log_id: id, .. }) => Some(Outcome::Conflict(log_id(id))),
+        Err(AppendError::HigherVote(higher)) => Some(Outcome::HigherVote(vote(higher))),
     };
     let hint = match result {
         Err(AppendError::Conflict {
@@ -95,72 +97,82 @@ pub(crate) fn appended(count: u64, result: &AppendResult) -> peer::Appended {
         }) => hint.log_ids.iter().map(log_id).collect(),
         _ => Vec::new(),
     };
-    peer::Appended { count, how, hint }
+    peer::AppendEntriesResponse {
+        count,
+        outcome,
+        hint,
+    }
 }
 
-pub(crate) fn parse_appended(appended: &peer::Appended) -> Result<AppendResult, InvalidMessage> {
-    let hint = Vec::from_iter(appended.hint.iter().copied().map(parse_log_id));
-    Ok(match appended.how {
+pub(crate) fn parse_append_response(
+    message: &peer::AppendEntriesResponse,
+) -> Result<AppendResult, InvalidMessage> {
+    let hint = Vec::from_iter(message.hint.iter().copied().map(parse_log_id));
+    Ok(match message.outcome {
         None => Ok(None),
-        Some(How::Matched(id)) => Ok(Some(parse_log_id(id))),
-        Some(How::Conflict(id)) => Err(AppendError::Conflict {
+        Some(Outcome::Matched(id)) => Ok(Some(parse_log_id(id))),
+        Some(Outcome::Conflict(id)) => Err(AppendError::Conflict {
             log_id: parse_log_id(id),
             // Earlier releases send none, and to openraft an empty hint means an empty log.
             hint: (!hint.is_empty()).then(|| ConflictHint::new(hint)),
         }),
-        Some(How::Higher(higher)) => Err(AppendError::HigherVote(parse_vote(Some(higher))?)),
+        Some(Outcome::HigherVote(higher)) => {
+            Err(AppendError::HigherVote(parse_vote(Some(higher))?))
+        }
     })
 }
 
-pub(crate) fn ballot(request: &VoteRequest<TypeConfig>, pre: bool) -> peer::Ballot {
-    peer::Ballot {
+pub(crate) fn vote_request(request: &VoteRequest<TypeConfig>, pre_vote: bool) -> peer::VoteRequest {
+    peer::VoteRequest {
         vote: Some(vote(&request.vote)),
         last: request.last_log_id.as_ref().map(log_id),
         transfer: request.leadership_transfer_from.is_some(),
-        pre,
+        pre_vote,
     }
 }
 
-/// A ballot does not say which leader has asked for a transfer, so it counts as that of the receiver's `own_vote`.
-pub(crate) fn parse_ballot(
-    ballot: &peer::Ballot,
+/// The message does not say which leader has asked for a transfer, so it counts as that of the receiver's `own_vote`.
+pub(crate) fn parse_vote_request(
+    message: &peer::VoteRequest,
     own_vote: Vote,
 ) -> Result<VoteRequest<TypeConfig>, InvalidMessage> {
-    let request = VoteRequest::new(parse_vote(ballot.vote)?, ballot.last.map(parse_log_id));
+    let request = VoteRequest::new(parse_vote(message.vote)?, message.last.map(parse_log_id));
     Ok(VoteRequest {
-        leadership_transfer_from: ballot.transfer.then_some(own_vote),
+        leadership_transfer_from: message.transfer.then_some(own_vote),
         ..request
     })
 }
 
-pub(crate) fn polled(response: &VoteResponse<TypeConfig>) -> peer::Polled {
-    peer::Polled {
+pub(crate) fn vote_response(response: &VoteResponse<TypeConfig>) -> peer::VoteResponse {
+    peer::VoteResponse {
         vote: Some(vote(&response.vote)),
         granted: response.vote_granted,
         last: response.last_log_id.as_ref().map(log_id),
     }
 }
 
-pub(crate) fn parse_polled(
-    polled: &peer::Polled,
+pub(crate) fn parse_vote_response(
+    message: &peer::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, InvalidMessage> {
     Ok(VoteResponse {
-        vote: parse_vote(polled.vote)?,
-        vote_granted: polled.granted,
-        last_log_id: polled.last.map(parse_log_id),
+        vote: parse_vote(message.vote)?,
+        vote_granted: message.granted,
+        last_log_id: message.last.map(parse_log_id),
     })
 }
 
-pub(crate) fn transfer(request: &TransferLeaderRequest<TypeConfig>) -> peer::Transfer {
-    peer::Transfer {
+pub(crate) fn transfer_request(
+    request: &TransferLeaderRequest<TypeConfig>,
+) -> peer::TransferLeaderRequest {
+    peer::TransferLeaderRequest {
         from: Some(vote(request.from_leader())),
         to: *request.to_node_id(),
         last: request.last_log_id().map(log_id),
     }
 }
 
-pub(crate) fn parse_transfer(
-    transfer: &peer::Transfer,
+pub(crate) fn parse_transfer_request(
+    transfer: &peer::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, InvalidMessage> {
     let last = transfer.last.map(parse_log_id);
     Ok(TransferLeaderRequest::new(
@@ -170,35 +182,37 @@ pub(crate) fn parse_transfer(
     ))
 }
 
-pub(crate) fn transferred(response: &TransferLeaderResponse<TypeConfig>) -> peer::Transferred {
+pub(crate) fn transfer_response(
+    response: &TransferLeaderResponse<TypeConfig>,
+) -> peer::TransferLeaderResponse {
     match response {
-        Ok(()) => peer::Transferred::default(),
-        Err(TransferLeaderError::VoteChanged { actual, .. }) => peer::Transferred {
+        Ok(()) => peer::TransferLeaderResponse::default(),
+        Err(TransferLeaderError::VoteChanged { actual, .. }) => peer::TransferLeaderResponse {
             vote_changed_to: Some(vote(actual)),
-            ..peer::Transferred::default()
+            ..peer::TransferLeaderResponse::default()
         },
-        Err(TransferLeaderError::LogNotFlushed { actual, .. }) => peer::Transferred {
+        Err(TransferLeaderError::LogNotFlushed { actual, .. }) => peer::TransferLeaderResponse {
             not_flushed: true,
             flushed: actual.as_ref().map(log_id),
-            ..peer::Transferred::default()
+            ..peer::TransferLeaderResponse::default()
         },
     }
 }
 
-pub(crate) fn parse_transferred(
-    transferred: &peer::Transferred,
+pub(crate) fn parse_transfer_response(
+    message: &peer::TransferLeaderResponse,
     request: &TransferLeaderRequest<TypeConfig>,
 ) -> Result<TransferLeaderResponse<TypeConfig>, InvalidMessage> {
-    if transferred.vote_changed_to.is_some() {
+    if message.vote_changed_to.is_some() {
         return Ok(Err(TransferLeaderError::VoteChanged {
             expected: *request.from_leader(),
-            actual: parse_vote(transferred.vote_changed_to)?,
+            actual: parse_vote(message.vote_changed_to)?,
         }));
     }
-    if transferred.not_flushed {
+    if message.not_flushed {
         return Ok(Err(TransferLeaderError::LogNotFlushed {
             expected: request.last_log_id().copied(),
-            actual: transferred.flushed.map(parse_log_id),
+            actual: message.flushed.map(parse_log_id),
         }));
     }
     Ok(Ok(()))
@@ -240,7 +254,7 @@ mod tests {
                 .collect(),
             leader_commit: Some(id(6, 39)),
         };
-        let came_out = parse_append(append(&went_in)).unwrap();
+        let came_out = parse_append_request(append_request(&went_in)).unwrap();
         let facts = |request: &AppendEntriesRequest<TypeConfig>| {
             let entries: Vec<_> = request
                 .entries
@@ -262,7 +276,7 @@ mod tests {
             leader_commit: None,
             ..went_in
         };
-        let came_out = parse_append(append(&heartbeat)).unwrap();
+        let came_out = parse_append_request(append_request(&heartbeat)).unwrap();
         assert_eq!(facts(&came_out), facts(&heartbeat));
     }
 
@@ -278,8 +292,8 @@ mod tests {
             Err(AppendError::HigherVote(Vote::new(9, 1))),
         ];
         for response in responses {
-            let sent = appended(3, &response);
-            assert_eq!(parse_appended(&sent).unwrap(), response);
+            let sent = append_response(3, &response);
+            assert_eq!(parse_append_response(&sent).unwrap(), response);
         }
     }
 
@@ -290,13 +304,19 @@ mod tests {
             ..VoteRequest::new(Vote::new(9, 1), Some(id(8, 2)))
         };
         assert_eq!(
-            parse_ballot(&ballot(&request, true), Vote::new(1, 2)).unwrap(),
+            parse_vote_request(&vote_request(&request, true), Vote::new(1, 2)).unwrap(),
             request
         );
         let response = VoteResponse::new(Vote::new(9, 1), None, true);
-        assert_eq!(parse_polled(&polled(&response)).unwrap(), response);
+        assert_eq!(
+            parse_vote_response(&vote_response(&response)).unwrap(),
+            response
+        );
         let request = TransferLeaderRequest::new(leader(), 5, Some(id(7, 41)));
-        assert_eq!(parse_transfer(&transfer(&request)).unwrap(), request);
+        assert_eq!(
+            parse_transfer_request(&transfer_request(&request)).unwrap(),
+            request
+        );
         let responses = [
             Ok(()),
             Err(TransferLeaderError::VoteChanged {
@@ -309,10 +329,10 @@ mod tests {
             }),
         ];
         for response in responses {
-            let sent = transferred(&response);
-            assert_eq!(parse_transferred(&sent, &request).unwrap(), response);
+            let sent = transfer_response(&response);
+            assert_eq!(parse_transfer_response(&sent, &request).unwrap(), response);
         }
-        parse_ballot(&peer::Ballot::default(), Vote::new(1, 2)).unwrap_err();
-        parse_append(peer::Append::default()).unwrap_err();
+        parse_vote_request(&peer::VoteRequest::default(), Vote::new(1, 2)).unwrap_err();
+        parse_append_request(peer::AppendEntriesRequest::default()).unwrap_err();
     }
 }

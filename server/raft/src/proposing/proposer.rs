@@ -12,7 +12,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use keystead_proto::internal::Record;
-use keystead_proto::peer::{self, Reason, answer, ask};
+use keystead_proto::peer::{self, Reason, peer_request, peer_response};
 use keystead_state::{Outcome, Refusal};
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
@@ -87,7 +87,7 @@ enum Returned {
     Message {
         number: u64,
         batches: Vec<Batch>,
-        response: Result<answer::What, ConnectionError>,
+        response: Result<peer_response::Body, ConnectionError>,
     },
     /// openraft refused an entry before appending it.
     Entry {
@@ -226,7 +226,7 @@ impl Proposer {
         self.note_proposed(oldest(&batches), bytes, &replies);
         let (number, over) = self.forwards.begin(term, replies);
         let records = batches.iter().flat_map(|batch| &batch.requests);
-        let what = ask::What::Forward(peer::Forward {
+        let body = peer_request::Body::Forward(peer::Forward {
             term,
             origin: self.forwards.sender(),
             number,
@@ -239,9 +239,9 @@ impl Proposer {
         spawn(async move {
             let response = tokio::select! {
                 biased;
-                response = connections.calls.call(what) => response,
+                response = connections.calls.call(body) => response,
                 // This member already applied the batch, so the leader's response is not needed.
-                _ = over => Ok(answer::What::Taken(peer::Nothing {})),
+                _ = over => Ok(peer_response::Body::ForwardAccepted(peer::Empty {})),
             };
             // The proposer may have ended because the member is stopping.
             drop(returns.send(Returned::Message {
@@ -299,7 +299,7 @@ impl Proposer {
         &mut self,
         number: u64,
         batches: Vec<Batch>,
-        response: Result<answer::What, ConnectionError>,
+        response: Result<peer_response::Body, ConnectionError>,
     ) {
         self.forwards_in_flight -= 1;
         if response.is_err() {
@@ -309,8 +309,8 @@ impl Proposer {
             Err(ConnectionError::Lost(_)) if failpoint!(ForwardLost) => None,
             // The batch may be in the leader's log. This member learns its result when it applies the entry, or when a later
             // term begins.
-            Ok(answer::What::Taken(_)) | Err(ConnectionError::Lost(_)) => return,
-            Ok(answer::What::Refused(refused)) => match refused.reason() {
+            Ok(peer_response::Body::ForwardAccepted(_)) | Err(ConnectionError::Lost(_)) => return,
+            Ok(peer_response::Body::Refused(refused)) => match refused.reason() {
                 // Only a leader of an earlier release refuses writes while it is busy.
                 Reason::NotLeader | Reason::TooMany => None,
                 Reason::NotUnderstood => Some(Refusal::NotUnderstood(refused.text.into())),
@@ -442,11 +442,11 @@ impl ReplySink for ForwardSink {
         let Some(response) = self.0.lock().take() else {
             return;
         };
-        let said = match replies.first() {
+        let outcome = match replies.first() {
             Some((_, Err(Refusal::NoLeader))) => ForwardResult::NotLeader,
             _ => ForwardResult::Accepted,
         };
         // The connection may be gone.
-        response.send(said).ok();
+        response.send(outcome).ok();
     }
 }

@@ -2,7 +2,7 @@
 //! that arrived before it began, and later reads wait for the next round.
 //!
 //! In a round, the leader asks all voters whether their vote is still for it, and waits for the fastest quorum. A
-//! follower asks the leader for the position that it must have applied, and this question also confirms the follower's
+//! follower asks the leader for the position that it must have applied, and this request also confirms the follower's
 //! vote. So with three members, no other member is asked. Without a leader, all reads wait.
 //!
 //! A round has no time limit. It fails when the leader changes, or with a follower's connection to the leader.
@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use keystead_proto::peer::{ReadIndex, answer, ask};
+use keystead_proto::peer::{ReadIndex, peer_request, peer_response};
 use keystead_state::Refusal;
 use keystead_storage::Position;
 use openraft::async_runtime::WatchReceiver as _;
@@ -36,7 +36,7 @@ const SLOW_READ: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(20);
 
 /// A request for a round.
-enum Ask {
+enum ReadRequest {
     /// Wait until this member's applied state is current.
     Barrier(oneshot::Sender<Result<(), Refusal>>),
     /// Another member asks for the position that it must have applied. Only the leader can respond.
@@ -45,21 +45,21 @@ enum Ask {
 
 /// The handle with which reads ask for a round.
 #[derive(Clone)]
-pub(crate) struct Reads(mpsc::Sender<Ask>);
+pub(crate) struct Reads(mpsc::Sender<ReadRequest>);
 
 /// The task that runs the rounds on the core thread.
-pub(crate) struct ReadRounds(mpsc::Receiver<Ask>);
+pub(crate) struct ReadRounds(mpsc::Receiver<ReadRequest>);
 
 pub(crate) fn channel() -> (Reads, ReadRounds) {
-    let (asking, asked) = mpsc::channel(WAITING_READS);
-    (Reads(asking), ReadRounds(asked))
+    let (sender, receiver) = mpsc::channel(WAITING_READS);
+    (Reads(sender), ReadRounds(receiver))
 }
 
 impl Reads {
     /// Returns once everything that any member acknowledged before the call is applied here.
     pub(crate) async fn barrier(&self) -> Result<(), Refusal> {
         let (response, responded) = oneshot::channel();
-        self.ask(Ask::Barrier(response))?;
+        self.enqueue(ReadRequest::Barrier(response))?;
         responded.await.unwrap_or(Err(Refusal::Stopped))
     }
 
@@ -67,7 +67,7 @@ impl Reads {
     /// does not lead.
     pub(crate) async fn index(&self) -> Result<Option<Position>, Refusal> {
         let (response, responded) = oneshot::channel();
-        self.ask(Ask::Index(response))?;
+        self.enqueue(ReadRequest::Index(response))?;
         Ok(responded.await.unwrap_or(None))
     }
 
@@ -86,8 +86,8 @@ impl Reads {
         is_confirmed || matches!(self.index().await, Ok(Some(_)))
     }
 
-    fn ask(&self, ask: Ask) -> Result<(), Refusal> {
-        self.0.try_send(ask).map_err(|error| match error {
+    fn enqueue(&self, request: ReadRequest) -> Result<(), Refusal> {
+        self.0.try_send(request).map_err(|error| match error {
             mpsc::error::TrySendError::Full(_) => Refusal::TooManyRequests,
             mpsc::error::TrySendError::Closed(_) => Refusal::Stopped,
         })
@@ -111,13 +111,13 @@ pub(crate) struct ReadContext {
 type Round = Pin<Box<dyn Future<Output = Option<Position>> + Send>>;
 
 /// Waiting requests, each with the time of its arrival.
-type Waiting = Vec<(Instant, Ask)>;
+type Waiting = Vec<(Instant, ReadRequest)>;
 
 impl ReadRounds {
     /// Runs until the last [`Reads`] handle is dropped.
     pub(crate) async fn run(mut self, context: ReadContext) {
         let mut next: Waiting = Vec::new();
-        let mut asked: Waiting = Vec::new();
+        let mut in_round: Waiting = Vec::new();
         let mut round: Option<Round> = None;
         // Reads whose round succeeded, by the position that must be applied before they get a response.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
@@ -127,22 +127,22 @@ impl ReadRounds {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
                 // Reads that are still in the channel would need a round of their own.
                 while next.len() < WAITING_READS
-                    && let Ok(ask) = self.0.try_recv()
+                    && let Ok(request) = self.0.try_recv()
                 {
-                    next.push((Instant::now(), ask));
+                    next.push((Instant::now(), request));
                 }
-                asked = std::mem::take(&mut next);
+                in_round = std::mem::take(&mut next);
                 if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
-                    asked = respond_to_members(asked, None);
+                    in_round = respond_to_members(in_round, None);
                 }
                 round = Some(context.round());
             }
             tokio::select! {
-                ask = self.0.recv(), if next.len() < WAITING_READS => match ask {
-                    Some(ask) if round.is_some() && failpoint!(ReuseReadIndex) => {
-                        asked.push((Instant::now(), ask));
+                request = self.0.recv(), if next.len() < WAITING_READS => match request {
+                    Some(request) if round.is_some() && failpoint!(ReuseReadIndex) => {
+                        in_round.push((Instant::now(), request));
                     }
-                    Some(ask) => next.push((Instant::now(), ask)),
+                    Some(request) => next.push((Instant::now(), request)),
                     None => return,
                 },
                 position = async {
@@ -152,7 +152,7 @@ impl ReadRounds {
                     }
                 } => {
                     round = None;
-                    let over = std::mem::take(&mut asked);
+                    let over = std::mem::take(&mut in_round);
                     match position {
                         Some(position) => {
                             let left = respond_to_members(over, Some(position));
@@ -178,8 +178,8 @@ impl ReadRounds {
                     }
                 } => retry_at = None,
                 now = overdue.tick() => {
-                    let slow = |(since, _): &&(Instant, Ask)| now.saturating_duration_since(*since) > SLOW_READ;
-                    let waiting = next.iter().chain(&asked).filter(slow).count() as u64;
+                    let slow = |(since, _): &&(Instant, ReadRequest)| now.saturating_duration_since(*since) > SLOW_READ;
+                    let waiting = next.iter().chain(&in_round).filter(slow).count() as u64;
                     if waiting > 0 {
                         context.member_state.metrics.slow_read_indexes.add(waiting);
                         tracing::warn!(
@@ -188,7 +188,7 @@ impl ReadRounds {
                             "waiting for ReadIndex response took too long, retrying"
                         );
                     }
-                    for waiting in ready.values_mut().chain([&mut next, &mut asked]) {
+                    for waiting in ready.values_mut().chain([&mut next, &mut in_round]) {
                         refuse_overdue(waiting, now, context.deadline);
                     }
                 }
@@ -197,8 +197,8 @@ impl ReadRounds {
             while let Some(entry) = ready.first_entry()
                 && *entry.key() <= applied
             {
-                for (_, ask) in entry.remove() {
-                    ask.permit();
+                for (_, request) in entry.remove() {
+                    request.permit();
                 }
             }
         }
@@ -208,28 +208,28 @@ impl ReadRounds {
 /// Responds to the requests of other members and returns the rest.
 fn respond_to_members(waiting: Waiting, position: Option<Position>) -> Waiting {
     let mut left = Vec::with_capacity(waiting.len());
-    for (since, ask) in waiting {
-        match ask {
+    for (since, request) in waiting {
+        match request {
             // The caller may have stopped waiting. The same holds for the responses below.
-            Ask::Index(response) => drop(response.send(position)),
-            Ask::Barrier(_) => left.push((since, ask)),
+            ReadRequest::Index(response) => drop(response.send(position)),
+            ReadRequest::Barrier(_) => left.push((since, request)),
         }
     }
     left
 }
 
 fn refuse_overdue(waiting: &mut Waiting, now: Instant, deadline: Duration) {
-    let late = waiting.extract_if(.., |(since, ask)| {
-        ask.is_given_up() || now.saturating_duration_since(*since) > deadline
+    let late = waiting.extract_if(.., |(since, request)| {
+        request.is_given_up() || now.saturating_duration_since(*since) > deadline
     });
-    for (_, ask) in late {
-        if let Ask::Barrier(response) = ask {
+    for (_, request) in late {
+        if let ReadRequest::Barrier(response) = request {
             response.send(Err(Refusal::Timeout)).ok();
         }
     }
 }
 
-impl Ask {
+impl ReadRequest {
     fn permit(self) {
         if let Self::Barrier(response) = self {
             response.send(Ok(())).ok();
@@ -270,9 +270,9 @@ impl ReadContext {
                     let connections = peers.connections(id);
                     let call = connections
                         .calls
-                        .call(ask::What::ReadIndex(ReadIndex { vote }));
+                        .call(peer_request::Body::ReadIndex(ReadIndex { vote }));
                     match call.await {
-                        Ok(answer::What::ReadIndex(position)) => Some(position),
+                        Ok(peer_response::Body::ReadIndex(position)) => Some(position),
                         _ => None,
                     }
                 })
@@ -297,13 +297,13 @@ async fn confirm(
         }
     };
     let me = peers.shared.me.member_id;
-    let asked = leader_vote.others(me).into_iter();
-    let mut asked: FuturesUnordered<_> = asked
+    let voters = leader_vote.others(me).into_iter();
+    let mut confirmations: FuturesUnordered<_> = voters
         .map(|voter| confirmation_of(voter, &leader_vote, &raft, &peers))
         .collect();
     let mut confirming = vec![me];
     while !leader_vote.is_confirmed_by(&confirming) {
-        confirming.push(asked.next().await??);
+        confirming.push(confirmations.next().await??);
     }
     Some(leader_vote.position)
 }
@@ -317,8 +317,10 @@ async fn confirmation_of(
 ) -> Option<u64> {
     let connections = peers.connections(voter);
     loop {
-        let question = ask::What::Backing(translate::vote(&leader_vote.vote));
-        if let Ok(answer::What::Backed(_)) = connections.calls.call_in_turn(question).await {
+        let request = peer_request::Body::ConfirmVote(translate::vote(&leader_vote.vote));
+        if let Ok(peer_response::Body::VoteConfirmed(_)) =
+            connections.calls.call_in_turn(request).await
+        {
             return Some(voter);
         }
         tokio::time::sleep(RETRY).await;

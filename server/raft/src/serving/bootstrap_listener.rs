@@ -6,7 +6,7 @@
 use std::io;
 use std::sync::Arc;
 
-use keystead_proto::peer::{Claim, Hello, Line, Relation, Roster, Welcome};
+use keystead_proto::peer::{Claim, ConnectionPurpose, Hello, MemberList, Relation, Welcome};
 use keystead_storage::data_dir::Incarnation;
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
@@ -111,11 +111,11 @@ impl Responder {
         } = OpenConnection::over(opened.socket);
         let hello: Hello = frames.next().await?.ok_or(io::ErrorKind::UnexpectedEof)?;
         self.contacts.lock().note(&hello, self.cluster_id);
-        let response = match hello.line() {
-            Line::Inquiry => Welcome {
-                roster: Some(Roster {
+        let response = match hello.purpose() {
+            ConnectionPurpose::Inquiry => Welcome {
+                member_list: Some(MemberList {
                     cluster_id: self.cluster_id,
-                    ..Roster::default()
+                    ..MemberList::default()
                 }),
                 ..welcome(None)
             },
@@ -130,12 +130,14 @@ impl Responder {
 impl Contacts {
     fn note(&mut self, hello: &Hello, cluster_id: u64) {
         let is_bootstrapping = |it: Claim| (it.origin, it.id) == (Incarnation::EMPTY, 0);
-        if hello.line() == Line::Inquiry || hello.claim.is_some_and(is_bootstrapping) {
+        if hello.purpose() == ConnectionPurpose::Inquiry
+            || hello.claim.is_some_and(is_bootstrapping)
+        {
             return;
         }
         self.listed_as = Some(hello.to);
         // Only a leader sends the log.
-        if hello.line() == Line::Log && hello.cluster_id == cluster_id {
+        if hello.purpose() == ConnectionPurpose::Log && hello.cluster_id == cluster_id {
             let is_unpublished = hello
                 .claim
                 .is_some_and(|it| it.relation() == Relation::Listed);
@@ -152,15 +154,45 @@ mod tests {
     fn every_established_cluster_is_noted_and_only_its_leader_can_offer_an_unused_id() {
         use Relation::{Listed, Started};
         const EMPTY: u64 = Incarnation::EMPTY;
-        for (line, cluster_id, claim, expected) in [
-            (Line::Inquiry, 0, None, (None, None)),
-            (Line::Calls, 1, Some((EMPTY, 0, Listed)), (None, None)),
-            (Line::Calls, 1, None, (Some(9), None)),
-            (Line::Calls, 1, Some((50, 0, Listed)), (Some(9), None)),
-            (Line::Calls, 1, Some((EMPTY, 7, Listed)), (Some(9), None)),
-            (Line::Log, 1, Some((EMPTY, 7, Started)), (Some(9), None)),
-            (Line::Log, 2, Some((EMPTY, 7, Listed)), (Some(9), None)),
-            (Line::Log, 1, Some((EMPTY, 7, Listed)), (Some(9), Some(9))),
+        for (purpose, cluster_id, claim, expected) in [
+            (ConnectionPurpose::Inquiry, 0, None, (None, None)),
+            (
+                ConnectionPurpose::Calls,
+                1,
+                Some((EMPTY, 0, Listed)),
+                (None, None),
+            ),
+            (ConnectionPurpose::Calls, 1, None, (Some(9), None)),
+            (
+                ConnectionPurpose::Calls,
+                1,
+                Some((50, 0, Listed)),
+                (Some(9), None),
+            ),
+            (
+                ConnectionPurpose::Calls,
+                1,
+                Some((EMPTY, 7, Listed)),
+                (Some(9), None),
+            ),
+            (
+                ConnectionPurpose::Log,
+                1,
+                Some((EMPTY, 7, Started)),
+                (Some(9), None),
+            ),
+            (
+                ConnectionPurpose::Log,
+                2,
+                Some((EMPTY, 7, Listed)),
+                (Some(9), None),
+            ),
+            (
+                ConnectionPurpose::Log,
+                1,
+                Some((EMPTY, 7, Listed)),
+                (Some(9), Some(9)),
+            ),
         ] {
             let claim = claim.map(|(origin, id, relation)| Claim {
                 origin,
@@ -169,7 +201,7 @@ mod tests {
                 ..Claim::default()
             });
             let hello = Hello {
-                line: line.into(),
+                purpose: purpose.into(),
                 cluster_id,
                 to: 9,
                 claim,

@@ -8,8 +8,9 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use keystead_proto::peer::{
-    self, Answer, Append, Ask, Ballot, Forward, Hello, LeaderRequest, Nothing, Ping, Pong,
-    ReadIndex, Reason, Refused, Transfer, answer, ask, leader_request,
+    self, AppendEntriesRequest, Empty, Forward, Hello, LeaderRequest, PeerRequest, PeerResponse,
+    Ping, Pong, ReadIndex, Reason, Refused, TransferLeaderRequest, VoteRequest, leader_request,
+    peer_request, peer_response,
 };
 use keystead_state::Format;
 use keystead_storage::position_after;
@@ -37,7 +38,7 @@ pub(super) async fn respond_to_all(
     server: Arc<PeerServer>,
     hello: &Hello,
     mut frames: Reader,
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
 ) -> io::Result<()> {
     frames.report_to(ProgressReports::new(
         &responses,
@@ -46,45 +47,48 @@ pub(super) async fn respond_to_all(
     let (from, format) = (hello.from, Format::numbered(hello.newest_format));
     let mut is_first = true;
     let room = Arc::new(Semaphore::new(MAX_CALLS));
-    let mut asked = JoinSet::new();
+    let mut tasks = JoinSet::new();
     loop {
         let next = tokio::select! {
-            next = frames.next::<Ask>() => next?,
+            next = frames.next::<PeerRequest>() => next?,
             () = responses.closed() => return Err(disconnected()),
         };
-        let Some(Ask { id, what }) = next else {
+        let Some(PeerRequest { id, body }) = next else {
             return Ok(());
         };
-        let what = what.ok_or_else(|| invalid("an empty request"))?;
+        let body = body.ok_or_else(|| invalid("an empty request"))?;
         // The removed member learns the reason from the handshake when it dials again. A removed leader first needs this
         // connection to transfer its leadership.
-        let is_question = matches!(what, ask::What::Ping(_) | ask::What::Ballot(_));
-        if is_question && server.context.reader.was_removed(from) && !server.follows(from) {
+        let is_ping_or_vote = matches!(
+            body,
+            peer_request::Body::Ping(_) | peer_request::Body::Vote(_)
+        );
+        if is_ping_or_vote && server.context.reader.was_removed(from) && !server.follows(from) {
             return Err(disconnected());
         }
-        if hello.dials_back && (is_first || is_question) {
+        if hello.dials_back && (is_first || is_ping_or_vote) {
             server.shared.dial_backs.heard(from, &responses);
         }
         if std::mem::take(&mut is_first) {
             server.shared.inbound.arrived(from);
-            asked.spawn(boxed(resume_replication(server.context.raft.clone(), from)));
+            tasks.spawn(boxed(resume_replication(server.context.raft.clone(), from)));
         }
-        while asked.try_join_next().is_some() {}
+        while tasks.try_join_next().is_some() {}
         let responding = server.clone();
-        let mut response = Box::pin(async move { responding.respond(from, format, what).await });
-        if let Some(what) = response.as_mut().now_or_never() {
-            let what = Some(what);
-            let said = responses.send(Answer { id, what }).await;
-            said.map_err(|_| disconnected())?;
+        let mut response = Box::pin(async move { responding.respond(from, format, body).await });
+        if let Some(body) = response.as_mut().now_or_never() {
+            let body = Some(body);
+            let sent = responses.send(PeerResponse { id, body }).await;
+            sent.map_err(|_| disconnected())?;
             continue;
         }
         // Only a response that takes longer needs a task of its own.
         let permit = room.clone().acquire_owned().await.map_err(invalid)?;
         let responses = responses.clone();
-        asked.spawn(boxed(async move {
-            let what = Some(response.await);
+        tasks.spawn(boxed(async move {
+            let body = Some(response.await);
             // The connection may be gone.
-            responses.send(Answer { id, what }).await.ok();
+            responses.send(PeerResponse { id, body }).await.ok();
             drop(permit);
         }));
     }
@@ -115,23 +119,30 @@ impl PeerServer {
     }
 
     /// Responds to a call of the member `from`, whose newest format is `format`.
-    async fn respond(&self, from: u64, format: Format, what: ask::What) -> answer::What {
-        let responded = match what {
-            ask::What::Append(append) => self.append(append).await,
-            ask::What::Ballot(ballot) => self.vote(&ballot).await,
-            ask::What::Transfer(transfer) => self.transfer(&transfer).await,
-            ask::What::Ping(ping) => Ok(answer::What::Ping(self.pong(from, &ping).await)),
-            ask::What::ReadIndex(asked) => self.read_index(from, asked).await,
-            ask::What::Backing(vote) => self.confirm_vote(vote),
-            ask::What::Forward(forward) => self.forward(forward, format).await,
-            ask::What::Request(request) => self.request(request).await,
-            ask::What::SnapshotBegin(_)
-            | ask::What::SnapshotRows(_)
-            | ask::What::SnapshotEnd(_)
-            | ask::What::HashAt(_) => Err(unknown("not served on this connection")),
+    async fn respond(
+        &self,
+        from: u64,
+        format: Format,
+        body: peer_request::Body,
+    ) -> peer_response::Body {
+        let responded = match body {
+            peer_request::Body::AppendEntries(append) => self.append(append).await,
+            peer_request::Body::Vote(message) => self.vote(&message).await,
+            peer_request::Body::TransferLeader(transfer) => self.transfer(&transfer).await,
+            peer_request::Body::Ping(ping) => {
+                Ok(peer_response::Body::Pong(self.pong(from, &ping).await))
+            }
+            peer_request::Body::ReadIndex(request) => self.read_index(from, request).await,
+            peer_request::Body::ConfirmVote(vote) => self.confirm_vote(vote),
+            peer_request::Body::Forward(forward) => self.forward(forward, format).await,
+            peer_request::Body::LeaderRequest(request) => self.request(request).await,
+            peer_request::Body::SnapshotBegin(_)
+            | peer_request::Body::SnapshotRows(_)
+            | peer_request::Body::SnapshotEnd(_)
+            | peer_request::Body::HashAt(_) => Err(unknown("not served on this connection")),
         };
         responded.unwrap_or_else(|(reason, text)| {
-            answer::What::Refused(Refused {
+            peer_response::Body::Refused(Refused {
                 reason: reason.into(),
                 text,
             })
@@ -140,8 +151,11 @@ impl PeerServer {
 
     /// Handles a heartbeat, or an append on the connection for calls. A heartbeat only asks whether this member accepts the
     /// leader, so its response does not wait until earlier entries are on disk.
-    async fn append(&self, append: Append) -> Result<answer::What, (Reason, String)> {
-        let request = translate::parse_append(append).map_err(unknown)?;
+    async fn append(
+        &self,
+        append: AppendEntriesRequest,
+    ) -> Result<peer_response::Body, (Reason, String)> {
+        let request = translate::parse_append_request(append).map_err(unknown)?;
         self.shared.histories.check_leader(&request);
         let (vote, prev) = (request.vote, request.prev_log_id);
         let is_heartbeat = request.entries.is_empty();
@@ -183,7 +197,9 @@ impl PeerServer {
             }
             Err(_) => {}
         }
-        Ok(answer::What::Appended(translate::appended(1, &result)))
+        Ok(peer_response::Body::AppendEntries(
+            translate::append_response(1, &result),
+        ))
     }
 
     async fn pong(&self, from: u64, ping: &Ping) -> Pong {
@@ -212,44 +228,51 @@ impl PeerServer {
         }
     }
 
-    async fn vote(&self, ballot: &Ballot) -> Result<answer::What, (Reason, String)> {
+    async fn vote(&self, message: &VoteRequest) -> Result<peer_response::Body, (Reason, String)> {
         let own_vote = self.context.raft.with_raft_state(|state| *state.vote_ref());
         let own_vote = own_vote.await.map_err(stopping)?;
-        let request = translate::parse_ballot(ballot, own_vote).map_err(unknown)?;
-        let response = match ballot.pre {
+        let request = translate::parse_vote_request(message, own_vote).map_err(unknown)?;
+        let response = match message.pre_vote {
             true => self.context.raft.pre_vote(request).await,
             false => self.context.raft.vote(request).await,
         };
         let response = response.map_err(stopping)?;
-        Ok(answer::What::Polled(translate::polled(&response)))
+        Ok(peer_response::Body::Vote(translate::vote_response(
+            &response,
+        )))
     }
 
-    async fn transfer(&self, transfer: &Transfer) -> Result<answer::What, (Reason, String)> {
-        let request = translate::parse_transfer(transfer).map_err(unknown)?;
+    async fn transfer(
+        &self,
+        transfer: &TransferLeaderRequest,
+    ) -> Result<peer_response::Body, (Reason, String)> {
+        let request = translate::parse_transfer_request(transfer).map_err(unknown)?;
         let response = self.context.raft.handle_transfer_leader(request).await;
         let response = response.map_err(stopping)?;
-        Ok(answer::What::Transferred(translate::transferred(&response)))
+        Ok(peer_response::Body::TransferLeader(
+            translate::transfer_response(&response),
+        ))
     }
 
     /// The caller's vote confirms this member's leadership, if both have the same vote.
     async fn read_index(
         &self,
         from: u64,
-        asked: ReadIndex,
-    ) -> Result<answer::What, (Reason, String)> {
-        if asked.vote.is_some() {
-            let vote = translate::parse_vote(asked.vote).map_err(unknown)?;
+        request: ReadIndex,
+    ) -> Result<peer_response::Body, (Reason, String)> {
+        if request.vote.is_some() {
+            let vote = translate::parse_vote(request.vote).map_err(unknown)?;
             let confirming = [self.shared.me.member_id, from];
             let leader_vote = self.context.raft.with_raft_state(move |state| {
                 LeaderVote::of(state)
                     .filter(|led| led.vote == vote && led.is_confirmed_by(&confirming))
             });
             if let Some(led) = leader_vote.await.map_err(stopping)? {
-                return Ok(answer::What::ReadIndex(led.position));
+                return Ok(peer_response::Body::ReadIndex(led.position));
             }
         }
         match self.context.reads.index().await {
-            Ok(Some(position)) => Ok(answer::What::ReadIndex(position)),
+            Ok(Some(position)) => Ok(peer_response::Body::ReadIndex(position)),
             Ok(None) => Err((
                 Reason::NotLeader,
                 "no quorum confirms that this member is the leader".into(),
@@ -259,10 +282,10 @@ impl PeerServer {
     }
 
     /// Compares with the vote on disk, because this member gives its vote to a candidate only once it is there.
-    fn confirm_vote(&self, vote: peer::Vote) -> Result<answer::What, (Reason, String)> {
+    fn confirm_vote(&self, vote: peer::Vote) -> Result<peer_response::Body, (Reason, String)> {
         let vote = translate::parse_vote(Some(vote)).map_err(unknown)?;
         match self.context.log.saved_vote() == Some(vote) || failpoint!(ConfirmAnyLeader) {
-            true => Ok(answer::What::Backed(Nothing {})),
+            true => Ok(peer_response::Body::VoteConfirmed(Empty {})),
             false => Err((
                 Reason::NotLeader,
                 "this member has voted for another member".into(),
@@ -273,10 +296,10 @@ impl PeerServer {
     /// Leadership is checked before and after: the response may take long, and a leader that was paused may not know yet that
     /// another one was elected. A membership change needs no recent contact with a quorum, because it goes through the log.
     /// Its result holds even if the change has cost this member its leadership.
-    async fn request(&self, request: Bytes) -> Result<answer::What, (Reason, String)> {
+    async fn request(&self, request: Bytes) -> Result<peer_response::Body, (Reason, String)> {
         let not_led = || (Reason::NotLeader, String::new());
-        let what = LeaderRequest::decode(request.clone()).map(|it| it.what);
-        let is_change = matches!(what, Ok(Some(leader_request::What::Change(_))));
+        let body = LeaderRequest::decode(request.clone()).map(|it| it.body);
+        let is_change = matches!(body, Ok(Some(leader_request::Body::Change(_))));
         let may_serve = match is_change {
             true => self.context.raft.is_leader(),
             false => leads(&self.context.raft, &self.shared),
@@ -290,7 +313,9 @@ impl PeerServer {
             .reads
             .confirm_leadership(&self.context.raft, &self.shared);
         match response {
-            Some(response) if is_change || confirmed.await => Ok(answer::What::Response(response)),
+            Some(response) if is_change || confirmed.await => {
+                Ok(peer_response::Body::LeaderResponse(response))
+            }
             _ => Err(not_led()),
         }
     }
@@ -299,7 +324,7 @@ impl PeerServer {
         &self,
         forward: Forward,
         format: Format,
-    ) -> Result<answer::What, (Reason, String)> {
+    ) -> Result<peer_response::Body, (Reason, String)> {
         let Forward {
             term,
             origin: sender,
@@ -320,7 +345,9 @@ impl PeerServer {
         match responded.await {
             Ok(ForwardResult::NotLeader) => Err((Reason::NotLeader, String::new())),
             // If the sink was dropped without a response, the entry may be in the log or not.
-            Ok(ForwardResult::Accepted) | Err(_) => Ok(answer::What::Taken(Nothing {})),
+            Ok(ForwardResult::Accepted) | Err(_) => {
+                Ok(peer_response::Body::ForwardAccepted(Empty {}))
+            }
         }
     }
 }

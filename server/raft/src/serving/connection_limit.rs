@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use keystead_proto::peer::Line;
+use keystead_proto::peer::ConnectionPurpose;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -31,7 +31,7 @@ struct Slots {
 struct Slot {
     number: u64,
     /// The member and the purpose; `None` before the handshake.
-    owner: Option<(u64, Line)>,
+    owner: Option<(u64, ConnectionPurpose)>,
     displace: Arc<Notify>,
 }
 
@@ -81,7 +81,7 @@ impl Slots {
 
 impl ConnectionPermit {
     /// Counts the connection as the member's from now on.
-    pub(super) fn identify(&self, from: u64, line: Line) {
+    pub(super) fn identify(&self, from: u64, purpose: ConnectionPurpose) {
         let mut slots = self.connection_limit.0.lock();
         let mut open = slots.slots.iter();
         let found = open.position(|slot| slot.number == self.number);
@@ -89,11 +89,11 @@ impl ConnectionPermit {
         let Some(mut slot) = found.and_then(|found| slots.slots.remove(found)) else {
             return;
         };
-        let owner = Some((from, line));
+        let owner = Some((from, purpose));
         slot.owner = owner;
         slots.slots.push_back(slot);
-        let max = match line {
-            Line::Calls | Line::Log => 1,
+        let max = match purpose {
+            ConnectionPurpose::Calls | ConnectionPurpose::Log => 1,
             _ => MAX_SHORT_LIVED,
         };
         slots.close_excess(max, |slot| slot.owner == owner);
@@ -126,7 +126,7 @@ mod tests {
     fn silent_connections_are_displaced_by_new_ones_but_never_displace_members() {
         let connection_limit = Arc::new(ConnectionLimit::default());
         let member = connection_limit.admit();
-        member.identify(1, Line::Calls);
+        member.identify(1, ConnectionPurpose::Calls);
         let anonymous: Vec<_> = (0..MAX_ANONYMOUS)
             .map(|_| connection_limit.admit())
             .collect();
@@ -135,8 +135,8 @@ mod tests {
         assert!(is_displaced(&anonymous[0]));
         assert!(!is_displaced(&anonymous[1]));
         // It was displaced before its handshake.
-        anonymous[0].identify(2, Line::Calls);
-        late.identify(2, Line::Calls);
+        anonymous[0].identify(2, ConnectionPurpose::Calls);
+        late.identify(2, ConnectionPurpose::Calls);
         let next = connection_limit.admit();
         assert!(
             ![&member, &late, &next, &anonymous[1]]
@@ -150,22 +150,22 @@ mod tests {
     #[test]
     fn a_members_connection_is_displaced_by_its_next_one_for_the_same_purpose() {
         let connection_limit = Arc::new(ConnectionLimit::default());
-        let identified = |from, line| {
+        let identified = |from, purpose| {
             let permit = connection_limit.admit();
-            permit.identify(from, line);
+            permit.identify(from, purpose);
             permit
         };
-        let before = identified(1, Line::Log);
+        let before = identified(1, ConnectionPurpose::Log);
         let others = [
-            identified(2, Line::Log),
-            identified(1, Line::Calls),
-            identified(1, Line::Snapshot),
+            identified(2, ConnectionPurpose::Log),
+            identified(1, ConnectionPurpose::Calls),
+            identified(1, ConnectionPurpose::Snapshot),
         ];
-        let again = identified(1, Line::Log);
+        let again = identified(1, ConnectionPurpose::Log);
         assert!(is_displaced(&before));
         drop(before);
         let short_lived: Vec<_> = (0..MAX_SHORT_LIVED)
-            .map(|_| identified(1, Line::Hash))
+            .map(|_| identified(1, ConnectionPurpose::Hash))
             .collect();
         assert!(
             !others
@@ -174,7 +174,7 @@ mod tests {
                 .chain(&short_lived)
                 .any(is_displaced)
         );
-        let _one_more = identified(1, Line::Hash);
+        let _one_more = identified(1, ConnectionPurpose::Hash);
         assert!(is_displaced(&short_lived[0]));
     }
 
@@ -184,7 +184,7 @@ mod tests {
         let all: Vec<_> = (0..2 * MAX_MEMBER_CONNECTIONS as u64)
             .map(|from| {
                 let permit = connection_limit.admit();
-                permit.identify(from, Line::Calls);
+                permit.identify(from, ConnectionPurpose::Calls);
                 permit
             })
             .collect();

@@ -3,7 +3,9 @@
 use std::io;
 
 use keystead_mvcc::{HashKv, Read as _, ReadError};
-use keystead_proto::peer::{Answer, Ask, Hash, Reason, Refused, answer, ask};
+use keystead_proto::peer::{
+    Hash, PeerRequest, PeerResponse, Reason, Refused, peer_request, peer_response,
+};
 use tokio::sync::mpsc;
 
 use super::{PeerServer, Reader, disconnected, invalid};
@@ -13,34 +15,34 @@ use crate::checks::own_hash;
 pub(super) async fn respond_to_all(
     server: &PeerServer,
     mut frames: Reader,
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
 ) -> io::Result<()> {
-    while let Some(Ask { id, what }) = frames.next().await? {
-        let Some(ask::What::HashAt(revision)) = what else {
+    while let Some(PeerRequest { id, body }) = frames.next().await? {
+        let Some(peer_request::Body::HashAt(revision)) = body else {
             return Err(invalid("not a hash request on the connection for hashes"));
         };
-        let what = Some(respond(server, revision).await);
-        let said = responses.send(Answer { id, what }).await;
-        said.map_err(|_| disconnected())?;
+        let body = Some(respond(server, revision).await);
+        let sent = responses.send(PeerResponse { id, body }).await;
+        sent.map_err(|_| disconnected())?;
     }
     Ok(())
 }
 
-async fn respond(server: &PeerServer, revision: i64) -> answer::What {
+async fn respond(server: &PeerServer, revision: i64) -> peer_response::Body {
     // One at a time, because a hash reads the whole history.
     let _turn = server.hashing.lock().await;
     let store = server.context.reader.store();
     let current_revision = store.current();
     match own_hash::hash_store(store.clone(), revision).await {
-        Ok(hash) => answer::What::Hash(said(hash, current_revision)),
-        Err(error) => answer::What::Refused(Refused {
+        Ok(hash) => peer_response::Body::Hash(to_message(hash, current_revision)),
+        Err(error) => peer_response::Body::Refused(Refused {
             reason: reason(&error).into(),
             text: error.to_string(),
         }),
     }
 }
 
-fn said(hash: HashKv, current_revision: i64) -> Hash {
+fn to_message(hash: HashKv, current_revision: i64) -> Hash {
     Hash {
         hash: hash.hash,
         compact_revision: hash.compact_revision,

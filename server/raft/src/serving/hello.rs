@@ -1,7 +1,7 @@
 //! The listener's half of the handshake: whether to accept a member's connection, and the response to an inquiry.
 
 use keystead_proto::etcdserverpb::Member;
-use keystead_proto::peer::{Hello, Line, LogId, Roster, Welcome};
+use keystead_proto::peer::{ConnectionPurpose, Hello, LogId, MemberList, Welcome};
 use keystead_state::Format;
 use prost::Message as _;
 
@@ -15,17 +15,19 @@ impl PeerServer {
     pub(super) async fn respond_to_hello(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
         let (response, conflict) = match refusal(hello, self.shared.me) {
             Some(refusal) => self.refuse(hello, refusal),
-            None if hello.line() == Line::Inquiry => (self.roster(hello).await, None),
+            None if hello.purpose() == ConnectionPurpose::Inquiry => {
+                (self.member_list(hello).await, None)
+            }
             None => self.meet(hello).await,
         };
         if !response.refusal.is_empty() {
             let peer = format!("{:016x}", hello.from);
             // Start scripts search for etcd's text to learn that the member was replaced.
-            let what = match response.refusal.starts_with(OTHER_MEMBER) {
+            let message = match response.refusal.starts_with(OTHER_MEMBER) {
                 true => "ignored streaming request; ID mismatch",
                 false => "refused a connection from a peer",
             };
-            tracing::warn!(peer, refusal = response.refusal, "{what}");
+            tracing::warn!(peer, refusal = response.refusal, "{message}");
         }
         (response, conflict)
     }
@@ -48,9 +50,9 @@ impl PeerServer {
     async fn meet(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
         let (agreement, histories) = (&self.shared.agreement, &self.shared.histories);
         let removed = self.context.reader.was_removed(hello.from);
-        let conflict = match hello.line() {
+        let conflict = match hello.purpose() {
             // A request for a hash has no claim, and is no Raft message.
-            Line::Hash => None,
+            ConnectionPurpose::Hash => None,
             _ if removed => histories.check_removal(hello.from, hello.claim).err(),
             _ => histories.meet(hello.from, hello.claim).await.err(),
         };
@@ -72,7 +74,7 @@ impl PeerServer {
 
     /// The member list for a caller outside the cluster. It comes from the log, not from the applied state: the entry that
     /// adds a member may be committed only when that member runs, and it asks for the list before it starts.
-    async fn roster(&self, hello: &Hello) -> Welcome {
+    async fn member_list(&self, hello: &Hello) -> Welcome {
         let (shared, members) = (&self.shared, &self.context.members);
         let admission = match Member::decode(hello.join.clone()) {
             Ok(candidate) if candidate.id != 0 => members.admit(candidate).await,
@@ -80,7 +82,7 @@ impl PeerServer {
         };
         let listed = members.list().into_iter();
         let last = self.context.log.wal().last();
-        let roster = Roster {
+        let member_list = MemberList {
             cluster_id: shared.me.cluster_id,
             format: shared.agreement.in_use().number(),
             members: listed.map(|it| it.encode_to_vec().into()).collect(),
@@ -95,7 +97,7 @@ impl PeerServer {
             not_admitted: admission.and_then(Result::err).unwrap_or_default(),
         };
         Welcome {
-            roster: Some(roster),
+            member_list: Some(member_list),
             ..welcome(None)
         }
     }

@@ -6,7 +6,7 @@ use std::pin::pin;
 use std::sync::Arc;
 
 use futures::{FutureExt as _, Stream, StreamExt as _};
-use keystead_proto::peer::{Answer, Ask, Pong, answer, ask};
+use keystead_proto::peer::{PeerRequest, PeerResponse, Pong, peer_request, peer_response};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
@@ -31,7 +31,7 @@ struct Session {
 pub(super) async fn receive(
     server: Arc<PeerServer>,
     mut frames: Reader,
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
 ) -> io::Result<()> {
     frames.report_to(ProgressReports::new(
         &responses,
@@ -41,22 +41,22 @@ pub(super) async fn receive(
     let mut responding = JoinSet::new();
     loop {
         let next = tokio::select! {
-            next = frames.next::<Ask>() => next?,
+            next = frames.next::<PeerRequest>() => next?,
             () = responses.closed() => return Err(disconnected()),
         };
         let append = match next {
             None => return Ok(()),
-            Some(Ask {
+            Some(PeerRequest {
                 id,
-                what: Some(ask::What::Append(append)),
+                body: Some(peer_request::Body::AppendEntries(append)),
             }) => (id, append),
-            Some(Ask {
+            Some(PeerRequest {
                 id,
-                what: Some(ask::What::Ping(_)),
+                body: Some(peer_request::Body::Ping(_)),
             }) => {
-                let what = Some(answer::What::Ping(Pong::default()));
+                let body = Some(peer_response::Body::Pong(Pong::default()));
                 responses
-                    .send(Answer { id, what })
+                    .send(PeerResponse { id, body })
                     .await
                     .map_err(|_| disconnected())?;
                 continue;
@@ -69,7 +69,7 @@ pub(super) async fn receive(
             frames.report_progress();
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
-        let request = translate::parse_append(append).map_err(invalid)?;
+        let request = translate::parse_append_request(append).map_err(invalid)?;
         server.shared.histories.check_leader(&request);
         if session.as_ref().is_none_or(|session| session.id != id) {
             while responding.try_join_next().is_some() {}
@@ -103,7 +103,7 @@ async fn acknowledge(
     server: Arc<PeerServer>,
     id: u64,
     results: impl Stream<Item = Option<AppendResult>>,
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
 ) {
     // `fuse`, because the stream may be polled again after its end.
     let mut results = pin!(results.fuse());
@@ -130,8 +130,10 @@ async fn acknowledge(
             await_first_heartbeat(&server).await;
         }
         last_matched = result.as_ref().ok().cloned();
-        let what = Some(answer::What::Appended(translate::appended(count, &result)));
-        if responses.send(Answer { id, what }).await.is_err() {
+        let body = Some(peer_response::Body::AppendEntries(
+            translate::append_response(count, &result),
+        ));
+        if responses.send(PeerResponse { id, body }).await.is_err() {
             return;
         }
     }

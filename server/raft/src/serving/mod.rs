@@ -14,7 +14,7 @@ use std::io;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use keystead_proto::peer::{Hello, Line, Welcome};
+use keystead_proto::peer::{ConnectionPurpose, Hello, Welcome};
 use keystead_storage::data_dir::InstallMarker;
 use keystead_storage::flusher;
 use tokio::io::ReadHalf;
@@ -145,7 +145,7 @@ async fn dial_back_all(server: Arc<PeerServer>) {
         while connections.try_join_next().is_some() {}
         let shared = server.shared.clone();
         let opening = async move {
-            let dialled = connect::directly(&shared, member, Line::DialBack).await;
+            let dialled = connect::directly(&shared, member, ConnectionPurpose::DialBack).await;
             dialled.map_err(io::Error::other)
         };
         connections.spawn(boxed(serve(server.clone(), opening, true)));
@@ -198,19 +198,22 @@ async fn connection(
         server.shared.histories.resolve(conflict);
     }
     sent?;
-    if hello.line() == Line::Inquiry || welcome.removed || !welcome.refusal.is_empty() {
+    if hello.purpose() == ConnectionPurpose::Inquiry
+        || welcome.removed
+        || !welcome.refusal.is_empty()
+    {
         return Ok(());
     }
     // A cluster that was forced from a copy owes nothing to members that the copy does not know.
     if member_ids(&server.context.raft).contains(&hello.from) {
         server.shared.older_copy_check.check(hello.from, hello.seen);
     }
-    if hello.line() == Line::DialBack {
+    if hello.purpose() == ConnectionPurpose::DialBack {
         let connection = OpenConnection { frames, writer };
         server.shared.dial_backs.deliver(hello.from, connection);
         return Ok(());
     }
-    permit.identify(hello.from, hello.line());
+    permit.identify(hello.from, hello.purpose());
     frames.accept_large_frames();
     let metrics = server.shared.member_state.metrics.peer(hello.from);
     frames.count(metrics.clone());
@@ -218,13 +221,20 @@ async fn connection(
     let (responses, written) = mpsc::channel(WAITING_RESPONSES);
     let shared = server.shared.clone();
     let serving = async {
-        let is_lasting = matches!(hello.line(), Line::Calls | Line::Log);
+        let is_lasting = matches!(
+            hello.purpose(),
+            ConnectionPurpose::Calls | ConnectionPurpose::Log
+        );
         let _open = is_lasting.then(|| shared.inbound.open(hello.from, is_dial_back));
-        match hello.line() {
-            Line::Calls => calls::respond_to_all(server, &hello, frames, responses).await,
-            Line::Log => log::receive(server, frames, responses).await,
-            Line::Snapshot => snapshot::receive(&server, &metrics, frames, responses).await,
-            Line::Hash => hash::respond_to_all(&server, frames, responses).await,
+        match hello.purpose() {
+            ConnectionPurpose::Calls => {
+                calls::respond_to_all(server, &hello, frames, responses).await
+            }
+            ConnectionPurpose::Log => log::receive(server, frames, responses).await,
+            ConnectionPurpose::Snapshot => {
+                snapshot::receive(&server, &metrics, frames, responses).await
+            }
+            ConnectionPurpose::Hash => hash::respond_to_all(&server, frames, responses).await,
             _ => Ok(()),
         }
     };

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use keystead_metrics::Counter;
-use keystead_proto::peer::{Answer, answer};
+use keystead_proto::peer::{PeerResponse, peer_response};
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout_at};
@@ -18,7 +18,7 @@ pub(super) const DEFERRED_RESPONSE_DELAY: Duration = Duration::from_millis(50);
 
 /// Writes responses until all senders are gone. Responses that are not urgent wait for up to `max_wait`.
 pub(super) async fn write(
-    mut responses: mpsc::Receiver<Answer>,
+    mut responses: mpsc::Receiver<PeerResponse>,
     mut writer: impl AsyncWrite + Unpin,
     max_wait: Duration,
     sent_bytes: &Counter,
@@ -48,21 +48,21 @@ pub(super) async fn write(
 }
 
 /// The member that forwarded a batch sees in its own log that the leader accepted it.
-fn is_deferrable(response: &Answer) -> bool {
-    matches!(response.what, Some(answer::What::Taken(_)))
+fn is_deferrable(response: &PeerResponse) -> bool {
+    matches!(response.body, Some(peer_response::Body::ForwardAccepted(_)))
 }
 
 #[cfg(test)]
 mod tests {
     use futures::FutureExt as _;
-    use keystead_proto::peer::{Nothing, Pong};
+    use keystead_proto::peer::{Empty, Pong};
     use tokio::io::{AsyncReadExt as _, DuplexStream};
     use tokio::task::yield_now;
 
     use super::*;
 
-    const TAKEN: answer::What = answer::What::Taken(Nothing {});
-    const PING: answer::What = answer::What::Ping(Pong {
+    const ACCEPTED: peer_response::Body = peer_response::Body::ForwardAccepted(Empty {});
+    const PONG: peer_response::Body = peer_response::Body::Pong(Pong {
         leader_loss: None,
         claim: None,
         connected: Vec::new(),
@@ -74,14 +74,14 @@ mod tests {
     });
 
     /// Starts a writer. Returns the far end of its socket, and a function that sends it a response.
-    fn start_writer(max_wait: Duration) -> (DuplexStream, impl AsyncFn(answer::What)) {
+    fn start_writer(max_wait: Duration) -> (DuplexStream, impl AsyncFn(peer_response::Body)) {
         let (near, far) = tokio::io::duplex(1 << 10);
         let (responses, written) = mpsc::channel(8);
         tokio::spawn(async move { write(written, near, max_wait, &Counter::default()).await });
-        let send = async move |what| {
-            let response = Answer {
+        let send = async move |body| {
+            let response = PeerResponse {
                 id: 1,
-                what: Some(what),
+                body: Some(body),
             };
             responses.send(response).await.unwrap();
             // Lets the writer run before the test continues.
@@ -95,19 +95,19 @@ mod tests {
     async fn a_response_that_is_not_urgent_leaves_with_the_next_one() {
         let (mut far, send) = start_writer(Duration::from_secs(3600));
         let mut bytes = [0; 1 << 10];
-        send(TAKEN).await;
-        send(TAKEN).await;
+        send(ACCEPTED).await;
+        send(ACCEPTED).await;
         assert!(far.read(&mut bytes).now_or_never().is_none());
-        send(PING).await;
+        send(PONG).await;
         let three = far.read(&mut bytes).await.unwrap();
-        send(PING).await;
+        send(PONG).await;
         assert_eq!(three, 3 * far.read(&mut bytes).await.unwrap());
     }
 
     #[tokio::test]
     async fn a_response_that_is_not_urgent_leaves_alone_after_the_delay() {
         let (mut far, send) = start_writer(Duration::from_millis(1));
-        send(TAKEN).await;
+        send(ACCEPTED).await;
         assert!(far.read(&mut [0; 1 << 10]).await.unwrap() > 0);
     }
 }

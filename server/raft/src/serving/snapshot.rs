@@ -10,8 +10,8 @@ use std::time::Duration;
 use keystead_checksum::crc32c_append;
 use keystead_mvcc::{Cut, Import, Imported, Revision, Row, Stamp, Table, TableEntry};
 use keystead_proto::peer::{
-    Answer, Ask, Pong, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision, SnapshotRow,
-    answer, ask,
+    PeerRequest, PeerResponse, Pong, SnapshotBegin, SnapshotCut, SnapshotEnd, SnapshotRevision,
+    SnapshotRow, peer_request, peer_response,
 };
 use keystead_storage::blocking::run_blocking;
 use keystead_storage::flusher;
@@ -45,24 +45,24 @@ pub(super) async fn receive(
     server: &PeerServer,
     metrics: &PeerMetrics,
     mut frames: Reader,
-    responses: mpsc::Sender<Answer>,
+    responses: mpsc::Sender<PeerResponse>,
 ) -> io::Result<()> {
     let begin = match next(&mut frames).await? {
-        ask::What::SnapshotBegin(begin) => begin,
+        peer_request::Body::SnapshotBegin(begin) => begin,
         _ => return Err(invalid("a snapshot transfer must begin with SnapshotBegin")),
     };
     let installing = install(server, &mut frames, begin, &responses);
-    let what = match metrics.received_snapshots.measure(installing).await {
-        Ok(vote) => answer::What::SnapshotInstalled(translate::vote(&vote)),
+    let body = match metrics.received_snapshots.measure(installing).await {
+        Ok(vote) => peer_response::Body::SnapshotInstalled(translate::vote(&vote)),
         Err(error) => {
             tracing::warn!(%error, "could not receive a snapshot");
-            answer::What::Refused(keystead_proto::peer::Refused {
+            peer_response::Body::Refused(keystead_proto::peer::Refused {
                 text: error.to_string(),
                 ..Default::default()
             })
         }
     };
-    send_response(&responses, what).await
+    send_response(&responses, body).await
 }
 
 /// Receives and installs the snapshot. Returns this member's vote afterwards.
@@ -70,7 +70,7 @@ async fn install(
     server: &PeerServer,
     frames: &mut Reader,
     begin: SnapshotBegin,
-    responses: &mpsc::Sender<Answer>,
+    responses: &mpsc::Sender<PeerResponse>,
 ) -> io::Result<Vote> {
     let vote = translate::parse_vote(begin.vote).map_err(invalid)?;
     let ours = server
@@ -113,7 +113,7 @@ async fn install(
         from = partial.next.main,
         "taking a snapshot"
     );
-    let from = answer::What::SnapshotFrom(revision(partial.next));
+    let from = peer_response::Body::SnapshotFrom(revision(partial.next));
     send_response(responses, from).await?;
     // Earlier releases accept no report before that response.
     frames.report_to(ProgressReports::new(
@@ -122,12 +122,12 @@ async fn install(
     ));
     let (mut rows, mut digest) = (0, 0);
     let end = loop {
-        let what = tokio::select! {
-            what = next(frames) => what,
+        let body = tokio::select! {
+            body = next(frames) => body,
             _ = newer.changed() => Err(io::Error::other("a newer snapshot transfer started")),
         };
-        let what = match what {
-            Ok(what) => what,
+        let body = match body {
+            Ok(body) => body,
             Err(error) => {
                 let next = partial.next.main;
                 tracing::warn!(
@@ -138,8 +138,8 @@ async fn install(
                 return Err(error);
             }
         };
-        match what {
-            ask::What::SnapshotRows(step) => {
+        match body {
+            peer_request::Body::SnapshotRows(step) => {
                 let step: Vec<Row> = step.rows.into_iter().map(row).collect::<io::Result<_>>()?;
                 for row in &step {
                     rows += 1;
@@ -147,7 +147,7 @@ async fn install(
                 }
                 partial = run_blocking(move || partial.add(step)).await??;
             }
-            ask::What::SnapshotEnd(end) => break end,
+            peer_request::Body::SnapshotEnd(end) => break end,
             _ => return Err(invalid("unexpected message in a snapshot transfer")),
         }
     };
@@ -201,30 +201,34 @@ impl PartialSnapshot {
     }
 }
 
-async fn next(frames: &mut Reader) -> io::Result<ask::What> {
-    let ask = frames.next::<Ask>().await?;
-    ask.and_then(|ask| ask.what)
+async fn next(frames: &mut Reader) -> io::Result<peer_request::Body> {
+    let request = frames.next::<PeerRequest>().await?;
+    request
+        .and_then(|request| request.body)
         .ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
 }
 
-async fn send_response(responses: &mpsc::Sender<Answer>, what: answer::What) -> io::Result<()> {
-    let what = Some(what);
+async fn send_response(
+    responses: &mpsc::Sender<PeerResponse>,
+    body: peer_response::Body,
+) -> io::Result<()> {
+    let body = Some(body);
     responses
-        .send(Answer { id: 1, what })
+        .send(PeerResponse { id: 1, body })
         .await
         .map_err(|_| disconnected())
 }
 
 /// Waits for `work`, and sends a message at intervals so that the sender does not time out.
 async fn with_progress<T>(
-    responses: &mpsc::Sender<Answer>,
+    responses: &mpsc::Sender<PeerResponse>,
     work: impl Future<Output = T>,
 ) -> io::Result<T> {
     let mut work = std::pin::pin!(work);
     loop {
         match timeout(PROGRESS_INTERVAL, &mut work).await {
             Ok(done) => return Ok(done),
-            Err(_) => send_response(responses, answer::What::Ping(Pong::default())).await?,
+            Err(_) => send_response(responses, peer_response::Body::Pong(Pong::default())).await?,
         }
     }
 }

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use crate::config::PeerTls;
 use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
-use crate::peers::member_list::{Roster, ask_each};
+use crate::peers::member_list::{MemberList, fetch_member_lists};
 use crate::serving::PeerListener;
 use crate::serving::bootstrap_listener::{BootstrapListener, Contacts};
 
@@ -68,7 +68,7 @@ pub struct RestorePermit {
 }
 
 /// The response at each peer URL, or why there was none.
-type Responses = [(String, Result<Roster, String>)];
+type Responses = [(String, Result<MemberList, String>)];
 
 impl EmptyMember<'_> {
     /// Returns once the member can start. `waiting` gets the reason for each further round.
@@ -87,7 +87,7 @@ impl EmptyMember<'_> {
                 ..Member::default()
             };
             let decision = if self.may_join() {
-                let responses = self.ask(&mut learned, Some(&candidate)).await;
+                let responses = self.query_peers(&mut learned, Some(&candidate)).await;
                 self.decide(&responses).and_then(|start| match start {
                     Start::Bootstrap(identity) => self
                         .check_bootstrap(identity, bootstrap_listener.contacts(), opened)
@@ -122,7 +122,7 @@ impl EmptyMember<'_> {
         let opened = Instant::now();
         let mut learned = BTreeSet::new();
         loop {
-            let mut responses = self.ask(&mut learned, None).await;
+            let mut responses = self.query_peers(&mut learned, None).await;
             match self.needs_restore(&mut responses, listener.contacts(), opened) {
                 Ok(true) => {
                     return Ok(Some(RestorePermit {
@@ -170,7 +170,7 @@ impl EmptyMember<'_> {
     }
 
     /// One round. `learned` holds the peer URLs in the previous responses, because the leader need not be configured here.
-    async fn ask(
+    async fn query_peers(
         &self,
         learned: &mut BTreeSet<String>,
         candidate: Option<&Member>,
@@ -179,10 +179,10 @@ impl EmptyMember<'_> {
         learned.extend(initial.chain(self.join_peer_urls).cloned());
         learned.retain(|url| !self.peer_urls.contains(url));
         let urls = Vec::from_iter(learned.iter().cloned());
-        let rosters = ask_each(&urls, self.tls, candidate, DIAL_TIMEOUT).await;
-        let members = rosters.iter().flatten().flat_map(|it| &it.members);
+        let member_lists = fetch_member_lists(&urls, self.tls, candidate, DIAL_TIMEOUT).await;
+        let members = member_lists.iter().flatten().flat_map(|it| &it.members);
         *learned = members.flat_map(|it| it.peer_urls.clone()).collect();
-        urls.into_iter().zip(rosters).collect()
+        urls.into_iter().zip(member_lists).collect()
     }
 
     /// Decides as for a start, except that members which are being restored count as empty. The error is the reason to wait.
@@ -193,14 +193,14 @@ impl EmptyMember<'_> {
         opened: Instant,
     ) -> Result<bool, String> {
         let mut had_leader = false;
-        for roster in responses.iter_mut().flat_map(|(_, it)| it) {
-            if roster.has_leader {
+        for member_list in responses.iter_mut().flat_map(|(_, it)| it) {
+            if member_list.has_leader {
                 return Ok(false);
             }
             // A restored log ends in term 0.
-            had_leader |= roster.last.0 > 0;
-            if roster.cluster_id == self.restoring_id() {
-                roster.cluster_id = self.cluster_id;
+            had_leader |= member_list.last.0 > 0;
+            if member_list.cluster_id == self.restoring_id() {
+                member_list.cluster_id = self.cluster_id;
             }
         }
         Ok(match self.decide(responses)? {
@@ -240,32 +240,32 @@ impl EmptyMember<'_> {
 
     /// Decides from the response at each peer URL. The error is the reason to wait.
     fn decide(&self, responses: &Responses) -> Result<Start, String> {
-        let rosters = Vec::from_iter(
+        let member_lists = Vec::from_iter(
             responses
                 .iter()
                 .filter_map(|(url, it)| Some((url, it.as_ref().ok()?))),
         );
-        for (_, roster) in &rosters {
-            if let Some(admission) = roster.admission.clone() {
-                let (cluster_id, member_id) = (roster.cluster_id, admission?);
+        for (_, member_list) in &member_lists {
+            if let Some(admission) = member_list.admission.clone() {
+                let (cluster_id, member_id) = (member_list.cluster_id, admission?);
                 return Ok(Start::Join(Identity {
                     cluster_id,
                     member_id,
                 }));
             }
         }
-        if let Some((url, _)) = rosters.iter().find(|(_, it)| it.has_leader) {
+        if let Some((url, _)) = member_lists.iter().find(|(_, it)| it.has_leader) {
             return Err(format!(
                 "the member at {url} has a cluster, whose leader has not responded yet"
             ));
         }
         let me = self.as_initial_member();
-        let expects_me = |roster: &Roster| {
+        let expects_me = |member_list: &MemberList| {
             let is_me =
                 |it: &Member| Some(it.id) == me.map(|me| me.id) && it.client_urls.is_empty();
-            roster.cluster_id == self.cluster_id && roster.members.iter().any(is_me)
+            member_list.cluster_id == self.cluster_id && member_list.members.iter().any(is_me)
         };
-        if let Some((url, _)) = rosters
+        if let Some((url, _)) = member_lists
             .iter()
             .find(|(_, it)| it.has_data() && !expects_me(it))
         {
@@ -282,11 +282,11 @@ impl EmptyMember<'_> {
                 .iter()
                 .any(|it| it.peer_urls.contains(url))
         };
-        if let Some((url, roster)) = rosters
+        if let Some((url, member_list)) = member_lists
             .iter()
             .find(|(url, it)| is_initial(url) && it.cluster_id != self.cluster_id)
         {
-            if roster.cluster_id == self.restoring_id() {
+            if member_list.cluster_id == self.restoring_id() {
                 return Err(format!("the member at {url} is being restored"));
             }
             return Err(format!(
@@ -307,7 +307,7 @@ impl EmptyMember<'_> {
             }
         }
         let (cluster_id, member_id) = (self.cluster_id, me.id);
-        Ok(match rosters.iter().any(|(_, it)| it.has_data()) {
+        Ok(match member_lists.iter().any(|(_, it)| it.has_data()) {
             true => Start::Join(Identity {
                 cluster_id,
                 member_id,
@@ -341,21 +341,25 @@ mod tests {
         (1..=3).map(member).collect()
     }
 
-    fn empty() -> Roster {
-        Roster {
+    fn empty() -> MemberList {
+        MemberList {
             cluster_id: CLUSTER,
-            ..Roster::default()
+            ..MemberList::default()
         }
     }
 
-    fn restoring() -> Roster {
-        Roster {
+    fn restoring() -> MemberList {
+        MemberList {
             cluster_id: !CLUSTER,
             ..empty()
         }
     }
 
-    fn decide(me: u64, second: Option<Roster>, third: Option<Roster>) -> Result<Start, String> {
+    fn decide(
+        me: u64,
+        second: Option<MemberList>,
+        third: Option<MemberList>,
+    ) -> Result<Start, String> {
         after_round(me, second, third, |member, responses| {
             member.decide(responses)
         })
@@ -364,8 +368,8 @@ mod tests {
     /// The decision of member `me`, after members 2 and 3 have responded.
     fn after_round<T>(
         me: u64,
-        second: Option<Roster>,
-        third: Option<Roster>,
+        second: Option<MemberList>,
+        third: Option<MemberList>,
         rule: impl Fn(&EmptyMember<'_>, &mut Responses) -> T,
     ) -> T {
         let empty_member = EmptyMember {
@@ -377,7 +381,9 @@ mod tests {
             listeners: &[],
             tls: None,
         };
-        let response = |id, roster: Option<Roster>| (url(id), roster.ok_or("refused".to_owned()));
+        let response = |id, member_list: Option<MemberList>| {
+            (url(id), member_list.ok_or("refused".to_owned()))
+        };
         rule(
             &empty_member,
             &mut [response(2, second), response(3, third)],
@@ -397,7 +403,7 @@ mod tests {
             decide(1, Some(empty()), Some(empty())),
             Ok(Start::Bootstrap(id(1)))
         );
-        let ran = Roster {
+        let ran = MemberList {
             members: members(&[1, 2, 3]),
             last: (2, 9),
             ..empty()
@@ -407,7 +413,7 @@ mod tests {
             (1, Some(ran.clone()), "`keystead recover`"),
             (
                 1,
-                Some(Roster {
+                Some(MemberList {
                     has_leader: true,
                     ..ran
                 }),
@@ -415,7 +421,7 @@ mod tests {
             ),
             (
                 1,
-                Some(Roster {
+                Some(MemberList {
                     cluster_id: 7,
                     ..empty()
                 }),
@@ -432,7 +438,7 @@ mod tests {
     #[test]
     fn a_member_is_restored_only_if_no_initial_member_can_have_a_cluster() {
         let with_data = |started: &[u64], term, has_leader| {
-            Some(Roster {
+            Some(MemberList {
                 members: members(started),
                 last: (term, 1),
                 has_leader,
@@ -470,7 +476,7 @@ mod tests {
     #[test]
     fn a_member_joins_when_the_leader_admits_it_or_restored_members_expect_it() {
         let leader = |admission| {
-            Some(Roster {
+            Some(MemberList {
                 admission: Some(admission),
                 has_leader: true,
                 ..empty()
@@ -481,7 +487,7 @@ mod tests {
             decide(1, None, leader(Err("later".into()))),
             Err("later".into())
         );
-        let restored = Roster {
+        let restored = MemberList {
             members: members(&[]),
             last: (0, 1),
             ..empty()

@@ -7,8 +7,8 @@
 //! | `existing` | *joins* a cluster to which an operator has added it |
 //! | `auto` | asks the others, and then joins, bootstraps or waits (`auto`) |
 //!
-//! A *roster* is a peer's response with its member list. An *incarnation* identifies the cluster's history, and changes
-//! with each bootstrap, restore (`restored`) and forced recovery (`recovery`, `force_new_cluster`).
+//! An *incarnation* identifies the cluster's history, and changes with each bootstrap, restore
+//! (`restored`) and forced recovery (`recovery`, `force_new_cluster`).
 //!
 //! # The path of a start
 //!

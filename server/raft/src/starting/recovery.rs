@@ -16,7 +16,7 @@ use super::open::{self, Parts, StartError};
 use crate::config::Config;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::dial::why_unreachable;
-use crate::peers::member_list::{Roster, ask_each};
+use crate::peers::member_list::{MemberList, fetch_member_lists};
 use crate::types::member_info::{is_quorum, published_members};
 
 /// A recovery that has been checked and has changed nothing yet. It keeps the data directory locked.
@@ -31,7 +31,7 @@ pub struct Recovery {
 #[derive(Debug)]
 pub enum PeerState {
     /// A member of this cluster responds.
-    Running(Roster),
+    Running(MemberList),
     /// The process that responds has no data of this cluster.
     WithoutData,
     /// Nothing accepts a connection. The text is the error.
@@ -120,7 +120,7 @@ impl Recovery {
                     .iter()
                     .zip(&states)
                     .filter_map(|(urls, state)| match state {
-                        PeerState::Running(roster) => Some((urls.join(","), roster)),
+                        PeerState::Running(member_list) => Some((urls.join(","), member_list)),
                         _ => None,
                     }),
             );
@@ -169,8 +169,8 @@ fn states_of(config: &Config, peers: &[&Vec<String>]) -> Result<Vec<PeerState>, 
 }
 
 async fn state_of(config: &Config, urls: &[String]) -> Result<PeerState, RecoveryError> {
-    let responses = ask_each(urls, config.tls.as_ref(), None, DIAL_TIMEOUT).await;
-    let (mut rosters, mut errors) = (Vec::new(), Vec::new());
+    let responses = fetch_member_lists(urls, config.tls.as_ref(), None, DIAL_TIMEOUT).await;
+    let (mut member_lists, mut errors) = (Vec::new(), Vec::new());
     for (url, response) in urls.iter().cloned().zip(responses) {
         match response {
             Ok(it) if it.cluster_id != config.identity.cluster_id || it.members.is_empty() => {}
@@ -178,7 +178,7 @@ async fn state_of(config: &Config, urls: &[String]) -> Result<PeerState, Recover
                 let reason = "it runs an earlier release".to_owned();
                 return Err(RecoveryError::Unchecked { url, reason });
             }
-            Ok(roster) => rosters.push(roster),
+            Ok(member_list) => member_lists.push(member_list),
             Err(reason) => match why_unreachable(&url, DIAL_TIMEOUT).await {
                 Some(error) => errors.push(error.to_string()),
                 None => return Err(RecoveryError::Unchecked { url, reason }),
@@ -186,11 +186,11 @@ async fn state_of(config: &Config, urls: &[String]) -> Result<PeerState, Recover
         }
     }
     Ok(
-        match rosters
+        match member_lists
             .into_iter()
             .max_by_key(|it| (it.has_leader, it.last))
         {
-            Some(roster) => PeerState::Running(roster),
+            Some(member_list) => PeerState::Running(member_list),
             None if errors.is_empty() => PeerState::WithoutData,
             None => PeerState::Unreachable(errors.join("; ")),
         },

@@ -1,7 +1,7 @@
 //! Which requests of a follower a leader responds to.
 
 use bytes::Bytes;
-use keystead_proto::peer::{LeaderRequest, MemberChange, leader_request::What};
+use keystead_proto::peer::{LeaderRequest, MemberChange, leader_request::Body};
 use keystead_state::Refusal;
 use prost::Message as _;
 
@@ -24,11 +24,11 @@ fn a_leader_without_recent_acknowledgements_accepts_a_change_but_no_renewal() {
     eventually("the last acknowledgement to be too old", || {
         !cluster.member(leader).leads()
     });
-    let ask = |what| {
-        let request = Bytes::from(LeaderRequest { what: Some(what) }.encode_to_vec());
-        let response = cluster.member(follower).ask_leader(request, TIMEOUT);
+    let call = |body| {
+        let request = Bytes::from(LeaderRequest { body: Some(body) }.encode_to_vec());
+        let response = cluster.member(follower).call_leader(request, TIMEOUT);
         runtime.block_on(response).map(drop)
     };
-    assert_eq!(ask(What::Renew(7)), Err(Refusal::NoLeader));
-    assert_eq!(ask(What::Change(MemberChange::default())), Ok(()));
+    assert_eq!(call(Body::Renew(7)), Err(Refusal::NoLeader));
+    assert_eq!(call(Body::Change(MemberChange::default())), Ok(()));
 }

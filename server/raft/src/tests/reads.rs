@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use keystead_proto::peer::{ReadIndex, answer, ask};
+use keystead_proto::peer::{ReadIndex, peer_request, peer_response};
 use keystead_state::Refusal;
 use keystead_storage::position_after;
 use tokio::runtime::Runtime;
@@ -40,17 +40,22 @@ impl Three {
     }
 
     /// Returns `None` if no response came.
-    fn ask(&self, from: usize, to: usize, what: ask::What) -> Option<answer::What> {
+    fn call(
+        &self,
+        from: usize,
+        to: usize,
+        body: peer_request::Body,
+    ) -> Option<peer_response::Body> {
         let peers = &self.cluster.member(from).0.peers;
         let connections = peers.connections(Cluster::id(to));
-        self.runtime.block_on(connections.calls.call(what)).ok()
+        self.runtime.block_on(connections.calls.call(body)).ok()
     }
 
     /// Whether `follower` confirms this vote to `leader`.
     fn backs(&self, leader: usize, follower: usize, vote: &Vote) -> bool {
-        let asked = ask::What::Backing(translate::vote(vote));
-        let response = self.ask(leader, follower, asked);
-        matches!(response, Some(answer::What::Backed(_)))
+        let request = peer_request::Body::ConfirmVote(translate::vote(vote));
+        let response = self.call(leader, follower, request);
+        matches!(response, Some(peer_response::Body::VoteConfirmed(_)))
     }
 }
 
@@ -91,12 +96,12 @@ fn a_leader_responds_to_read_index_requests_with_any_vote() {
                         false => Vote::new_committed(0, 0),
                     };
                     let vote = has_vote.then(|| translate::vote(&vote));
-                    let asked = ask::What::ReadIndex(ReadIndex { vote });
-                    let told = match three.ask(follower, leader, asked) {
-                        Some(answer::What::ReadIndex(told)) => told,
+                    let request = peer_request::Body::ReadIndex(ReadIndex { vote });
+                    let position = match three.call(follower, leader, request) {
+                        Some(peer_response::Body::ReadIndex(position)) => position,
                         _ => return false,
                     };
-                    assert!(told >= position_after(written), "{told}, {written}");
+                    assert!(position >= position_after(written), "{position}, {written}");
                     true
                 });
             }

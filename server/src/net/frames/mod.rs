@@ -1,5 +1,5 @@
-//! What the member needs from HTTP/2 and `h2` does not offer. It is done on the frames of a
-//! connection, between the socket and `h2`.
+//! HTTP/2 features that `h2` lacks. They work on the frames of a connection, between the socket
+//! and `h2`.
 
 mod authority;
 mod counter;

@@ -119,7 +119,7 @@ impl State {
     pub fn estimate_keys(&self, requests: &Requests) -> u64 {
         let estimate = CostEstimate {
             writer: &self.writer,
-            lessor: &self.shared.lessor,
+            lease_table: &self.shared.lease_table,
             auth: &self.shared.auth,
         };
         estimate.keys(requests)
@@ -247,7 +247,7 @@ impl State {
             Log::Own => shared.alarms.read().admit(effect),
             Log::Source => source_alarms.admit(effect),
         };
-        let lessor = &shared.lessor;
+        let lease_table = &shared.lease_table;
         let caller = command.requester.client();
         writer.set_stamp(command.stamp);
         Ok(match command.request {
@@ -256,7 +256,7 @@ impl State {
                 shared.authorize(caller, |authorizer| authorizer.put(&request))?;
                 Reply::Put(put::put(
                     &mut writer.begin(),
-                    lessor,
+                    lease_table,
                     &request,
                     response_budget,
                 )?)
@@ -271,7 +271,7 @@ impl State {
                 shared.authorize(caller, |authorizer| authorizer.txn(&request))?;
                 Reply::Txn(txn::txn(
                     &mut writer.begin(),
-                    lessor,
+                    lease_table,
                     &request,
                     response_budget,
                 )?)
@@ -281,7 +281,7 @@ impl State {
                 shared.authorize(caller, |authorizer| authorizer.delete_range(&request))?;
                 Reply::DeleteRange(delete_range::delete_range(
                     &mut writer.begin(),
-                    lessor,
+                    lease_table,
                     &request,
                     response_budget,
                 )?)
@@ -294,7 +294,7 @@ impl State {
             }
             Request::LeaseGrant(request) => {
                 admit(Effect::Grows)?;
-                let response = lease::grant(writer, lessor, &request)?;
+                let response = lease::grant(writer, lease_table, &request)?;
                 changes.leases.push(LeaseChange::Granted {
                     id: response.id,
                     ttl_secs: response.ttl,
@@ -304,13 +304,13 @@ impl State {
             Request::LeaseRevoke(request) => {
                 admit(Effect::Changes)?;
                 shared.authorize(caller, |authorizer| authorizer.lease_write(request.id))?;
-                let response = lease::revoke(writer, lessor, &request)?;
+                let response = lease::revoke(writer, lease_table, &request)?;
                 changes.leases.push(LeaseChange::Revoked { id: request.id });
                 Reply::LeaseRevoke(response)
             }
             // No alarm blocks a checkpoint: it comes from the leader and is small.
             Request::LeaseCheckpoint(request) => {
-                lease::checkpoint(writer, lessor, &request, &mut changes.leases);
+                lease::checkpoint(writer, lease_table, &request, &mut changes.leases);
                 Reply::Done {
                     revision: writer.begin().commit(),
                 }

@@ -84,7 +84,11 @@ impl State {
         changes: &mut Changes,
     ) -> Result<Reply, Refusal> {
         copied.revision_after(self.writer.revision())?;
-        copied.write(&mut self.writer, &self.shared.lessor, &mut changes.leases);
+        copied.write(
+            &mut self.writer,
+            &self.shared.lease_table,
+            &mut changes.leases,
+        );
         if let Some((auth, alarms)) = copied.tables.take() {
             auth.apply(&mut self.writer, &self.shared.auth, &mut changes.auth);
             self.source_alarms.replace(&mut self.writer, &alarms);
@@ -175,14 +179,14 @@ impl State {
         // A refusal must come before the first change.
         cluster_role::bumped(last + 1, take_over.bump_revision)?;
         if role == Role::Loading && last > whole && !failpoint!(PromoteHalfLoaded) {
-            let (writer, lessor) = (&mut self.writer, &self.shared.lessor);
-            roll_back(&self.store, writer, lessor, whole, &mut changes.leases)?;
+            let (writer, lease_table) = (&mut self.writer, &self.shared.lease_table);
+            roll_back(&self.store, writer, lease_table, whole, &mut changes.leases)?;
             writer.compact(writer.revision())?;
             (last, changes.compacted) = (whole, Some(writer.revision()));
         }
         self.bump(take_over.bump_revision, changes)?;
         if take_over.force {
-            lease::end_all(&mut self.writer, &self.shared.lessor);
+            lease::end_all(&mut self.writer, &self.shared.lease_table);
         }
         let lineage = self.lineage_mut();
         let parent = lineage.timeline.as_ref();
@@ -225,7 +229,11 @@ impl State {
 
     /// Every way to the role of a primary ends here. So each one ends the promotion of a successor.
     fn accept_writes(&mut self, source_revision: i64, position: u64, changes: &mut Changes) {
-        lease::clear_checkpoints(&mut self.writer, &self.shared.lessor, &mut changes.leases);
+        lease::clear_checkpoints(
+            &mut self.writer,
+            &self.shared.lease_table,
+            &mut changes.leases,
+        );
         self.source_alarms.replace(&mut self.writer, &[]);
         self.role_state = RoleState {
             role: Role::Primary,

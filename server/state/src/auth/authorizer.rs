@@ -12,12 +12,12 @@ use super::grants::Grants;
 use super::policy::{Auth, Caller};
 use super::ranges::Ranges;
 use crate::Refusal;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 
 /// Checks the permissions of one caller.
 pub(crate) struct Authorizer<'a> {
     pub(crate) auth: &'a Auth,
-    pub(crate) lessor: &'a Lessor,
+    pub(crate) lease_table: &'a LeaseTable,
     pub(crate) caller: Caller<'a>,
     /// The last lease whose keys the caller may all write. It saves repeated checks when each put of a transaction
     /// names the same lease.
@@ -102,7 +102,7 @@ impl Authorizer<'_> {
         if id == 0 || self.admin().is_ok() {
             return Ok(());
         }
-        let Some(mut key) = self.lessor.first_key_from(id, b"") else {
+        let Some(mut key) = self.lease_table.first_key_from(id, b"") else {
             return Ok(());
         };
         self.auth.permit(self.caller, |grants| {
@@ -110,7 +110,7 @@ impl Authorizer<'_> {
                 if gap == key {
                     return false;
                 }
-                match self.lessor.first_key_from(id, gap) {
+                match self.lease_table.first_key_from(id, gap) {
                     Some(next) => key = next,
                     None => break,
                 }

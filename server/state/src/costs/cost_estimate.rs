@@ -11,13 +11,13 @@ use keystead_proto::internal::role_step::Step;
 
 use crate::auth::CurrentAuth;
 use crate::kv::range;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 use crate::requests::request::{Command, Request, Requester, Requests};
 
 /// The sources of the counts.
 pub(crate) struct CostEstimate<'a> {
     pub(crate) writer: &'a Writer,
-    pub(crate) lessor: &'a Lessor,
+    pub(crate) lease_table: &'a LeaseTable,
     pub(crate) auth: &'a CurrentAuth,
 }
 
@@ -35,17 +35,17 @@ impl CostEstimate<'_> {
         match &command.request {
             Request::Put(put) => self.checked(put.lease, requester),
             Request::DeleteRange(delete) => self.within(&delete.key, &delete.range_end),
-            Request::LeaseRevoke(revoke) => self.lessor.key_count(revoke.id),
+            Request::LeaseRevoke(revoke) => self.lease_table.key_count(revoke.id),
             Request::LeaseCheckpoint(request) => request.checkpoints.len() as u64,
             Request::Txn(txn) => self.txn(txn, requester),
             Request::Follow(follow) => {
                 let keys = follow.commands.iter().map(|it| self.command(it));
                 sum(keys).saturating_add(follow.commands.len() as u64)
             }
-            Request::Copy(copied) => copied.cost(self.lessor),
-            Request::Promote { .. } => self.lessor.count(),
+            Request::Copy(copied) => copied.cost(self.lease_table),
+            Request::Promote { .. } => self.lease_table.count(),
             Request::RoleStep(Step::TakeOver(_)) => {
-                self.lessor.count() + self.writer.count(b"\0", b"\0")
+                self.lease_table.count() + self.writer.count(b"\0", b"\0")
             }
             Request::Compaction(_)
             | Request::Timeline(_)
@@ -68,7 +68,7 @@ impl CostEstimate<'_> {
         match requester {
             Requester::Client { user, .. } if lease != 0 && self.auth.enabled() => {
                 let ranges = self.auth.load_auth().writable_ranges(user);
-                self.lessor.key_count(lease).min(ranges)
+                self.lease_table.key_count(lease).min(ranges)
             }
             Requester::Client { .. } | Requester::Member => 0,
         }

@@ -6,13 +6,13 @@ use keystead_proto::etcdserverpb::{DeleteRangeRequest, DeleteRangeResponse, Rang
 use super::range;
 use crate::ResponseBudget;
 use crate::header::header;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 
 /// Deletes the keys of a range, in order. Only reading the previous values can fail, and that happens before the first
 /// write.
 pub(crate) fn delete_range(
     txn: &mut Txn<'_>,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &DeleteRangeRequest,
     response_budget: &mut ResponseBudget,
 ) -> Result<DeleteRangeResponse, ReadError> {
@@ -25,7 +25,7 @@ pub(crate) fn delete_range(
         }
         None => Vec::new(),
     };
-    let deleted = txn.delete_range(key, end, &mut |key, meta| lessor.detach(key, meta));
+    let deleted = txn.delete_range(key, end, &mut |key, meta| lease_table.detach(key, meta));
     Ok(DeleteRangeResponse {
         header: Some(header(txn.current())),
         deleted: deleted as i64,

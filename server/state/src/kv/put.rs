@@ -7,30 +7,30 @@ use super::range::{decode_row, key_value, latest};
 use crate::Refusal;
 use crate::error::ApplyError;
 use crate::header::header;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 use crate::response_budget::{ROW_BYTES, ResponseBudget};
 
 /// Applies a put outside of a transaction.
 pub(crate) fn put(
     txn: &mut Txn<'_>,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &PutRequest,
     response_budget: &mut ResponseBudget,
 ) -> Result<PutResponse, ApplyError> {
-    verify_lease(lessor, request)?;
+    verify_lease(lease_table, request)?;
     verify_key(txn, request)?;
-    write(txn, lessor, request, response_budget)
+    write(txn, lease_table, request, response_budget)
 }
 
 /// Checks a put before its transaction writes anything. The order of the checks is etcd's; outside of a transaction
 /// etcd uses the other order.
 pub(crate) fn verify(
     read: &impl Read,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &PutRequest,
 ) -> Result<(), ApplyError> {
     verify_key(read, request)?;
-    verify_lease(lessor, request)
+    verify_lease(lease_table, request)
 }
 
 /// Writes the key. Only reading the store can fail, and that happens before the write.
@@ -40,7 +40,7 @@ pub(crate) fn verify(
 /// transaction.)
 pub(crate) fn write(
     txn: &mut Txn<'_>,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &PutRequest,
     response_budget: &mut ResponseBudget,
 ) -> Result<PutResponse, ApplyError> {
@@ -59,7 +59,7 @@ pub(crate) fn write(
         request.lease
     };
     let replaced = txn.put(&request.key, value, lease);
-    lessor.move_key(&request.key, replaced.map_or(0, |meta| meta.lease), lease);
+    lease_table.move_key(&request.key, replaced.map_or(0, |meta| meta.lease), lease);
     let prev_kv = before
         .filter(|row| request.prev_kv && response_budget.spend(row.payload.len() + ROW_BYTES))
         .map(decode_row)
@@ -70,8 +70,8 @@ pub(crate) fn write(
     })
 }
 
-fn verify_lease(lessor: &Lessor, request: &PutRequest) -> Result<(), ApplyError> {
-    if request.lease != 0 && lessor.get(request.lease).is_none() {
+fn verify_lease(lease_table: &LeaseTable, request: &PutRequest) -> Result<(), ApplyError> {
+    if request.lease != 0 && lease_table.get(request.lease).is_none() {
         return Err(Refusal::LeaseNotFound.into());
     }
     Ok(())

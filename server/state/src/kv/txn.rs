@@ -18,7 +18,7 @@ use super::delete_range::delete_range;
 use super::{put, range};
 use crate::error::ApplyError;
 use crate::header::header;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 use crate::{Refusal, ResponseBudget};
 
 /// Whether a transaction only reads, so that it need not go through the log. A transaction with a nested one never
@@ -68,16 +68,16 @@ pub fn read(
 /// Applies a transaction.
 pub(crate) fn txn(
     txn: &mut Txn<'_>,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &TxnRequest,
     response_budget: &mut ResponseBudget,
 ) -> Result<TxnResponse, ApplyError> {
     let mut path = Vec::with_capacity(1);
     choose(txn, request, &mut path)?;
-    verify(txn, lessor, request, &mut Path(path.iter()))?;
+    verify(txn, lease_table, request, &mut Path(path.iter()))?;
     let mut response = execute(
         txn,
-        lessor,
+        lease_table,
         request,
         &mut Path(path.iter()),
         response_budget,
@@ -111,15 +111,15 @@ fn choose(read: &impl Read, request: &TxnRequest, path: &mut Vec<bool>) -> Resul
 
 fn verify(
     read: &impl Read,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &TxnRequest,
     path: &mut Path<'_>,
 ) -> Result<(), ApplyError> {
     for op in branch(request, path.step()) {
         match &op.request {
             Some(Request::RequestRange(range)) => verify_revision(read, range)?,
-            Some(Request::RequestPut(request)) => put::verify(read, lessor, request)?,
-            Some(Request::RequestTxn(nested)) => verify(read, lessor, nested, path)?,
+            Some(Request::RequestPut(request)) => put::verify(read, lease_table, request)?,
+            Some(Request::RequestTxn(nested)) => verify(read, lease_table, nested, path)?,
             Some(Request::RequestDeleteRange(_)) | None => {}
         }
     }
@@ -128,7 +128,7 @@ fn verify(
 
 fn execute(
     txn: &mut Txn<'_>,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     request: &TxnRequest,
     path: &mut Path<'_>,
     response_budget: &mut ResponseBudget,
@@ -143,16 +143,16 @@ fn execute(
             }
             Some(Request::RequestPut(request)) => Some(Response::ResponsePut(put::write(
                 txn,
-                lessor,
+                lease_table,
                 request,
                 response_budget,
             )?)),
             Some(Request::RequestDeleteRange(request)) => Some(Response::ResponseDeleteRange(
-                delete_range(txn, lessor, request, response_budget)?,
+                delete_range(txn, lease_table, request, response_budget)?,
             )),
             Some(Request::RequestTxn(nested)) => Some(Response::ResponseTxn(execute(
                 txn,
-                lessor,
+                lease_table,
                 nested,
                 path,
                 response_budget,

@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::cluster_role::MAX_REVISION;
 use crate::auth::CopiedAuth;
-use crate::lease::{self, Lessor};
+use crate::lease::{self, LeaseTable};
 use crate::{LeaseChange, Refusal};
 
 /// The time to live of a lease that had ended at the source before its keys were copied. Such a lease exists only while
@@ -67,10 +67,10 @@ impl Copied {
     }
 
     /// The number of rows and leases that applying the copy visits.
-    pub(crate) fn cost(&self, lessor: &Lessor) -> u64 {
+    pub(crate) fn cost(&self, lease_table: &LeaseTable) -> u64 {
         let copy = &self.message;
         let others = if copy.no_other_leases {
-            lessor.count()
+            lease_table.count()
         } else {
             0
         };
@@ -89,12 +89,12 @@ impl Copied {
     pub(crate) fn write(
         &self,
         writer: &mut Writer,
-        lessor: &Lessor,
+        lease_table: &LeaseTable,
         changes: &mut Vec<LeaseChange>,
     ) {
         let copy = &self.message;
         for lease in &copy.leases {
-            lease::adopt(writer, lessor, (lease.id, lease.ttl_secs), changes);
+            lease::adopt(writer, lease_table, (lease.id, lease.ttl_secs), changes);
         }
         let loaded = writer.stamp().clone();
         for row in &copy.rows {
@@ -102,17 +102,17 @@ impl Copied {
                 true => loaded.clone(),
                 false => Stamp::new(&row.stamp),
             });
-            write_row(writer, lessor, row, changes);
+            write_row(writer, lease_table, row, changes);
         }
         for id in &copy.ended_leases {
-            lease::remove_unused(writer, lessor, *id, changes);
+            lease::remove_unused(writer, lease_table, *id, changes);
         }
         if copy.no_other_leases {
             let mut source_leases: Vec<_> = copy.leases.iter().map(|lease| lease.id).collect();
             source_leases.sort_unstable();
-            for (id, _) in lessor.all() {
+            for (id, _) in lease_table.all() {
                 if source_leases.binary_search(&id).is_err() {
-                    lease::remove_unused(writer, lessor, id, changes);
+                    lease::remove_unused(writer, lease_table, id, changes);
                 }
             }
         }
@@ -146,7 +146,7 @@ fn check_row(row: &CopiedRow) -> Result<(), &'static str> {
 
 pub(crate) fn write_row(
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     row: &CopiedRow,
     changes: &mut Vec<LeaseChange>,
 ) {
@@ -163,14 +163,14 @@ pub(crate) fn write_row(
     if previous_lease == kv.lease || kv.key.is_empty() {
         return;
     }
-    if kv.lease != 0 && lessor.get(kv.lease).is_none() {
-        lease::adopt(writer, lessor, (kv.lease, ENDED_TTL_SECS), changes);
+    if kv.lease != 0 && lease_table.get(kv.lease).is_none() {
+        lease::adopt(writer, lease_table, (kv.lease, ENDED_TTL_SECS), changes);
     }
-    lessor.move_key(kv.key, previous_lease, kv.lease);
-    if lessor
+    lease_table.move_key(kv.key, previous_lease, kv.lease);
+    if lease_table
         .get(previous_lease)
         .is_some_and(|lease| lease.ttl_secs == ENDED_TTL_SECS)
     {
-        lease::remove_unused(writer, lessor, previous_lease, changes);
+        lease::remove_unused(writer, lease_table, previous_lease, changes);
     }
 }

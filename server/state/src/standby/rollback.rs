@@ -13,7 +13,7 @@ use super::copy;
 use crate::LeaseChange;
 use crate::error::ApplyError;
 use crate::kv::range::damaged;
-use crate::lease::Lessor;
+use crate::lease::LeaseTable;
 
 /// Both ends of the range of all keys.
 const EVERY_KEY: &[u8] = b"\0";
@@ -23,7 +23,7 @@ const EVERY_KEY: &[u8] = b"\0";
 pub(crate) fn roll_back(
     store: &Store,
     writer: &mut Writer,
-    lessor: &Lessor,
+    lease_table: &LeaseTable,
     consistent_revision: i64,
     changes: &mut Vec<LeaseChange>,
 ) -> Result<(), ApplyError> {
@@ -53,7 +53,7 @@ pub(crate) fn roll_back(
         });
     }
     for row in &rows {
-        copy::write_row(writer, lessor, row, changes);
+        copy::write_row(writer, lease_table, row, changes);
     }
     Ok(())
 }

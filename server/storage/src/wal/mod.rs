@@ -80,7 +80,7 @@ pub struct Wal {
 struct Shared {
     files: Arc<dyn Files>,
     options: Options,
-    state: Mutex<State>,
+    state: Mutex<WalState>,
     /// Wakes the writer.
     queued: WakeSignal,
     /// The highest durable index plus one; 0 if there is none. The writer raises it under the lock, and truncation lowers
@@ -91,7 +91,7 @@ struct Shared {
     activity: Activity,
 }
 
-struct State {
+struct WalState {
     queue: VecDeque<Operation>,
     queue_bytes: usize,
     index: LogIndex,
@@ -134,7 +134,7 @@ impl Wal {
         let active = active.map(Arc::new);
         let mut segments = found.full;
         segments.extend(active.iter().map(|active| (active.number, active.clone())));
-        let state = State {
+        let state = WalState {
             queue: VecDeque::new(),
             queue_bytes: 0,
             index: found.index,
@@ -449,7 +449,7 @@ fn warn_on_panic(well: bool) {
 }
 
 impl Shared {
-    fn accepting(&self) -> Result<parking_lot::MutexGuard<'_, State>, WalError> {
+    fn accepting(&self) -> Result<parking_lot::MutexGuard<'_, WalState>, WalError> {
         let state = self.state.lock();
         match &state.failure {
             Some(failure) => Err(failure.clone()),
@@ -465,7 +465,7 @@ impl Shared {
     }
 }
 
-impl State {
+impl WalState {
     fn queue(&mut self, operation: Operation) {
         self.queue_bytes += operation.size_bytes();
         self.queue.push_back(operation);

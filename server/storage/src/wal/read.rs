@@ -13,7 +13,7 @@ use super::entry::{Entry, EntryId};
 use super::error::WalError;
 use super::index::{Location, PayloadSource};
 use super::segment::Segment;
-use super::{Shared, State};
+use super::{Shared, WalState};
 
 /// The largest range of one read from disk. Bounds the memory of a reader with a long range.
 const SPAN_BYTES_MAX: u64 = 1 << 20;
@@ -22,10 +22,10 @@ const GAP_BYTES_MAX: u64 = 4 << 10;
 
 struct PlannedRead {
     id: EntryId,
-    from: Source,
+    from: ReadFrom,
 }
 
-enum Source {
+enum ReadFrom {
     Memory(Bytes),
     Disk(Arc<Segment>, Location),
 }
@@ -40,14 +40,14 @@ pub(super) fn read(
     let mut rest = &planned[..];
     while let Some(next) = rest.first() {
         let taken = match &next.from {
-            Source::Memory(payload) => {
+            ReadFrom::Memory(payload) => {
                 entries.push(Entry {
                     id: next.id,
                     payload: payload.clone(),
                 });
                 1
             }
-            Source::Disk(segment, _) => {
+            ReadFrom::Disk(segment, _) => {
                 read_run(shared, segment, &run_on_disk(rest), &mut entries)?
             }
         };
@@ -63,16 +63,16 @@ pub(super) fn read_recent(
 ) -> Option<Vec<Entry>> {
     let planned = plan(&shared.state.lock(), range, max_bytes);
     let entry = |planned: PlannedRead| match planned.from {
-        Source::Memory(payload) => Some(Entry {
+        ReadFrom::Memory(payload) => Some(Entry {
             id: planned.id,
             payload,
         }),
-        Source::Disk(..) => None,
+        ReadFrom::Disk(..) => None,
     };
     planned.into_iter().map(entry).collect()
 }
 
-fn plan(state: &State, range: Range<u64>, max_bytes: usize) -> Vec<PlannedRead> {
+fn plan(state: &WalState, range: Range<u64>, max_bytes: usize) -> Vec<PlannedRead> {
     let held = state.index.range();
     let mut planned = Vec::new();
     let mut bytes = 0;
@@ -81,11 +81,11 @@ fn plan(state: &State, range: Range<u64>, max_bytes: usize) -> Vec<PlannedRead> 
             break;
         };
         let (len, from) = match found {
-            PayloadSource::Payload(payload) => (payload.len(), Source::Memory(payload)),
+            PayloadSource::Payload(payload) => (payload.len(), ReadFrom::Memory(payload)),
             PayloadSource::Stored(location) => match state.segments.get(&location.segment) {
                 Some(segment) => (
                     location.len as usize,
-                    Source::Disk(segment.clone(), location),
+                    ReadFrom::Disk(segment.clone(), location),
                 ),
                 None => break,
             },
@@ -103,7 +103,7 @@ fn plan(state: &State, range: Range<u64>, max_bytes: usize) -> Vec<PlannedRead> 
 fn run_on_disk(planned: &[PlannedRead]) -> Vec<(EntryId, Location)> {
     let mut run: Vec<(EntryId, Location)> = Vec::new();
     for next in planned {
-        let Source::Disk(_, location) = &next.from else {
+        let ReadFrom::Disk(_, location) = &next.from else {
             break;
         };
         if let (Some((_, first)), Some((_, last))) = (run.first(), run.last()) {

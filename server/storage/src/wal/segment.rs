@@ -73,11 +73,11 @@ pub(super) struct SegmentPool {
     segment_bytes: u64,
     ready_max: usize,
     counting: Arc<AtomicCounters>,
-    state: Mutex<State>,
+    state: Mutex<PoolState>,
     changed: WakeSignal,
 }
 
-struct State {
+struct PoolState {
     /// Numbered consecutively after the active segment.
     ready: VecDeque<Segment>,
     /// In ascending order. They are recycled in this order, so that a crash leaves no gap in the numbers.
@@ -95,7 +95,7 @@ struct State {
     closing: bool,
 }
 
-impl State {
+impl PoolState {
     /// Whether the writer must wait for a segment.
     fn is_empty(&mut self) -> bool {
         self.ready.is_empty()
@@ -133,7 +133,7 @@ impl SegmentPool {
         let sectors = |bytes: u64| bytes.max(SECTOR_BYTES).next_multiple_of(SECTOR_BYTES);
         let segment_bytes = sectors(options.segment_bytes);
         let first_bytes = sectors(options.first_segment_bytes).min(segment_bytes);
-        let state = State {
+        let state = PoolState {
             ready,
             recyclable: VecDeque::new(),
             next_number,
@@ -160,7 +160,10 @@ impl SegmentPool {
     /// for it.
     pub(super) async fn take(&self, len: u64) -> Result<Segment, WalError> {
         let mut segment = {
-            let mut state = self.changed.wait_while(&self.state, State::is_empty).await;
+            let mut state = self
+                .changed
+                .wait_while(&self.state, PoolState::is_empty)
+                .await;
             let Some(segment) = state.ready.pop_front() else {
                 return Err(state.failure.clone().unwrap_or(WalError::Closed));
             };
@@ -182,7 +185,7 @@ impl SegmentPool {
                     if !self.state.lock().may_retry_enlarging() {
                         return Err(WalError::Closed);
                     }
-                    let waits = |state: &mut State| !state.stop_waiting;
+                    let waits = |state: &mut PoolState| !state.stop_waiting;
                     self.changed
                         .wait_while_for(&self.state, SPACE_WAIT, waits)
                         .await;
@@ -237,8 +240,9 @@ impl SegmentPool {
             self.changed.notify_all();
             if disk_full {
                 // A segment that becomes recyclable replaces the one that could not be created.
-                let waits =
-                    |state: &mut State| (!creates || state.recyclable.is_empty()) && !state.closing;
+                let waits = |state: &mut PoolState| {
+                    (!creates || state.recyclable.is_empty()) && !state.closing
+                };
                 self.changed
                     .wait_while_for(&self.state, SPACE_WAIT, waits)
                     .await;
@@ -273,7 +277,10 @@ impl SegmentPool {
         const READER_WAIT: Duration = Duration::from_millis(5);
         loop {
             {
-                let mut state = self.changed.wait_while(&self.state, State::is_idle).await;
+                let mut state = self
+                    .changed
+                    .wait_while(&self.state, PoolState::is_idle)
+                    .await;
                 if state.is_over() {
                     return None;
                 }
@@ -292,7 +299,7 @@ impl SegmentPool {
                     None => return Some((Work::Create(next_bytes), number)),
                 }
             }
-            let waits = |state: &mut State| !state.is_over();
+            let waits = |state: &mut PoolState| !state.is_over();
             self.changed
                 .wait_while_for(&self.state, READER_WAIT, waits)
                 .await;

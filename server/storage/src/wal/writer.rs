@@ -20,7 +20,7 @@ use super::index::Location;
 use super::queue::Operation;
 use super::replay::Chain;
 use super::segment::{Segment, SegmentPool};
-use super::{Recovered, Shared, State};
+use super::{Recovered, Shared, WalState};
 
 /// A warning is logged if a sync takes longer, as in etcd.
 const SLOW_SYNC: Duration = Duration::from_secs(1);
@@ -115,7 +115,7 @@ impl Writer {
 
     /// Waits for operations. Returns `None` if the log is closed and nothing is left to write.
     async fn take(&self, shared: &Shared) -> Option<PendingBatch> {
-        let idle = |state: &mut State| state.queue.is_empty() && !state.closing;
+        let idle = |state: &mut WalState| state.queue.is_empty() && !state.closing;
         let mut state = shared.queued.wait_while(&shared.state, idle).await;
         let committed = state.committed;
         if state.queue.is_empty() && (committed == self.committed || self.active.is_none()) {
