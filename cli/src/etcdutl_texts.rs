@@ -42,7 +42,7 @@ pub fn log_defragmentation(dir: &Path, size_bytes: u64) {
 }
 
 fn log(message: &str, fields: &Value) {
-    let time = chrono::Utc::now().format("%FT%TZ");
+    let time = jiff::Timestamp::now().strftime("%FT%TZ");
     report(&format!("{time}\tinfo\t{message}\t{fields}"));
 }
 

@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use jiff::{SignedDuration, Timestamp};
 use keystead_client::Client;
 use keystead_history::{Error, revision_at};
 
@@ -10,7 +10,7 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::timestamp;
 
 /// A time may be this far ahead, because clocks differ. A later one is a mistake, such as yesterday's 23:50 without its date.
-const CLOCK_TOLERANCE: TimeDelta = TimeDelta::minutes(1);
+const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// A revision or a time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -18,7 +18,7 @@ pub enum RevisionOrTime {
     /// A plain number.
     Revision(i64),
     /// Anything that [`timestamp::parse`] takes.
-    Time(DateTime<Utc>),
+    Time(Timestamp),
 }
 
 impl FromStr for RevisionOrTime {
@@ -29,7 +29,8 @@ impl FromStr for RevisionOrTime {
             return Ok(Self::Revision(revision));
         }
         let time = timestamp::parse(text)?.time;
-        if time > Utc::now() + CLOCK_TOLERANCE {
+        if time > Timestamp::now() + CLOCK_TOLERANCE {
+            let time = time.strftime("%F %T%.f UTC");
             return Err(format!("{time} is in the future"));
         }
         Ok(Self::Time(time))
@@ -56,7 +57,7 @@ impl RevisionOrTime {
         match self {
             Self::Revision(revision) => Ok(revision),
             Self::Time(time) => {
-                let before = Self::Time(time - TimeDelta::milliseconds(1));
+                let before = Self::Time(time - SignedDuration::from_millis(1));
                 Ok(before.last(client, serializable).await? + 1)
             }
         }

@@ -4,8 +4,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use chrono::Utc;
 use clap::{Args, Subcommand};
+use jiff::Timestamp;
 use keystead_backup::{
     self as backup, ChainId, Error, Identities, Options, Problem, Recipient, Recipients, Storage,
     Target,
@@ -22,7 +22,7 @@ use crate::output::response::Response;
 use crate::scratch::with_scratch;
 use crate::service_log;
 use crate::terminal::report;
-use crate::timestamp::{self, Timestamp};
+use crate::timestamp::{self, ParsedTime};
 
 /// A restored state that is known only for a time this much before the wanted one is worth a warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
@@ -100,7 +100,7 @@ pub struct Restore {
     revision: Option<i64>,
     /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
     #[arg(long, value_name = "TIME", value_parser = timestamp::parse)]
-    time: Option<Timestamp>,
+    time: Option<ParsedTime>,
     /// Use only this backup chain. Required if the cluster lost its data, or has reused a revision number after a restore
     #[arg(long, value_name = "ID")]
     chain: Option<ChainId>,
@@ -184,8 +184,8 @@ impl Restore {
         {
             let example = self
                 .time
-                .map_or_else(Utc::now, |it| it.time)
-                .format("%FT%TZ");
+                .map_or_else(Timestamp::now, |it| it.time)
+                .strftime("%FT%TZ");
             return Err(CommandError::arguments(format!(
                 "all members need the same state: give each the same --revision, or the same --time with its date and \
                  time zone, such as {example}, or restore each from one --snapshot-file"

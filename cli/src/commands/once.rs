@@ -9,7 +9,6 @@ use std::pin::pin;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use chrono::{DateTime, SecondsFormat, Utc};
 use clap::{Args, value_parser};
 use keystead_client::{Client, Cron, Job, JobRun, Kind, Tick};
 use keystead_supervisor::{
@@ -132,11 +131,8 @@ impl Once {
         };
         let mut command = Command::new(program);
         command.args(arguments);
-        match run.tick().map(DateTime::<Utc>::from) {
-            Some(tick) => command.env(
-                TICK_VARIABLE,
-                tick.to_rfc3339_opts(SecondsFormat::Secs, true),
-            ),
+        match run.tick() {
+            Some(tick) => command.env(TICK_VARIABLE, timestamp::format(tick)),
             None => command.env_remove(TICK_VARIABLE),
         };
         let executed = execute(command, &run, Duration::from_secs(self.ttl), &mut signals).await;
@@ -183,7 +179,8 @@ impl Once {
 }
 
 fn scheduled(text: &str) -> Result<SystemTime, &'static str> {
-    timestamp::parse_universal(text).map(Into::into).ok_or(
+    let time = timestamp::parse_universal(text);
+    time.and_then(|it| it.try_into().ok()).ok_or(
         "all hosts must specify the same tick, so include its date and its time zone, as in 2026-01-05T02:00:00Z",
     )
 }

@@ -2,19 +2,19 @@
 
 use std::time::SystemTime;
 
-use chrono::{DateTime, SecondsFormat};
 use keystead_server::tls::Expiry;
 use keystead_setup::ListedCertificate;
 use serde_json::{Value, json};
 
 use super::member_tables::Table;
+use crate::timestamp::format_unix_secs;
 
 pub(super) fn rows(certificates: &[ListedCertificate]) -> Table {
     let rows = certificates.iter().map(|it| {
         vec![
             it.validity.file.display().to_string(),
             it.validity.subject.clone(),
-            time(it.validity.end_secs),
+            format_unix_secs(it.validity.end_secs),
             state(it).to_owned(),
         ]
     });
@@ -29,8 +29,8 @@ pub(super) fn json(certificates: &[ListedCertificate]) -> String {
         json!({
             "file": it.validity.file.display().to_string(),
             "subject": it.validity.subject,
-            "starts": time(it.validity.start_secs),
-            "ends": time(it.validity.end_secs),
+            "starts": format_unix_secs(it.validity.start_secs),
+            "ends": format_unix_secs(it.validity.end_secs),
             "state": state(it),
         })
     });
@@ -44,9 +44,4 @@ fn state(certificate: &ListedCertificate) -> &'static str {
         Expiry::Near => "expires soon",
         Expiry::Past => "expired",
     }
-}
-
-fn time(unix_secs: i64) -> String {
-    let time = DateTime::from_timestamp(unix_secs, 0).unwrap_or_default();
-    time.to_rfc3339_opts(SecondsFormat::Secs, true)
 }

@@ -2,15 +2,15 @@
 //! of base64.
 
 use std::io::{self, Write};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
-use chrono::{DateTime, SecondsFormat, Utc};
 use keystead_client::{JobState, JobStatus, LockClient, LockQueue, Process, QueueStatus};
 use serde_json::{Value, json};
 
 use super::Printer;
 use super::member_tables::Table;
 use crate::go_format::{hex, quote};
+use crate::timestamp;
 
 /// What is printed for holders that do not say who they are, such as users of Go's packages.
 const UNKNOWN: &str = "unknown";
@@ -81,7 +81,7 @@ fn process_cells(process: &Process) -> [String; 4] {
         text(process.host.as_bytes(), false),
         text(process.program.as_bytes(), false),
         process.pid.to_string(),
-        time(process.since),
+        timestamp::format(process.since),
     ]
 }
 
@@ -118,7 +118,7 @@ pub fn job_line(job: &JobStatus, hex: bool) -> String {
 }
 
 fn skipped(job: &JobStatus) -> Vec<String> {
-    job.skipped.iter().copied().map(time).collect()
+    job.skipped.iter().copied().map(timestamp::format).collect()
 }
 
 /// The state of the last run, and how long it took.
@@ -144,7 +144,7 @@ pub(super) fn locks_json(locks: &[LockQueue], hex: bool) -> String {
                 "host": process.map(|process| &process.host),
                 "program": process.map(|process| &process.program),
                 "pid": process.map(|process| process.pid),
-                "since": process.map(|process| time(process.since)),
+                "since": process.map(|process| timestamp::format(process.since)),
                 "key": json_text(&client.key, hex),
                 "value": json_text(&client.value, hex),
                 "lease": client.lease,
@@ -180,7 +180,7 @@ pub(super) fn jobs_json(jobs: &[JobStatus], hex: bool) -> String {
             "host": job.process.host,
             "program": job.process.program,
             "pid": job.process.pid,
-            "started": time(job.process.since),
+            "started": timestamp::format(job.process.since),
             "every_seconds": job.every.as_secs(),
             "cron": job.cron,
             "skipped": skipped(job),
@@ -223,7 +223,7 @@ pub fn queue_json(status: &QueueStatus) -> Value {
             "host": claim.process.host,
             "program": claim.process.program,
             "pid": claim.process.pid,
-            "since": time(claim.process.since),
+            "since": timestamp::format(claim.process.since),
         })
     });
     json!({
@@ -255,10 +255,6 @@ pub(super) fn json_text(bytes: &[u8], in_hex: bool) -> String {
         true => hex(bytes),
         false => String::from_utf8_lossy(bytes).into_owned(),
     }
-}
-
-pub(super) fn time(time: SystemTime) -> String {
-    DateTime::<Utc>::from(time).to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
 #[cfg(test)]

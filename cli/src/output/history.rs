@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use chrono::{DateTime, Local, SecondsFormat};
+use jiff::Timestamp;
 use keystead_history::{Action, Listing, Report};
 use keystead_proto::history::{Author, Cause, Change};
 use serde_json::{Value, json};
@@ -10,6 +10,7 @@ use unicode_width::UnicodeWidthStr;
 
 use super::coordination::{json_text, text};
 use super::member_tables::Table;
+use crate::timestamp;
 
 /// Stands for what the server does not know.
 const UNKNOWN: &str = "-";
@@ -83,8 +84,8 @@ fn kind(change: &Change) -> &'static str {
 
 /// In the local zone, and in a form that every command takes again.
 fn time(author: &Author) -> Option<String> {
-    let time = DateTime::from_timestamp_millis(author.time_ms)?.with_timezone(&Local);
-    Some(time.to_rfc3339_opts(SecondsFormat::Millis, true))
+    let time = Timestamp::from_millisecond(author.time_ms).ok()?;
+    Some(timestamp::format_in_zone(time, &timestamp::local_zone()))
 }
 
 fn who(author: &Author) -> String {

@@ -5,8 +5,9 @@ use std::io::{self, Write};
 use keystead_client::{Endpoint, MaintenanceMark, MaintenanceTarget, RegistryEntry, Service};
 use serde_json::{Value, json};
 
-use super::coordination::{json_text, text, time};
+use super::coordination::{json_text, text};
 use super::member_tables::Table;
+use crate::timestamp;
 
 /// Prints one address a line, for scripts.
 pub(super) fn addresses(out: &mut impl Write, endpoints: &[Endpoint]) -> io::Result<()> {
@@ -41,7 +42,7 @@ pub(super) fn entry_rows(service: &Service) -> Table {
             None => Default::default(),
         });
         row.extend(match &entry.failure {
-            Some(failure) => [time(failure.since), cell(&failure.reason)],
+            Some(failure) => [timestamp::format(failure.since), cell(&failure.reason)],
             None => Default::default(),
         });
         row
@@ -102,7 +103,7 @@ pub(super) fn mark_rows(marks: &[MaintenanceMark], hex: bool) -> Table {
             kind.to_owned(),
             text(services, hex),
             cell(place),
-            time(mark.since),
+            timestamp::format(mark.since),
             cell(&mark.reason),
         ]
     });
@@ -143,7 +144,7 @@ pub(super) fn entries_json(service: &Service) -> String {
             "metadata": entry.endpoint.metadata,
             "state": state(entry),
             "reason": failure.map(|failure| &failure.reason),
-            "failing_since": failure.map(|failure| time(failure.since)),
+            "failing_since": failure.map(|failure| timestamp::format(failure.since)),
             "host": process.map(|process| &process.host),
             "program": process.map(|process| &process.program),
             "pid": process.map(|process| process.pid),
@@ -168,7 +169,7 @@ pub(super) fn services_json(services: &[Service], hex: bool) -> String {
 pub(super) fn marks_json(marks: &[MaintenanceMark], hex: bool) -> String {
     let marks = marks.iter().map(|mark| {
         let mut fields = target_json(&mark.target, hex);
-        fields["since"] = time(mark.since).into();
+        fields["since"] = timestamp::format(mark.since).into();
         fields["reason"] = mark.reason.as_str().into();
         fields
     });

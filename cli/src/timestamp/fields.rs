@@ -1,26 +1,38 @@
 //! Reads a date, a time of day and a zone from words in any order. Each word must be understood, and each field may be
 //! given once, so nothing is guessed.
 
-use chrono::{
-    DateTime, Datelike, FixedOffset, Month, NaiveDate, NaiveTime, Offset, TimeZone, Timelike, Utc,
-    Weekday,
-};
+use std::str::FromStr;
+
+use jiff::civil::{Date, Time};
+use jiff::tz::{AmbiguousOffset, Offset};
+use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
 use super::FORMS;
 use super::zones::{self, Abbreviation};
 
-/// What a text has said.
+#[rustfmt::skip]
+const MONTHS: &[&str] = &[
+    "january", "february", "march", "april", "may", "june",
+    "july", "august", "september", "october", "november", "december",
+];
+#[rustfmt::skip]
+const WEEKDAYS: &[&str] = &[
+    "monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday",
+];
+
+/// The parts of a time that a text specifies.
 #[derive(Default)]
 pub(super) struct Fields {
-    year: Option<u32>,
-    month: Option<u32>,
-    day: Option<u32>,
-    weekday: Option<Weekday>,
+    year: Option<i16>,
+    month: Option<i8>,
+    day: Option<i8>,
+    /// Monday is 1.
+    weekday: Option<i8>,
     /// For `today` and `yesterday`.
-    days_ago: Option<u64>,
-    clock: Option<NaiveTime>,
+    days_ago: Option<i8>,
+    clock: Option<Time>,
     is_afternoon: Option<bool>,
-    offset: Option<FixedOffset>,
+    offset: Option<Offset>,
     zone: Option<Abbreviation>,
     /// Set by a date such as 01/02/2026.
     may_be_swapped: bool,
@@ -58,16 +70,16 @@ impl Fields {
             return set(&mut self.zone, zone);
         }
         let word = word.trim_end_matches('.');
-        if let Some(month) = month_name(word) {
+        if let Some(month) = position_in(MONTHS, word) {
             return set(&mut self.month, month);
         }
         match word {
             "at" | "on" => Some(()),
             "am" | "pm" => set(&mut self.is_afternoon, word == "pm"),
-            "today" | "yesterday" => set(&mut self.days_ago, u64::from(word == "yesterday")),
-            _ => match word.parse::<Weekday>() {
-                Ok(weekday) => set(&mut self.weekday, weekday),
-                Err(_) => self.kubernetes_date(word),
+            "today" | "yesterday" => set(&mut self.days_ago, i8::from(word == "yesterday")),
+            _ => match position_in(WEEKDAYS, word) {
+                Some(weekday) => set(&mut self.weekday, weekday),
+                None => self.kubernetes_date(word),
             },
         }
     }
@@ -99,8 +111,12 @@ impl Fields {
 
     /// Dates with dots begin with the day wherever they are used.
     fn date(&mut self, [first, second, third]: [&str; 3], has_dots: bool) -> Option<()> {
-        let named = month_name(second);
-        let (a, b, c) = (number(first)?, named.or(number(second))?, number(third)?);
+        let named = position_in(MONTHS, second).map(i16::from);
+        let (a, b, c) = (
+            number::<i16>(first)?,
+            named.or(number(second))?,
+            number(third)?,
+        );
         let (year, month, day) = match (first.len(), third.len()) {
             (4, _) => (a, b, c),
             (_, 4) if has_dots || named.is_some() || a > 12 || a == b => (c, b, a),
@@ -111,8 +127,8 @@ impl Fields {
             _ => return None,
         };
         set(&mut self.year, year)?;
-        set(&mut self.month, month)?;
-        set(&mut self.day, day)
+        set(&mut self.month, month.try_into().ok()?)?;
+        set(&mut self.day, day.try_into().ok()?)
     }
 
     /// Reads `15:04`, `15:04:05.678` or `150405`, and a zone or `pm` that follows without a space.
@@ -127,7 +143,7 @@ impl Fields {
             _ => return None,
         };
         let (hour, minute, second) = (number(hour)?, number(minute)?, number(second)?);
-        let time = NaiveTime::from_hms_nano_opt(hour, minute, second, nanos(fraction)?)?;
+        let time = Time::new(hour, minute, second, nanos(fraction)?).ok()?;
         set(&mut self.clock, time)?;
         match suffix {
             "" => Some(()),
@@ -136,33 +152,35 @@ impl Fields {
     }
 
     /// The point in time. The defaults are the zone of `now`, today in the text's zone, and midnight.
-    pub(super) fn time<Zone: TimeZone>(
-        &self,
-        now: &DateTime<Zone>,
-    ) -> Result<DateTime<Utc>, String> {
-        let here = now.offset().fix();
+    pub(super) fn time(&self, now: &ZonedDateTime) -> Result<Timestamp, String> {
+        let here = now.offset();
         let there = self.offset(Some(here)).ok().flatten();
-        let today = now.with_timezone(&there.unwrap_or(here));
-        let date = self.whole_date(today.date_naive()).ok_or(FORMS)?;
-        if self.weekday.is_some_and(|it| it != date.weekday()) {
-            return Err(format!("{date} is a {}", date.weekday()));
+        let today = there.unwrap_or(here).to_datetime(now.timestamp()).date();
+        let date = self.whole_date(today).ok_or(FORMS)?;
+        let weekday = date.weekday().to_monday_one_offset();
+        if self.weekday.is_some_and(|it| it != weekday) {
+            return Err(format!("{date} is a {}", date.strftime("%a")));
         }
-        let time = date.and_time(self.time_of_day().ok_or(FORMS)?);
-        let local = now.timezone().offset_from_local_datetime(&time);
-        let local = local.map(|offset| offset.fix());
+        let time = date.to_datetime(self.time_of_day().ok_or(FORMS)?);
+
+        let offset = match now.time_zone().to_ambiguous_timestamp(time).offset() {
+            AmbiguousOffset::Unambiguous { offset } => self.offset(Some(offset))?.or(Some(offset)),
+            AmbiguousOffset::Fold { before, .. } => self.offset(Some(before))?,
+            AmbiguousOffset::Gap { .. } => self.offset(None)?,
+        };
         let unclear = "the local clock skips or repeats this time: add the offset, such as +01:00";
-        let offset = self
-            .offset(local.earliest())?
-            .or(local.single())
-            .ok_or(unclear)?;
-        let time = offset.from_local_datetime(&time).single().ok_or(FORMS)?;
-        Ok(time.to_utc())
+        let offset = offset.ok_or(unclear)?;
+
+        // Only the last 26 hours of the year 9999 are out of range.
+        Ok(offset.to_timestamp(time).unwrap_or(Timestamp::MAX))
     }
 
     /// The offset that the text gives. `local` decides between the meanings of an abbreviation.
-    fn offset(&self, local: Option<FixedOffset>) -> Result<Option<FixedOffset>, String> {
+    fn offset(&self, local: Option<Offset>) -> Result<Option<Offset>, String> {
         match (self.offset, self.zone) {
             (Some(offset), Some(zone)) if zone.offset(Some(offset)) != Ok(offset) => {
+                let zoned = Timestamp::UNIX_EPOCH.to_zoned_datetime(offset.to_time_zone());
+                let offset = zoned.strftime("%:z");
                 Err(format!("the time zone contradicts the offset {offset}"))
             }
             (None, Some(zone)) => zone.offset(local).map(Some),
@@ -171,30 +189,31 @@ impl Fields {
     }
 
     /// A date without a year, as in the system's log, is the last one of that name.
-    fn whole_date(&self, today: NaiveDate) -> Option<NaiveDate> {
-        let on = |year| NaiveDate::from_ymd_opt(year, self.month?, self.day?);
+    fn whole_date(&self, today: Date) -> Option<Date> {
+        let on = |year| Date::new(year, self.month?, self.day?).ok();
         match (self.year, self.month.or(self.day), self.days_ago) {
             (None, None, days_ago) => {
-                let days = chrono::Days::new(days_ago.unwrap_or(0));
-                self.clock.and(today.checked_sub_days(days))
+                let days = days_ago.unwrap_or(0).days();
+                self.clock.and(today.checked_sub(days).ok())
             }
             (_, _, Some(_)) => None,
-            (Some(year), _, None) => on(year.try_into().ok()?),
+            (Some(year), _, None) => on(year),
             (None, Some(_), None) => {
                 // A log's zone may be a day ahead.
-                let tomorrow = today.succ_opt()?;
+                let tomorrow = today.tomorrow().ok()?;
                 let this_year = on(tomorrow.year()).filter(|date| *date <= tomorrow);
                 this_year.or_else(|| on(tomorrow.year() - 1))
             }
         }
     }
 
-    fn time_of_day(&self) -> Option<NaiveTime> {
+    fn time_of_day(&self) -> Option<Time> {
         let Some(is_afternoon) = self.is_afternoon else {
             return Some(self.clock.unwrap_or_default());
         };
         let clock = self.clock.filter(|it| (1..=12).contains(&it.hour()))?;
-        clock.with_hour(clock.hour() % 12 + 12 * u32::from(is_afternoon))
+        let hour = clock.hour() % 12 + 12 * i8::from(is_afternoon);
+        clock.with().hour(hour).build().ok()
     }
 }
 
@@ -248,17 +267,23 @@ fn set<T>(field: &mut Option<T>, value: T) -> Option<()> {
     field.replace(value).is_none().then_some(())
 }
 
-fn month_name(word: &str) -> Option<u32> {
-    Some(word.parse::<Month>().ok()?.number_from_month())
+/// The position, from 1, of the name that `word` spells out or abbreviates to three letters.
+fn position_in(names: &[&str], word: &str) -> Option<i8> {
+    let mut numbered = (1..).zip(names);
+    let (position, _) = numbered.find(|(_, name)| word == **name || word == &name[..3])?;
+    Some(position)
 }
 
 /// Parses digits, without a sign.
-pub(super) fn number(digits: &str) -> Option<u32> {
-    digits.parse().ok().filter(|_| !digits.starts_with('+'))
+pub(super) fn number<N: FromStr>(digits: &str) -> Option<N> {
+    digits
+        .parse()
+        .ok()
+        .filter(|_| !digits.starts_with(['+', '-']))
 }
 
 /// Parses the digits after a decimal point, which may be none.
-pub(super) fn nanos(fraction: &str) -> Option<u32> {
+pub(super) fn nanos(fraction: &str) -> Option<i32> {
     let has_only_digits = fraction.bytes().all(|it| it.is_ascii_digit());
     number(format!("{fraction:0<9}").get(..9)?).filter(|_| has_only_digits)
 }

@@ -1,20 +1,24 @@
-//! Parses a point in time as people type it, or paste it from `date`, a log or an alert. A text with two meanings is refused.
+//! Parses and formats points in time. The parser takes what people type, or paste from `date`, a
+//! log or an alert. A text with two meanings is refused.
 
 mod fields;
+mod rfc3339;
 mod zones;
 
-use chrono::{DateTime, FixedOffset, Local, TimeDelta, TimeZone, Utc};
+use jiff::tz::{Offset, TimeZone};
+use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 
 use fields::Fields;
+pub use rfc3339::{format, format_in_zone, format_unix_secs};
 
 const FORMS: &str =
     "give a time such as 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, or '10m ago'";
 
 /// A point in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Timestamp {
+pub struct ParsedTime {
     /// The time.
-    pub time: DateTime<Utc>,
+    pub time: Timestamp,
     /// Whether the same text means this time on every host and every day.
     pub is_universal: bool,
 }
@@ -23,35 +27,45 @@ pub struct Timestamp {
 ///
 /// # Errors
 /// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
-pub fn parse(text: &str) -> Result<Timestamp, String> {
-    let (time, is_universal) = (
-        parse_at(text, &Local::now())?,
-        parse_universal(text).is_some(),
-    );
-    Ok(Timestamp { time, is_universal })
+pub fn parse(text: &str) -> Result<ParsedTime, String> {
+    let time = parse_at(text, &ZonedDateTime::new(Timestamp::now(), local_zone()))?;
+    let is_universal = parse_universal(text).is_some();
+    Ok(ParsedTime { time, is_universal })
 }
 
 /// Like [`parse`], but only for a text that means the same time on every host and every day.
-pub fn parse_universal(text: &str) -> Option<DateTime<Utc>> {
+pub fn parse_universal(text: &str) -> Option<Timestamp> {
     // Whatever the text leaves out differs between these two.
-    let here = DateTime::UNIX_EPOCH;
-    let there = (here + TimeDelta::days(800)).with_timezone(&FixedOffset::east_opt(60)?);
+    let here = ZonedDateTime::new(Timestamp::UNIX_EPOCH, TimeZone::UTC);
+    let later = Timestamp::UNIX_EPOCH + SignedDuration::from_hours(800 * 24);
+    let there = ZonedDateTime::new(later, Offset::from_seconds(60).ok()?.to_time_zone());
     let time = parse_at(text, &here).ok()?;
     (parse_at(text, &there).ok()? == time).then_some(time)
 }
 
-fn parse_at<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<DateTime<Utc>, String> {
+/// The zone that `TZ` specifies. If that is unset or invalid, the host's zone, or else UTC.
+pub fn local_zone() -> TimeZone {
+    // jiff does not list the database's directory `posix`, which repeats the zones.
+    let name = std::env::var("TZ").unwrap_or_default();
+    let name = name.trim_start_matches(':').trim_start_matches("posix/");
+    TimeZone::try_system()
+        .or_else(|_| TimeZone::get(name))
+        .or_else(|_| TimeZone::try_system_with_tz_env(None))
+        .unwrap_or(TimeZone::UTC)
+}
+
+fn parse_at(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> {
     let is_wrapping = |letter: char| letter.is_whitespace() || "\"'[]".contains(letter);
     let text = text.trim_matches(is_wrapping).to_lowercase();
     match (text.strip_suffix("ago"), unix_time(&text)) {
-        _ if text == "now" => Ok(now.to_utc()),
+        _ if text == "now" => Ok(now.timestamp()),
         (Some(age), _) => Ok(before(now, age).ok_or(FORMS)?),
         (None, Some(time)) => Ok(time),
         (None, None) => Fields::read(&text)?.time(now),
     }
 }
 
-fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Utc>> {
+fn before(now: &ZonedDateTime, age: &str) -> Option<Timestamp> {
     // Without its space, `1 2m` would be twelve minutes.
     let is_numeric = |letter: char| letter.is_ascii_digit() || letter == '.';
     let words = Vec::from_iter(age.split_whitespace());
@@ -67,12 +81,12 @@ fn before<Zone: TimeZone>(now: &DateTime<Zone>, age: &str) -> Option<DateTime<Ut
             .replace(&format!("{unit}s"), unit)
             .replace(unit, &unit[..1]);
     }
-    let age = TimeDelta::from_std(keystead_duration::parse_with_days(&age).ok()?).ok()?;
-    now.to_utc().checked_sub_signed(age)
+    let age = keystead_duration::parse_with_days(&age).ok()?;
+    now.timestamp().checked_sub(age).ok()
 }
 
 /// Seconds since 1970 after `@`. Without it, ten digits are seconds, and 13, 16 or 19 have their fraction too.
-fn unix_time(text: &str) -> Option<DateTime<Utc>> {
+fn unix_time(text: &str) -> Option<Timestamp> {
     let number = text.strip_prefix('@').unwrap_or(text);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     let (secs, fraction) = match whole.len() {
@@ -80,7 +94,11 @@ fn unix_time(text: &str) -> Option<DateTime<Utc>> {
         10 => (whole, fraction),
         _ => text.starts_with('@').then_some((whole, fraction))?,
     };
-    DateTime::from_timestamp(fields::number(secs)?.into(), fields::nanos(fraction)?)
+    Timestamp::new(
+        fields::number::<u32>(secs)?.into(),
+        fields::nanos(fraction)?,
+    )
+    .ok()
 }
 
 #[cfg(test)]
@@ -112,25 +130,29 @@ mod tests {
         "%z %z",
     ];
 
-    fn instant() -> impl Strategy<Value = DateTime<FixedOffset>> {
+    fn zoned(text: &str) -> ZonedDateTime {
+        text.parse().expect("a time with a zone")
+    }
+
+    fn instant() -> impl Strategy<Value = ZonedDateTime> {
         (0..4_000_000_000_i64, -48..=56).prop_map(|(secs, quarter_hours)| {
-            let zone = FixedOffset::east_opt(quarter_hours * 900).expect("a real offset");
-            zone.timestamp_opt(secs, 0)
-                .single()
-                .expect("a fixed offset has no gaps")
+            let offset = Offset::from_seconds(quarter_hours * 900).expect("a real offset");
+            let time = Timestamp::from_second(secs).expect("in range");
+            time.to_zoned_datetime(offset.to_time_zone())
         })
     }
 
-    fn spelled() -> impl Strategy<Value = (DateTime<FixedOffset>, String)> {
+    fn spelled() -> impl Strategy<Value = (ZonedDateTime, String)> {
         (instant(), select(TIME_FORMS), select(ZONE_FORMS)).prop_map(|(time, form, zone)| {
-            (time, time.format(&form.replace("ZONE", zone)).to_string())
+            let text = time.strftime(&form.replace("ZONE", zone)).to_string();
+            (time, text)
         })
     }
 
     proptest! {
         #[test]
         fn a_time_with_a_zone_means_the_same_everywhere((time, text) in spelled(), now in instant()) {
-            prop_assert_eq!(parse_at(&text, &now), Ok(time.to_utc()));
+            prop_assert_eq!(parse_at(&text, &now), Ok(time.timestamp()));
         }
 
         #[test]
@@ -150,22 +172,22 @@ mod tests {
 
     #[test]
     fn times_are_read_as_people_type_them() {
-        let now = DateTime::parse_from_rfc3339("2026-01-02T15:04:05+02:00").expect("a time");
+        let now = zoned("2026-01-02T15:04:05[+02:00]");
         for (text, meant) in [
-            ("2026-01-01T10:00:00.25Z", "2026-01-01 10:00:00.250 UTC"),
-            ("2026-01-01T10:00:00-05:00", "2026-01-01 15:00:00 UTC"),
-            ("2026-01-01 10:00:00 +0100", "2026-01-01 09:00:00 UTC"),
-            ("2026-01-01 10:00 UTC", "2026-01-01 10:00:00 UTC"),
-            ("2026-01-01 10:00:30", "2026-01-01 08:00:30 UTC"),
-            ("2026-01-01T10:00", "2026-01-01 08:00:00 UTC"),
-            ("2026-01-01", "2025-12-31 22:00:00 UTC"),
-            ("14:30", "2026-01-02 12:30:00 UTC"),
-            ("2026-01-01 10:00:00 (UTC)", "2026-01-01 10:00:00 UTC"),
-            ("2026-01-01 10:00:00(CET)", "2026-01-01 09:00:00 UTC"),
-            ("01:00 NZDT", "2026-01-02 12:00:00 UTC"),
-            ("10m ago", "2026-01-02 12:54:05 UTC"),
-            ("1 day 2 hours ago", "2026-01-01 11:04:05 UTC"),
-            ("5 seconds ago", "2026-01-02 13:04:00 UTC"),
+            ("2026-01-01T10:00:00.25Z", "2026-01-01T10:00:00.25Z"),
+            ("2026-01-01T10:00:00-05:00", "2026-01-01T15:00:00Z"),
+            ("2026-01-01 10:00:00 +0100", "2026-01-01T09:00:00Z"),
+            ("2026-01-01 10:00 UTC", "2026-01-01T10:00:00Z"),
+            ("2026-01-01 10:00:30", "2026-01-01T08:00:30Z"),
+            ("2026-01-01T10:00", "2026-01-01T08:00:00Z"),
+            ("2026-01-01", "2025-12-31T22:00:00Z"),
+            ("14:30", "2026-01-02T12:30:00Z"),
+            ("2026-01-01 10:00:00 (UTC)", "2026-01-01T10:00:00Z"),
+            ("2026-01-01 10:00:00(CET)", "2026-01-01T09:00:00Z"),
+            ("01:00 NZDT", "2026-01-02T12:00:00Z"),
+            ("10m ago", "2026-01-02T12:54:05Z"),
+            ("1 day 2 hours ago", "2026-01-01T11:04:05Z"),
+            ("5 seconds ago", "2026-01-02T13:04:00Z"),
         ] {
             let time = parse_at(text, &now).expect(text);
             assert_eq!(time.to_string(), meant, "{text}");
@@ -174,7 +196,7 @@ mod tests {
 
     #[test]
     fn times_are_read_as_programs_print_them() {
-        let now = DateTime::parse_from_rfc3339("2027-01-02T15:04:05+05:30").expect("a time");
+        let now = zoned("2027-01-02T15:04:05[+05:30]");
         for text in [
             "Sat Dec 26 19:33:05 UTC 2026",
             "Sat Dec 26 08:33:05 PM CET 2026",
@@ -203,10 +225,33 @@ mod tests {
             "1798313585000",
         ] {
             let time = parse_at(text, &now).expect(text);
-            assert_eq!(time.to_string(), "2026-12-26 19:33:05 UTC", "{text}");
+            assert_eq!(time.to_string(), "2026-12-26T19:33:05Z", "{text}");
         }
         let yesterday = parse_at("yesterday 12am", &now).expect("a time");
-        assert_eq!(yesterday.to_string(), "2026-12-31 18:30:00 UTC");
+        assert_eq!(yesterday.to_string(), "2026-12-31T18:30:00Z");
+    }
+
+    #[test]
+    fn a_local_time_that_is_skipped_or_repeated_needs_its_offset() {
+        let now = zoned("2026-12-01T12:00[Europe/Berlin]");
+        for text in ["2026-03-29 02:30", "2026-10-25 02:30"] {
+            let error = parse_at(text, &now).expect_err(text);
+            assert!(error.contains("skips or repeats"), "{text}: {error}");
+        }
+        for (text, meant) in [
+            ("2026-07-01 02:30", "2026-07-01T00:30:00Z"),
+            ("2026-10-25 02:30 CET", "2026-10-25T01:30:00Z"),
+        ] {
+            assert_eq!(parse_at(text, &now).expect(text).to_string(), meant);
+        }
+    }
+
+    #[test]
+    fn the_last_day_of_the_calendar_is_accepted() {
+        assert_eq!(
+            parse_universal("9999-12-31T23:59:59Z"),
+            Some(Timestamp::MAX)
+        );
     }
 
     #[test]
@@ -217,7 +262,7 @@ mod tests {
             "@1792888200",
         ] {
             let time = parse_universal(text).expect(text);
-            assert_eq!(time.to_string(), "2026-10-25 00:30:00 UTC", "{text}");
+            assert_eq!(time.to_string(), "2026-10-25T00:30:00Z", "{text}");
         }
         for text in [
             "2026-10-25 02:30",
@@ -233,17 +278,21 @@ mod tests {
 
     #[test]
     fn a_text_without_exactly_one_meaning_is_refused() {
-        let now = DateTime::parse_from_rfc3339("2026-01-02T15:04:05+02:00").expect("a time");
+        let now = zoned("2026-01-02T15:04:05[+02:00]");
         for (text, expected) in [
             ("01/02/2026 10:00", "day or the month"),
             ("2026-01-01 10:00 CST", "offset"),
             ("Mon Dec 26 19:33:05 UTC 2026", "is a Sat"),
-            ("2026-01-01 10:00 +0100 PST", "contradicts"),
+            (
+                "2026-01-01 10:00 +0100 PST",
+                "contradicts the offset +01:00",
+            ),
             ("2026-01-01 10:00 GMT+0100 (UTC)", "contradicts"),
             ("2026-01-01T10:00:00Z +01:00", "contradicts"),
             ("2026-01-01 10:00 (Central European Time)", FORMS),
             ("2026-01-01 10:00 +100", FORMS),
             ("10:00:00.123456789.5", FORMS),
+            ("2016-12-31T23:59:60Z", FORMS),
             ("1 2m ago", FORMS),
             ("12:00-13:00", FORMS),
             ("10:00 11:00", FORMS),

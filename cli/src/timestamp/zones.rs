@@ -1,6 +1,6 @@
 //! Offsets from UTC, and the abbreviations of time zones that `date` prints.
 
-use chrono::FixedOffset;
+use jiff::tz::Offset;
 
 /// The offsets that each abbreviation may stand for, in minutes.
 #[rustfmt::skip]
@@ -34,11 +34,11 @@ impl Abbreviation {
     }
 
     /// Its offset. Of several, the local one is meant, because the text most likely comes from this machine.
-    pub(super) fn offset(self, local: Option<FixedOffset>) -> Result<FixedOffset, String> {
+    pub(super) fn offset(self, local: Option<Offset>) -> Result<Offset, String> {
         let Self(name, minutes) = self;
         let offsets = minutes
             .iter()
-            .filter_map(|it| FixedOffset::east_opt(it * 60));
+            .filter_map(|it| Offset::from_seconds(it * 60).ok());
         let is_clear = minutes.len() == 1 || USUAL.contains(&name);
         let usual = offsets.clone().next().filter(|_| is_clear);
         let local = offsets.clone().find(|offset| Some(*offset) == local);
@@ -50,7 +50,7 @@ impl Abbreviation {
 }
 
 /// Parses `+01`, `+0100` and `+01:00`, also after `utc` or `gmt`.
-pub(super) fn offset(word: &str) -> Option<FixedOffset> {
+pub(super) fn offset(word: &str) -> Option<Offset> {
     let bare = word.strip_prefix("utc").or(word.strip_prefix("gmt"));
     let (sign, digits) = match bare.unwrap_or(word).split_at_checked(1)? {
         ("+", digits) => (1, digits),
@@ -72,6 +72,7 @@ pub(super) fn offset(word: &str) -> Option<FixedOffset> {
     let (hours, minutes) = (number(hours)?, number(minutes)?);
     let minutes = i32::from(hours) * 60 + i32::from(Some(minutes).filter(|it| *it < 60)?);
     // No zone is outside this range, so `12:00-13:00` is not a time with an offset.
-    FixedOffset::east_opt(sign * minutes * 60)
+    Offset::from_seconds(sign * minutes * 60)
+        .ok()
         .filter(|_| (-12 * 60..=14 * 60).contains(&(sign * minutes)))
 }

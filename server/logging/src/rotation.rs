@@ -14,9 +14,11 @@ use std::path::{Path, PathBuf};
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::thread;
 
-use chrono::{Local, NaiveDateTime, TimeDelta, Utc};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use jiff::civil::DateTime;
+use jiff::tz::TimeZone;
+use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -67,12 +69,16 @@ impl Settings {
         u64::from(megabytes) * MEGABYTE
     }
 
-    fn now(&self) -> NaiveDateTime {
-        if self.localtime {
-            Local::now().naive_local()
+    fn now(&self) -> DateTime {
+        let zone = if self.localtime {
+            // An invalid `TZ` is ignored.
+            TimeZone::try_system()
+                .or_else(|_| TimeZone::try_system_with_tz_env(None))
+                .unwrap_or(TimeZone::UTC)
         } else {
-            Utc::now().naive_utc()
-        }
+            TimeZone::UTC
+        };
+        zone.to_datetime(Timestamp::now())
     }
 }
 
@@ -167,14 +173,14 @@ fn around_time(path: &Path) -> (String, String) {
     (format!("{}-", text(path.file_stem())), extension)
 }
 
-fn old_path(path: &Path, time: NaiveDateTime) -> PathBuf {
+fn old_path(path: &Path, time: DateTime) -> PathBuf {
     let (before, after) = around_time(path);
-    path.with_file_name(format!("{before}{}{after}", time.format(TIME)))
+    path.with_file_name(format!("{before}{}{after}", time.strftime(TIME)))
 }
 
 /// Returns the old files of the log at `path`, newest first. Compressed files are listed with their
 /// original names.
-fn old_files(path: &Path) -> io::Result<Vec<(NaiveDateTime, PathBuf)>> {
+fn old_files(path: &Path) -> io::Result<Vec<(DateTime, PathBuf)>> {
     let (before, after) = around_time(path);
     let directory = match path.parent() {
         Some(parent) if parent != Path::new("") => parent,
@@ -187,7 +193,7 @@ fn old_files(path: &Path) -> io::Result<Vec<(NaiveDateTime, PathBuf)>> {
         let time = plain
             .strip_prefix(&before)
             .and_then(|rest| rest.strip_suffix(&after))
-            .and_then(|time| NaiveDateTime::parse_from_str(time, TIME).ok());
+            .and_then(parse_time);
         if let Some(time) = time {
             found.insert((time, directory.join(plain)));
         }
@@ -195,13 +201,19 @@ fn old_files(path: &Path) -> io::Result<Vec<(NaiveDateTime, PathBuf)>> {
     Ok(found.into_iter().rev().collect())
 }
 
+/// Accepts only the spelling that rotation writes, so that no other file is removed.
+fn parse_time(text: &str) -> Option<DateTime> {
+    let time = DateTime::strptime(TIME, text).ok()?;
+    (time.strftime(TIME).to_string() == text).then_some(time)
+}
+
 /// Removes and compresses old files according to the settings.
 fn prune_and_compress(path: &Path, settings: &Settings) -> io::Result<()> {
-    let age = TimeDelta::try_days(settings.maxage.into()).unwrap_or(TimeDelta::MAX);
-    let oldest = settings.now().checked_sub_signed(age);
+    let age = SignedDuration::from_hours(24 * i64::from(settings.maxage));
+    let oldest = settings.now().saturating_sub(age);
     for (index, (time, old)) in old_files(path)?.into_iter().enumerate() {
         let too_many = settings.maxbackups > 0 && index >= settings.maxbackups;
-        let too_old = settings.maxage > 0 && oldest.is_some_and(|oldest| time < oldest);
+        let too_old = settings.maxage > 0 && time < oldest;
         if too_many || too_old {
             for file in [compressed(&old), old] {
                 // Only one of the two exists.
@@ -297,7 +309,7 @@ mod tests {
         let path = directory.path().join("etcd.log");
         let kept = settings(r#"{"maxbackups": 2, "maxage": 30, "compress": true}"#);
         let now = kept.now();
-        let days = |days| old_path(&path, now - TimeDelta::days(days));
+        let days = |days: i64| old_path(&path, now - SignedDuration::from_hours(24 * days));
         for (file, text) in [
             (days(1), "yesterday"),
             (days(40), "long ago"),

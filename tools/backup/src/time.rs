@@ -4,7 +4,9 @@
 use std::fmt;
 use std::time::Duration;
 
-use chrono::{DateTime, NaiveDateTime, SecondsFormat, TimeZone, Utc};
+use jiff::Timestamp;
+use jiff::civil::DateTime;
+use jiff::tz::Offset;
 
 /// ISO 8601 without the colons, which some file systems refuse.
 const IN_NAMES: &str = "%Y%m%dT%H%M%S%.3fZ";
@@ -16,7 +18,7 @@ pub struct Time(pub(crate) i64);
 impl Time {
     /// Rounded up, so that whatever has happened is not later.
     pub(crate) fn now() -> Time {
-        Time(Utc::now().timestamp_millis() + 1)
+        Time(Timestamp::now().as_millisecond() + 1)
     }
 
     /// The time since `earlier`, or zero.
@@ -25,28 +27,30 @@ impl Time {
     }
 
     pub(crate) fn in_name(self) -> impl fmt::Display {
-        self.date().format(IN_NAMES)
+        self.date().strftime(IN_NAMES)
     }
 
     pub(crate) fn from_name(text: &str) -> Option<Time> {
-        let date = NaiveDateTime::parse_from_str(text, IN_NAMES).ok()?;
-        Some(date.and_utc().into())
+        let date = DateTime::strptime(IN_NAMES, text).ok()?;
+        let time = Time::from(Offset::UTC.to_timestamp(date).ok()?);
+        // The parser accepts any number of decimals.
+        (time.in_name().to_string() == text).then_some(time)
     }
 
-    fn date(self) -> DateTime<Utc> {
-        DateTime::from_timestamp_millis(self.0).unwrap_or_default()
+    fn date(self) -> Timestamp {
+        Timestamp::from_millisecond(self.0).unwrap_or_default()
     }
 }
 
-impl<Zone: TimeZone> From<DateTime<Zone>> for Time {
-    fn from(date: DateTime<Zone>) -> Time {
-        Time(date.timestamp_millis())
+impl From<Timestamp> for Time {
+    fn from(date: Timestamp) -> Time {
+        Time(date.as_millisecond())
     }
 }
 
 impl fmt::Display for Time {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(&self.date().to_rfc3339_opts(SecondsFormat::Millis, true))
+        write!(out, "{:.3}", self.date())
     }
 }
 
@@ -64,5 +68,18 @@ impl RunTime {
     /// The time since `earlier`, or zero.
     pub(crate) fn since(self, earlier: RunTime) -> Duration {
         Duration::from_millis(self.0.saturating_sub(earlier.0))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_time_has_exactly_three_decimals() {
+        let time = Time(1_798_313_585_000);
+        assert_eq!(time.to_string(), "2026-12-26T19:33:05.000Z");
+        assert_eq!(Time::from_name("20261226T193305.000Z"), Some(time));
+        assert_eq!(Time::from_name("20261226T193305.0Z"), None);
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io;
 
-use chrono::{DateTime, SecondsFormat, Utc};
+use jiff::Timestamp;
 use keystead_backup::ChainId;
 
 /// Why an operation failed. Only after [`Error::Interrupted`] and [`Error::Conflict`] may keys have been changed.
@@ -84,7 +84,7 @@ pub enum Error {
     Disabled,
     /// The history does not reach back to the time. It has the earliest time that it knows, if any.
     #[error("the cluster's history does not reach back to that time{}", begins(*.0))]
-    TooEarly(Option<DateTime<Utc>>),
+    TooEarly(Option<Timestamp>),
     /// The state that is needed was compacted.
     #[error("the state at revision {0} has been compacted")]
     Compacted(i64),
@@ -133,7 +133,8 @@ fn changed(keys: usize) -> String {
     }
 }
 
-fn begins(time: Option<DateTime<Utc>>) -> String {
-    let time = time.map(|it| it.to_rfc3339_opts(SecondsFormat::Millis, true));
-    time.map_or_else(String::new, |time| format!(": its times begin at {time}"))
+fn begins(time: Option<Timestamp>) -> String {
+    time.map_or_else(String::new, |time| {
+        format!(": its times begin at {time:.3}")
+    })
 }

@@ -1,7 +1,7 @@
 //! The calls of Keystead's History service.
 
 use bytes::Bytes;
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use keystead_client::relay::Relay;
 use keystead_client::{CallOptions, Client, Kind};
 use keystead_proto::history::{
@@ -22,11 +22,11 @@ const ENABLE: &str = "/keystead.history.History/Enable";
 /// [`Error::Unsupported`], [`Error::Disabled`], [`Error::TooEarly`] and [`Error::Cluster`].
 pub async fn revision_at(
     client: &Client,
-    time: DateTime<Utc>,
+    time: Timestamp,
     serializable: bool,
 ) -> Result<i64, Error> {
     let request = RevisionAtRequest {
-        time_ms: time.timestamp_millis(),
+        time_ms: time.as_millisecond(),
         serializable,
     };
     let client = for_reads(client, serializable);
@@ -35,7 +35,7 @@ pub async fn revision_at(
         (1.., _) => Ok(response.revision),
         _ if !response.enabled => Err(Error::Disabled),
         (_, 0) => Err(Error::TooEarly(None)),
-        (_, known) => Err(Error::TooEarly(DateTime::from_timestamp_millis(known))),
+        (_, known) => Err(Error::TooEarly(Timestamp::from_millisecond(known).ok())),
     }
 }
 

@@ -1,6 +1,6 @@
 //! Plans to revert one revision, or all changes of some keys since a point in the past.
 
-use chrono::{DateTime, Utc};
+use jiff::Timestamp;
 use keystead_backup::{Archive, Target};
 use keystead_client::{Client, KeyValue, Range};
 
@@ -17,7 +17,7 @@ pub enum When {
     /// The state after this revision.
     Revision(i64),
     /// The state at this time.
-    Time(DateTime<Utc>),
+    Time(Timestamp),
 }
 
 /// Where an undo may read and write.
