@@ -1,4 +1,5 @@
-//! The memory of results. Each result is one struct with everything that it points to, in memory of its own, until the application frees it.
+//! The memory of results. Each result owns an arena with everything that it points to, which
+//! `ks_free` releases.
 
 use std::collections::HashMap;
 use std::ffi::{c_char, c_void};

@@ -35,12 +35,12 @@ const END_CHECK: Duration = Duration::from_millis(500);
 pub(crate) struct BlockingRuntime(Mutex<Shared>);
 
 struct Shared {
-    state: State,
+    state: RuntimeState,
     /// The number of requests that must still run on the I/O thread.
     on_io_thread: u32,
 }
 
-enum State {
+enum RuntimeState {
     /// Not started, or dropped because it was idle.
     New,
     Idle {
@@ -56,7 +56,7 @@ enum State {
 impl Default for BlockingRuntime {
     fn default() -> BlockingRuntime {
         BlockingRuntime(Mutex::new(Shared {
-            state: State::New,
+            state: RuntimeState::New,
             on_io_thread: FIRST_REQUESTS,
         }))
     }
@@ -70,7 +70,7 @@ impl BlockingRuntime {
             return None;
         }
         let mut shared = self.0.lock();
-        if matches!(shared.state, State::Busy) {
+        if matches!(shared.state, RuntimeState::Busy) {
             shared.on_io_thread = FIRST_REQUESTS;
             return None;
         }
@@ -78,9 +78,9 @@ impl BlockingRuntime {
             shared.on_io_thread -= 1;
             return None;
         }
-        match std::mem::replace(&mut shared.state, State::Busy) {
-            State::Idle { runtime, .. } => Some(runtime),
-            State::New => {
+        match std::mem::replace(&mut shared.state, RuntimeState::Busy) {
+            RuntimeState::Idle { runtime, .. } => Some(runtime),
+            RuntimeState::New => {
                 let started = SmallRuntime::start();
                 if started.is_some() {
                     inbox
@@ -89,7 +89,7 @@ impl BlockingRuntime {
                         .spawn(close_when_idle(Arc::downgrade(self)));
                 } else {
                     // There are no free descriptors. Try again later.
-                    shared.state = State::New;
+                    shared.state = RuntimeState::New;
                     shared.on_io_thread = FIRST_REQUESTS;
                 }
                 started
@@ -104,8 +104,8 @@ impl BlockingRuntime {
     /// Returns the runtime after a request.
     pub(crate) fn put_back(&self, runtime: SmallRuntime) {
         let mut shared = self.0.lock();
-        if matches!(shared.state, State::Busy) {
-            shared.state = State::Idle {
+        if matches!(shared.state, RuntimeState::Busy) {
+            shared.state = RuntimeState::Idle {
                 runtime,
                 used: true,
             };
@@ -116,19 +116,19 @@ impl BlockingRuntime {
     fn check(&self) -> bool {
         let mut shared = self.0.lock();
         match &mut shared.state {
-            State::Idle { used, .. } if *used => *used = false,
-            State::Idle { .. } => {
-                shared.state = State::New;
+            RuntimeState::Idle { used, .. } if *used => *used = false,
+            RuntimeState::Idle { .. } => {
+                shared.state = RuntimeState::New;
                 shared.on_io_thread = FIRST_REQUESTS;
             }
             _ => {}
         }
-        matches!(shared.state, State::Idle { .. } | State::Busy)
+        matches!(shared.state, RuntimeState::Idle { .. } | RuntimeState::Busy)
     }
 
     /// Closes the connection, after the running request if there is one.
     pub(crate) fn close(&self) {
-        self.0.lock().state = State::Closed;
+        self.0.lock().state = RuntimeState::Closed;
     }
 }
 
@@ -264,7 +264,7 @@ pub(crate) mod tests {
     /// Like [`client`], but its runtime is never dropped as idle, however long the test is paused.
     fn client_with_runtime() -> Client {
         let client = client();
-        client.0.blocking_runtime().0.lock().state = State::Idle {
+        client.0.blocking_runtime().0.lock().state = RuntimeState::Idle {
             runtime: SmallRuntime::start().expect("there are free descriptors"),
             used: false,
         };
@@ -328,7 +328,7 @@ pub(crate) mod tests {
         let client = client();
         assert!(runs_here(&client));
         let runtime = client.0.blocking_runtime();
-        while !matches!(runtime.0.lock().state, State::New) {
+        while !matches!(runtime.0.lock().state, RuntimeState::New) {
             thread::yield_now();
         }
         assert!(!runs_here(&client));
@@ -341,7 +341,7 @@ pub(crate) mod tests {
         assert!(client.close().wait(None, || false).is_ok());
         assert!(matches!(
             client.0.blocking_runtime().0.lock().state,
-            State::Closed
+            RuntimeState::Closed
         ));
         let late = Call::request(&client.0, |_| ready(Ok(())));
         let error = late.wait(None, || false).expect_err("it is closed");

@@ -16,14 +16,14 @@ use crate::fork::ProcessLocal;
 /// The notices and errors that were fetched from the client and not taken yet. It fetches only while all of them are reserved, which
 /// bounds it.
 pub(crate) struct Prefetch<T> {
-    state: Mutex<State<T>>,
+    state: Mutex<Prefetched<T>>,
     /// Held by the one call that may fetch, so that batches keep their order.
     fetching: tokio::sync::Mutex<()>,
     /// Notified when a reservation ends.
     released: Notify,
 }
 
-struct State<T> {
+struct Prefetched<T> {
     notices: VecDeque<Result<T>>,
     /// The number of reservations. It never exceeds the number of notices.
     reserved: usize,
@@ -41,7 +41,7 @@ pub struct Reservation<T> {
 
 impl<T> Prefetch<T> {
     pub(crate) fn new() -> Arc<Prefetch<T>> {
-        let state = State {
+        let state = Prefetched {
             notices: VecDeque::new(),
             reserved: 0,
             is_cancelled: false,
@@ -110,7 +110,7 @@ impl<T> Prefetch<T> {
         self.released.notify_waiters();
     }
 
-    fn reservation(self: &Arc<Self>, state: &mut State<T>, most: usize) -> Reservation<T> {
+    fn reservation(self: &Arc<Self>, state: &mut Prefetched<T>, most: usize) -> Reservation<T> {
         state.reserved += 1;
         Reservation {
             prefetch: Some(self.clone()),
@@ -120,7 +120,7 @@ impl<T> Prefetch<T> {
     }
 }
 
-impl<T> State<T> {
+impl<T> Prefetched<T> {
     fn has_spare(&self) -> bool {
         !self.is_cancelled && self.notices.len() > self.reserved
     }

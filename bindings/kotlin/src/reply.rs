@@ -25,17 +25,17 @@ pub(crate) trait Output: Send + 'static {
 }
 
 impl Reply<'_> {
-    /// Adds a reply to `replies`: what `response` writes, or the error that it returns.
+    /// Adds a reply to `replies`: what `respond` writes, or the error that it returns.
     pub(crate) fn write(
         replies: &mut Vec<u8>,
         token: i64,
-        response: impl FnOnce(&mut Reply<'_>) -> Result<()>,
+        respond: impl FnOnce(&mut Reply<'_>) -> Result<()>,
     ) {
         let start = replies.len();
         replies.resize(start + RESPONSE, 0);
         replies[start + TOKEN..start + FAILED].copy_from_slice(&token.to_le_bytes());
         let mut reply = Reply { replies, start };
-        if let Err(error) = response(&mut reply) {
+        if let Err(error) = respond(&mut reply) {
             reply.replies.truncate(start + RESPONSE);
             reply.replies[start + FAILED] = 1;
             error.write(&mut reply);

@@ -38,7 +38,7 @@ pub enum Backup {
     List(Location),
     /// Reads and replays the whole backup, and reports missing or damaged data
     #[command(after_help = "Example: keystead backup verify s3://backups/production")]
-    Verify(Source),
+    Verify(ReadAccess),
 }
 
 /// Where the backup is.
@@ -54,7 +54,7 @@ pub struct Location {
 
 /// A backup, and the keys to read it.
 #[derive(Args)]
-pub struct Source {
+pub struct ReadAccess {
     #[command(flatten)]
     location: Location,
     /// A file with a private key for an encrypted backup, as age-keygen writes it. May be repeated
@@ -94,7 +94,7 @@ pub struct Run {
 )]
 pub struct Restore {
     #[command(flatten)]
-    from: Source,
+    from: ReadAccess,
     /// Restore the last state that had this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
     revision: Option<i64>,
@@ -235,7 +235,7 @@ async fn replay(location: &Location, request: backup::Request) -> Result<backup:
     Ok(restored)
 }
 
-async fn verify(from: &Source, printer: Printer, scratch: &Path) -> Result<()> {
+async fn verify(from: &ReadAccess, printer: Printer, scratch: &Path) -> Result<()> {
     let identities = Identities::read(&from.identity)?;
     let verified = backup::verify(&from.location.open()?, identities, scratch.to_owned()).await?;
     let listing = &verified.listing;

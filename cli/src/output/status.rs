@@ -3,7 +3,7 @@
 use std::io::{self, Write};
 
 use anstyle::AnsiColor;
-use keystead_status::{Cluster, Finding, Member, Report, Severity, State, percent};
+use keystead_status::{Cluster, Finding, Member, Reachability, Report, Severity, percent};
 use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
@@ -67,9 +67,9 @@ fn finding(out: &mut Output, printer: &Printer, finding: &Finding) -> io::Result
 fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
     let status = member.status.as_ref().map(|status| &status.response);
     let state = match member.state {
-        State::Connected => "up, no route from here",
-        State::Silent => "no answer",
-        State::Unstarted => "not started",
+        Reachability::Connected => "up, no route from here",
+        Reachability::Silent => "no answer",
+        Reachability::Unstarted => "not started",
         state => state.name(),
     };
     let release = member.build().or_else(|| member.release());

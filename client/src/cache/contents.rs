@@ -19,7 +19,7 @@ use crate::watch::notice::{Event, EventKind};
 /// The state that all readers share.
 #[derive(Default)]
 pub(super) struct Contents {
-    state: RwLock<State>,
+    state: RwLock<CachedRange>,
     position: watch::Sender<Position>,
 }
 
@@ -37,7 +37,7 @@ pub(super) struct Position {
 }
 
 #[derive(Default)]
-struct State {
+struct CachedRange {
     keys: Keys,
     revision: i64,
     /// The error with which the cache ended.
@@ -55,7 +55,7 @@ pub(super) struct Keys {
 }
 
 /// The keys at one revision, locked for reading.
-pub(super) struct View<'a>(&'a State);
+pub(super) struct View<'a>(&'a CachedRange);
 
 impl View<'_> {
     pub(super) fn revision(&self) -> i64 {
@@ -230,7 +230,7 @@ impl Contents {
         self.position.send_modify(|position| position.ended = true);
     }
 
-    fn publish_position(&self, state: &State, changed: bool, restored: bool) {
+    fn publish_position(&self, state: &CachedRange, changed: bool, restored: bool) {
         self.position.send_modify(|position| {
             position.revision = state.revision;
             position.version += u64::from(changed);
@@ -239,7 +239,7 @@ impl Contents {
     }
 }
 
-impl State {
+impl CachedRange {
     /// Passes changes to all subscribers and forgets dropped ones.
     fn publish(&mut self, events: Vec<Event>) {
         if events.is_empty() {

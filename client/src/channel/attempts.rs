@@ -1,4 +1,5 @@
-//! Sends a unary call until it gets a response or must not be repeated, and leaves the endpoints that are at fault.
+//! Sends a unary call until it gets a response or must not be repeated, and fails over from
+//! unhealthy endpoints.
 
 use std::sync::Arc;
 

@@ -16,10 +16,10 @@ use crate::mutex::Mutex;
 
 /// When a call last made progress. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Progress(Arc<Mutex<State>>);
+pub(super) struct Progress(Arc<Mutex<ProgressState>>);
 
 #[derive(Default)]
-struct State {
+struct ProgressState {
     connection: Option<Arc<Activity>>,
     received: Option<Instant>,
 }

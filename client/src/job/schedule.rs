@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use super::cron::Cron;
-use super::tick::{MAX_TICKS, Source, Tick, since_epoch};
+use super::tick::{MAX_TICKS, Tick, TickTime, since_epoch};
 use crate::error::{Error, Result};
 
 /// The most that a host may be early for the next period.
@@ -39,14 +39,14 @@ impl Schedule {
         let (mut early_by, now) = (Duration::ZERO, since_epoch(now)?);
         let or_now = |time: Option<SystemTime>| time.map_or(Ok(now), since_epoch);
         let tick = match (tick.0, self) {
-            (Source::Scheduled(time), _) => secs(since_epoch(time)?),
-            (Source::Fired { time, offset }, Schedule::Every(every)) => {
+            (TickTime::Scheduled(time), _) => secs(since_epoch(time)?),
+            (TickTime::Fired { time, offset }, Schedule::Every(every)) => {
                 let latest = secs(or_now(time)? + early(*every));
                 let period = every.as_secs().max(1);
                 let offset = (offset.as_secs() % period).cast_signed();
                 latest - (latest - offset).rem_euclid(period.cast_signed())
             }
-            (Source::Fired { time, offset }, Schedule::Cron(cron)) => {
+            (TickTime::Fired { time, offset }, Schedule::Cron(cron)) => {
                 if !offset.is_zero() {
                     return Err(Error::invalid("the tick of a cron schedule has no offset"));
                 }
@@ -74,7 +74,7 @@ impl Schedule {
 
     /// Describes a firing that is far from every scheduled time. A period allows any time.
     pub(super) fn mismatch(&self, tick: Tick, now: SystemTime) -> Option<String> {
-        let Source::Fired { time, .. } = tick.0 else {
+        let TickTime::Fired { time, .. } = tick.0 else {
             return None;
         };
         let fired = secs(since_epoch(time.unwrap_or(now)).ok()?);
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scheduled_tick_is_its_own_time_in_whole_seconds() {
+    fn scheduled_tick_is_truncated_to_seconds() {
         let at = |time| tick_of(MINUTE, Tick::scheduled(time));
         assert_eq!(at(UNIX_EPOCH + Duration::from_millis(61_900)), Some(61));
         assert_eq!(at(UNIX_EPOCH - MINUTE), None);

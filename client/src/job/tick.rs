@@ -14,10 +14,10 @@ pub(super) const MAX_TICKS: usize = 64;
 /// The tick of a scheduler that a run belongs to, for [`Job::start_tick`](super::Job::start_tick). Ticks are times in
 /// whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Tick(pub(super) Source);
+pub struct Tick(pub(super) TickTime);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Source {
+pub(super) enum TickTime {
     Scheduled(SystemTime),
     Fired {
         /// `None` for the time of the start.
@@ -33,18 +33,18 @@ impl Tick {
     /// job's period since 1970 in UTC, plus `offset`, and a host that is early by a tenth of the period, and five minutes at
     /// most, gets the coming tick.
     pub fn clock(offset: Duration) -> Tick {
-        Tick(Source::Fired { time: None, offset })
+        Tick(TickTime::Fired { time: None, offset })
     }
 
     /// The tick that [`Tick::clock`] would have given at `time`, for work that has waited in a queue since then.
     pub fn fired(time: SystemTime, offset: Duration) -> Tick {
         let time = Some(time);
-        Tick(Source::Fired { time, offset })
+        Tick(TickTime::Fired { time, offset })
     }
 
     /// The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any schedule.
     pub fn scheduled(time: SystemTime) -> Tick {
-        Tick(Source::Scheduled(time))
+        Tick(TickTime::Scheduled(time))
     }
 }
 

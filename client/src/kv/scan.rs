@@ -52,13 +52,13 @@ pub struct Scanner {
     page: std::vec::IntoIter<KeyValue>,
     /// There may be more keys after `page`.
     more: bool,
-    source: Source,
+    source: ReadMode,
 }
 
 debug_fields!(Scanner, |it| scan: it.scan);
 
 /// How the next keys are read.
-enum Source {
+enum ReadMode {
     /// Read a page, because the scan has just begun or its stream broke. Afterwards open a stream.
     Page,
     /// Open a stream.
@@ -88,7 +88,7 @@ impl Client {
             scan,
             page: Vec::new().into_iter(),
             more: true,
-            source: Source::Page,
+            source: ReadMode::Page,
         }
     }
 }
@@ -138,7 +138,7 @@ impl Scanner {
     pub fn cancel(&mut self) {
         self.page = Vec::new().into_iter();
         self.more = false;
-        self.source = Source::Pages;
+        self.source = ReadMode::Pages;
     }
 
     async fn read(&mut self) -> Result<Option<Vec<KeyValue>>> {
@@ -147,14 +147,14 @@ impl Scanner {
                 return Ok(None);
             }
             match &mut self.source {
-                Source::Page => {
+                ReadMode::Page => {
                     let page = self.read_page().await?;
-                    self.source = Source::Stream;
+                    self.source = ReadMode::Stream;
                     break page;
                 }
-                Source::Pages => break self.read_page().await?,
-                Source::Stream => self.open().await?,
-                Source::Streaming(_) => {
+                ReadMode::Pages => break self.read_page().await?,
+                ReadMode::Stream => self.open().await?,
+                ReadMode::Streaming(_) => {
                     if let Some(part) = self.read_part().await? {
                         break part;
                     }
@@ -195,13 +195,13 @@ impl Scanner {
         let (mut sender, parts) = channel.open(&rpc::RANGE_STREAM, &options).await?;
         sender.send(&request);
         sender.finish();
-        self.source = Source::Streaming(parts);
+        self.source = ReadMode::Streaming(parts);
         Ok(())
     }
 
     /// The next part of the stream; `None` when the stream has ended or another way of reading must be used.
     async fn read_part(&mut self) -> Result<Option<Vec<KeyValue>>> {
-        let Source::Streaming(parts) = &mut self.source else {
+        let ReadMode::Streaming(parts) = &mut self.source else {
             return Ok(None);
         };
         let namespace = self.client.keys();
@@ -221,12 +221,12 @@ impl Scanner {
                 Ok(None)
             }
             Some(Err(error)) if error.kind == Kind::Unimplemented => {
-                self.source = Source::Pages;
+                self.source = ReadMode::Pages;
                 Ok(None)
             }
             Some(Err(error)) if !error.retryable => Err(error),
             Some(Err(_)) | None => {
-                self.source = Source::Page;
+                self.source = ReadMode::Page;
                 Ok(None)
             }
         }

@@ -43,7 +43,7 @@ pub struct Once {
     client: Client,
     txn: Txn,
     /// Locked during a run, so that there is only one at a time.
-    state: AsyncMutex<State>,
+    state: AsyncMutex<OnceState>,
 }
 
 debug_fields!(Once, |it| client: it.client);
@@ -61,7 +61,7 @@ pub struct OnceResult {
 }
 
 #[derive(Default)]
-struct State {
+struct OnceState {
     slot: Option<Slot>,
     /// The transaction may have run, or may still run.
     may_have_run: bool,
@@ -123,7 +123,7 @@ impl Once {
 
     async fn attempts(
         &self,
-        state: &mut State,
+        state: &mut OnceState,
         deadline: Instant,
         last: &mut Option<Error>,
     ) -> Result<OnceResult> {

@@ -34,7 +34,7 @@ pub(crate) struct Feed {
     /// The creation request, without start revision and watch id.
     request: WatchCreateRequest,
     settings: Settings,
-    state: Mutex<State>,
+    state: Mutex<FeedState>,
     /// Notified when the watcher may have something to do.
     changed: Notify,
 }
@@ -50,7 +50,7 @@ pub(crate) struct Settings {
     pub survives_refusals: bool,
 }
 
-struct State {
+struct FeedState {
     phase: Phase,
     notices: VecDeque<Notice>,
     bytes: usize,
@@ -122,7 +122,7 @@ impl Feed {
         } else {
             Phase::Pending
         };
-        let state = State {
+        let state = FeedState {
             phase,
             notices: VecDeque::new(),
             bytes: 0,
@@ -497,7 +497,7 @@ impl Feed {
     }
 }
 
-impl State {
+impl FeedState {
     fn next_revision(&self) -> Option<i64> {
         if self.partial.events > 0 {
             return Some(self.partial.revision);

@@ -50,7 +50,7 @@ fn main() {
         for key in keys {
             let mut txn = writer.begin();
             txn.put(key, &value, 0);
-            txn.commit();
+            txn.finish();
         }
         putting += start.elapsed();
         let start = Instant::now();

@@ -96,7 +96,7 @@ impl Load {
         let name = format!("/registry/pods/namespace/{key:015}");
         let mut txn = self.opened.writer.begin();
         txn.put(name.as_bytes(), &self.value[..self.sizes[key]], 0);
-        txn.commit();
+        txn.finish();
         self.seal();
         if self.opened.store.sizes().unflushed_bytes >= FLUSH_BYTES {
             self.flush();

@@ -20,7 +20,7 @@ use crate::lmdb::page_cache::PageCache;
 use crate::lmdb::store_dir::{self, Pointer};
 use crate::lmdb::truncation;
 use crate::recent_rows::RecentRows;
-use crate::shared::{Shared, State};
+use crate::shared::{Shared, StoreState};
 use crate::writing::checkpoint;
 use crate::writing::checkpoint_state::Checkpoints;
 use crate::writing::flush::Flusher;
@@ -226,7 +226,7 @@ pub(crate) fn assemble(
 ) -> Opened {
     let Built { index, cut, rows } = built;
     let last_env = env.number();
-    let state = State {
+    let state = StoreState {
         index,
         recent_rows: RecentRows::new(durable.revision + 1, options.recent_rows_bytes),
         queue: Default::default(),

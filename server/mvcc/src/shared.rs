@@ -29,7 +29,7 @@ const ENTRY_OVERHEAD_BYTES: usize = 128;
 
 /// The store's shared state.
 pub(crate) struct Shared {
-    pub state: RwLock<State>,
+    pub state: RwLock<StoreState>,
     pub dir: PathBuf,
     pub options: Options,
     pub counters: AtomicCounters,
@@ -42,7 +42,7 @@ pub(crate) struct Shared {
 }
 
 /// The state that the lock protects.
-pub(crate) struct State {
+pub(crate) struct StoreState {
     pub index: Index,
     pub recent_rows: RecentRows,
     /// Applied log entries that are not durable yet, in log order.

@@ -132,7 +132,7 @@ pub(crate) fn alarm(
         Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => Vec::new(),
     };
     AlarmResponse {
-        header: Some(header(writer.begin().commit())),
+        header: Some(header(writer.revision())),
         alarms: listed,
     }
 }

@@ -263,7 +263,7 @@ pub(crate) fn grant(
     let info = LeaseInfo::granted(request.ttl);
     lease_table.insert(request.id, info);
     writer.set(LEASE, &request.id.to_be_bytes(), Some(&encode(info)));
-    let header = Some(header(writer.begin().commit()));
+    let header = Some(header(writer.revision()));
     Ok(LeaseGrantResponse {
         header,
         id: request.id,
@@ -298,7 +298,7 @@ pub(crate) fn revoke(
     }
     lease_table.remove(request.id);
     Ok(LeaseRevokeResponse {
-        header: Some(header(txn.commit())),
+        header: Some(header(txn.finish())),
     })
 }
 

@@ -234,7 +234,7 @@ impl Filesystem for Lossy {
         reply: ReplyData,
     ) {
         let disk = Arc::clone(&self.disk);
-        let response = move || match disk.lock().file(ino.0) {
+        let respond = move || match disk.lock().file(ino.0) {
             Ok(file) => {
                 let from = (offset as usize).min(file.content.len());
                 let to = (from + size as usize).min(file.content.len());
@@ -242,7 +242,7 @@ impl Filesystem for Lossy {
             }
             Err(errno) => reply.error(errno),
         };
-        self.reads.lock().respond(ino.0, size.into(), response);
+        self.reads.lock().respond(ino.0, size.into(), respond);
     }
 
     fn write(

@@ -47,7 +47,7 @@ pub use keys::{Identities, Recipient, Recipients};
 pub use layout::ChainId;
 pub use listing::{Listing, Point, Span, list};
 pub use recording::{Options, run};
-pub use restoring::{Archive, Request, Restored, State, Target, Verified, restore, verify};
+pub use restoring::{Archive, PastState, Request, Restored, Target, Verified, restore, verify};
 pub use scratch::Scratch;
 pub use storage::Storage;
 pub use time::Time;

@@ -57,7 +57,7 @@ pub enum Error {
     #[error(
         "the prefix {prefix:?} would also change {key:?}; end it with a slash, or add --raw-prefix to include such keys"
     )]
-    Neighbour {
+    AmbiguousPrefix {
         /// The prefix.
         prefix: String,
         /// The first such key.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use keystead_backup::{Archive, State, Target};
+use keystead_backup::{Archive, PastState, Target};
 use keystead_client::{Client, KeyRange, KeyValue, Kind, Range, Scan};
 
 use crate::batches;
@@ -109,7 +109,7 @@ impl Backup<'_> {
     ) -> Result<Vec<Touched>, Error> {
         let after = self.state(Target::Revision(revision)).await?;
         let before = self.state(Target::Revision((revision - 1).max(1))).await?;
-        let get = |state: &State, key: &[u8]| state.keys(key, b"", 1).map(|mut it| it.pop());
+        let get = |state: &PastState, key: &[u8]| state.keys(key, b"", 1).map(|mut it| it.pop());
         let mut touched = Vec::new();
         each_key(&after, keys, |kv| {
             if kv.mod_revision == revision {
@@ -137,7 +137,7 @@ impl Backup<'_> {
 
     /// The keys of another cluster must not be written here by mistake. A restored cluster has a new id, so a user may name
     /// the chain.
-    async fn state(&self, target: Target) -> Result<State, Error> {
+    async fn state(&self, target: Target) -> Result<PastState, Error> {
         let state = self.archive.state(target).await?;
         if state.span().cluster_id != self.cluster_id && self.archive.chain.is_none() {
             return Err(Error::OtherCluster(state.span().chain));
@@ -147,7 +147,7 @@ impl Backup<'_> {
 }
 
 fn each_key(
-    state: &State,
+    state: &PastState,
     keys: &KeyRange,
     mut each: impl FnMut(KeyValue) -> Result<(), Error>,
 ) -> Result<(), Error> {

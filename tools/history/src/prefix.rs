@@ -32,10 +32,10 @@ impl Prefix {
     /// Checks a key that begins with the prefix.
     ///
     /// # Errors
-    /// [`Error::Neighbour`].
+    /// [`Error::AmbiguousPrefix`].
     pub(crate) fn check(&self, key: &[u8]) -> Result<(), Error> {
         match key.get(self.bytes.len()) {
-            Some(next) if *next != b'/' && self.is_ambiguous() => Err(Error::Neighbour {
+            Some(next) if *next != b'/' && self.is_ambiguous() => Err(Error::AmbiguousPrefix {
                 prefix: String::from_utf8_lossy(&self.bytes).into_owned(),
                 key: String::from_utf8_lossy(key).into_owned(),
             }),
@@ -49,8 +49,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_key_that_continues_the_last_name_is_a_neighbour() {
-        for (prefix, key, is_neighbour) in [
+    fn ambiguous_prefix_is_rejected() {
+        for (prefix, key, is_rejected) in [
             ("app", "app2/db", true),
             ("app", "app-staging/db", true),
             ("config/db", "config/db2", true),
@@ -68,7 +68,7 @@ mod tests {
                 }
                 .check(key.as_bytes())
             };
-            assert_eq!(check(false).is_err(), is_neighbour, "{prefix} {key}");
+            assert_eq!(check(false).is_err(), is_rejected, "{prefix} {key}");
             assert!(check(true).is_ok());
         }
     }

@@ -78,7 +78,7 @@ impl Import {
     /// Plans to write the keys of a file.
     ///
     /// # Errors
-    /// [`Error::NoPrefix`], [`Error::UnevenPrefixes`], [`Error::Neighbour`] and [`Error::Cluster`].
+    /// [`Error::NoPrefix`], [`Error::UnevenPrefixes`], [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
         let File { prefix, mut keys } = self.moved(file)?;
         let mut names = Vec::from_iter(keys.keys().cloned());

@@ -37,7 +37,7 @@ impl Undo<'_> {
     /// longer the one that the revision wrote. Values are compared, not revisions, so that consecutive undos work.
     ///
     /// # Errors
-    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`], [`Error::Neighbour`] and
+    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`], [`Error::AmbiguousPrefix`] and
     /// [`Error::Cluster`].
     pub async fn revision(&self, revision: i64) -> Result<Plan, Error> {
         let keys = self.prefix.range();

@@ -71,14 +71,14 @@ pub async fn accept<F: Future<Output = ()>>(
 }
 
 /// Serves the requests of a connection until it is closed, or until a response upgrades it.
-pub async fn serve_http<F, B>(stream: TcpStream, response: impl Fn(Request<Incoming>) -> F)
+pub async fn serve_http<F, B>(stream: TcpStream, respond: impl Fn(Request<Incoming>) -> F)
 where
     F: Future<Output = Response<B>>,
     B: Body<Error: Into<Box<dyn Error + Send + Sync>>> + 'static,
 {
     let service = service_fn(|request| {
-        let responded = response(request);
-        async { Ok::<_, Infallible>(responded.await) }
+        let response = respond(request);
+        async { Ok::<_, Infallible>(response.await) }
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())

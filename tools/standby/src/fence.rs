@@ -12,13 +12,13 @@ use keystead_state::timeline::{FENCE, claim, is_fence};
 
 use crate::member::Member;
 use crate::problem::Problem;
-use crate::source::Source;
+use crate::source::SourceControl;
 
 /// How many unanswered requests to stop etcd are remembered. Each needs a command of an operator.
 const MAX_UNANSWERED: usize = 16;
 
 /// Fails if another promotion has stopped etcd.
-pub(crate) async fn check(source: &Source, promotion: u64) -> Result<(), Problem> {
+pub(crate) async fn check(source: &SourceControl, promotion: u64) -> Result<(), Problem> {
     let raised = raised(source).await?;
     match raised.is_empty() || raised.contains(&claim(promotion)) {
         true => Ok(()),
@@ -57,7 +57,7 @@ async fn activate(member: &Member, promotion: u64, id: u64) -> Result<(), Proble
 }
 
 /// Whether etcd is still stopped for this promotion.
-pub(crate) async fn is_raised(source: &Source, promotion: u64) -> Result<bool, Problem> {
+pub(crate) async fn is_raised(source: &SourceControl, promotion: u64) -> Result<bool, Problem> {
     Ok(raised(source).await?.contains(&claim(promotion)))
 }
 
@@ -101,7 +101,7 @@ pub(crate) async fn undo_late_release(member: &Member, promotion: u64) -> Result
 }
 
 /// Lists the member ids of the alarms that promotions have raised. The request passes through etcd's log, so the list is current.
-async fn raised(source: &Source) -> Result<Vec<u64>, Problem> {
+async fn raised(source: &SourceControl) -> Result<Vec<u64>, Problem> {
     let alarms = alarm(source, AlarmAction::Get, 0).await?.alarms.into_iter();
     Ok(Vec::from_iter(
         alarms.map(|it| it.member_id).filter(|id| is_fence(*id)),
@@ -109,7 +109,7 @@ async fn raised(source: &Source) -> Result<Vec<u64>, Problem> {
 }
 
 async fn alarm(
-    source: &Source,
+    source: &SourceControl,
     action: AlarmAction,
     member_id: u64,
 ) -> Result<AlarmResponse, Problem> {

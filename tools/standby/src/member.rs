@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::problem::Problem;
 use crate::progress::Progress;
-use crate::source::{Source, Status};
+use crate::source::{SourceControl, Status};
 
 /// How often a task that waits for the member's role or leadership looks again.
 const TICK: Duration = Duration::from_millis(100);
@@ -20,7 +20,7 @@ const SHORT_TICK: Duration = Duration::from_millis(5);
 /// A running member with `--standby-of`.
 pub(crate) struct Member {
     pub(crate) standby: Standby,
-    pub(crate) source: Source,
+    pub(crate) source: SourceControl,
     pub(crate) progress: Mutex<Progress>,
     /// Set by a promotion to request an immediate poll of etcd. The leader clears it after applying the result.
     pub(crate) wants_refresh: watch::Sender<bool>,

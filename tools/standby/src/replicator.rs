@@ -16,7 +16,7 @@ use tokio::task::JoinSet;
 use crate::member::Member;
 use crate::problem::Problem;
 use crate::progress::Progress;
-use crate::source::Source;
+use crate::source::SourceControl;
 use crate::{follow, leases, monitor, selection, switchover};
 
 /// Replicates from a source, running alongside a member. The member's configuration needs the replicator before the
@@ -60,7 +60,7 @@ impl SourceReplicator {
         let runtime = Builder::new_current_thread().enable_all().build()?;
         let member = Arc::new(Member {
             standby,
-            source: Source::new(self.control.clone()),
+            source: SourceControl::new(self.control.clone()),
             progress: Mutex::new(Progress::new(Instant::now())),
             wants_refresh: watch::Sender::new(false),
             unanswered: Mutex::default(),

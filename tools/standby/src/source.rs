@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use crate::problem::Problem;
 
 /// The source, over a connection that no snapshot or feed keeps busy.
-pub(crate) struct Source {
+pub(crate) struct SourceControl {
     /// Has all endpoints of `--standby-of`.
     pub(crate) configured: Client,
     /// Has only the endpoints of the selected source cluster.
@@ -57,7 +57,7 @@ impl Status {
     }
 }
 
-impl Source {
+impl SourceControl {
     pub(crate) fn new(configured: Client) -> Self {
         let selected = watch::Sender::new(configured.clone());
         Self {

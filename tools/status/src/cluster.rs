@@ -29,7 +29,7 @@ pub struct Member {
     /// Whether it has no vote.
     pub is_learner: bool,
     /// Whether the member responds.
-    pub state: State,
+    pub state: Reachability,
     /// The member's status, if it responds.
     pub status: Option<Status>,
     /// Its metrics, if it serves them at its client URL.
@@ -40,7 +40,7 @@ pub struct Member {
 
 /// Whether a member responds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State {
+pub enum Reachability {
     /// The member responds.
     Up,
     /// Its peers reach it, and there seems to be no route to it from here.
@@ -84,7 +84,7 @@ impl Cluster {
     /// The id of the leader. `None` also if it is down, because its followers still report it for a while.
     pub fn leader(&self) -> Option<u64> {
         let id = self.status.response.leader;
-        let is_down = |it: &Member| it.id == id && it.state == State::Down;
+        let is_down = |it: &Member| it.id == id && it.state == Reachability::Down;
         (id != 0 && !self.members.iter().any(is_down)).then_some(id)
     }
 
@@ -166,15 +166,15 @@ impl Member {
     }
 }
 
-impl State {
+impl Reachability {
     /// Its name in JSON.
     pub fn name(self) -> &'static str {
         match self {
-            State::Up => "up",
-            State::Connected => "connected",
-            State::Silent => "silent",
-            State::Down => "down",
-            State::Unstarted => "unstarted",
+            Reachability::Up => "up",
+            Reachability::Connected => "connected",
+            Reachability::Silent => "silent",
+            Reachability::Down => "down",
+            Reachability::Unstarted => "unstarted",
         }
     }
 }

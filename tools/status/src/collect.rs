@@ -7,7 +7,7 @@ use keystead_client::relay::HttpDialler;
 use keystead_client::{Client, ConnectOptions, Error, Hash};
 use tokio::time::timeout;
 
-use crate::cluster::{Cluster, Member, State};
+use crate::cluster::{Cluster, Member, Reachability};
 use crate::comparison::Endpoint;
 use crate::metrics::Metrics;
 use crate::scrape::scrape;
@@ -158,8 +158,8 @@ fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64)
     Member {
         id: listed.id,
         state: match probe {
-            Some(_) => State::Up,
-            None if listed.client_urls.is_empty() => State::Unstarted,
+            Some(_) => Reachability::Up,
+            None if listed.client_urls.is_empty() => Reachability::Unstarted,
             None => state_by_peers(listed.id, probes),
         },
         name: match listed.name.is_empty() {
@@ -175,7 +175,7 @@ fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64)
 }
 
 /// Decides about a member that did not respond. This machine may only lack a route to it, so its peers' view counts.
-fn state_by_peers(id: u64, probes: &[&Endpoint]) -> State {
+fn state_by_peers(id: u64, probes: &[&Endpoint]) -> Reachability {
     let remote = format!("{id:x}");
     let is_linked = probes.iter().any(|probe| match &probe.metrics {
         Some(metrics) => metrics
@@ -186,9 +186,9 @@ fn state_by_peers(id: u64, probes: &[&Endpoint]) -> State {
     // A frozen process keeps its connections open.
     let reaches_several = probes.windows(2).any(|two| two[0].id() != two[1].id());
     match (is_linked, reaches_several) {
-        (false, _) => State::Down,
-        (true, true) => State::Silent,
-        (true, false) => State::Connected,
+        (false, _) => Reachability::Down,
+        (true, true) => Reachability::Silent,
+        (true, false) => Reachability::Connected,
     }
 }
 

@@ -25,7 +25,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use keystead_client::{ConnectOptions, Kind};
 
 pub use certificates::{PROFILE_ADVICE, tells_of_ended_certificate, tells_of_missing_profile};
-pub use cluster::{Cluster, Member, Space, State};
+pub use cluster::{Cluster, Member, Reachability, Space};
 pub use collect::may_call;
 pub use comparison::Endpoint;
 pub use finding::{Finding, Severity};

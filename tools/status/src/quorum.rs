@@ -9,7 +9,7 @@ use futures::future::join_all;
 use keystead_client::Client;
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Member, State};
+use crate::cluster::{Cluster, Member, Reachability};
 
 /// Members close a peer's connections one second after they have applied its revocation.
 const DISCONNECT_TIME: Duration = Duration::from_secs(2);
@@ -30,8 +30,8 @@ impl Cluster {
 
     async fn takes_part(&self, member: &Member, client: &Client) -> bool {
         let endpoint = self.endpoints.iter().find(|it| it.id() == member.id);
-        let Some(endpoint) = endpoint.filter(|_| member.state == State::Up) else {
-            return member.state == State::Connected;
+        let Some(endpoint) = endpoint.filter(|_| member.state == Reachability::Up) else {
+            return member.state == Reachability::Connected;
         };
         // After the first read, the member has applied all earlier revocations. At the second, they are in effect.
         let reads = async {

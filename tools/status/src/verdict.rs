@@ -3,7 +3,7 @@
 
 use keystead_client::Error;
 
-use crate::cluster::{Cluster, Member, State};
+use crate::cluster::{Cluster, Member, Reachability};
 use crate::finding::Finding;
 use crate::finding::Severity::{Bad, Good, Neutral, Warning};
 use crate::formatting::{distinct, duration, list, number, percent};
@@ -231,7 +231,10 @@ fn standby(cluster: &Cluster) -> Option<Finding> {
 }
 
 fn down(cluster: &Cluster) -> Option<Finding> {
-    let down = cluster.members.iter().filter(|it| it.state == State::Down);
+    let down = cluster
+        .members
+        .iter()
+        .filter(|it| it.state == Reachability::Down);
     let down = Vec::from_iter(down.map(|member| &member.name));
     let (verb, pronoun) = match down.len() {
         0 => return None,
@@ -239,7 +242,8 @@ fn down(cluster: &Cluster) -> Option<Finding> {
         _ => ("are", "them"),
     };
     let voters = Vec::from_iter(cluster.members.iter().filter(|it| !it.is_learner));
-    let is_working = |it: &&&Member| !matches!(it.state, State::Down | State::Unstarted);
+    let is_working =
+        |it: &&&Member| !matches!(it.state, Reachability::Down | Reachability::Unstarted);
     let (working, quorum) = (
         voters.iter().filter(is_working).count(),
         voters.len() / 2 + 1,
@@ -271,15 +275,15 @@ fn absence(
     }: &Member,
 ) -> Option<Finding> {
     match state {
-        State::Silent => Some(Finding::new(Warning, format!("{name} does not respond.")).advise(
+        Reachability::Silent => Some(Finding::new(Warning, format!("{name} does not respond.")).advise(
             "It may be frozen or overloaded. Check its process, and the route to its client URL.",
         )),
-        State::Unstarted => Some(
+        Reachability::Unstarted => Some(
             Finding::new(Warning, format!("Member {name} was added but has not started."))
                 .advise("Start it with --initial-cluster-state existing, or remove it.")
                 .run(format!("keystead member remove {id:x}")),
         ),
-        State::Up | State::Connected | State::Down => None,
+        Reachability::Up | Reachability::Connected | Reachability::Down => None,
     }
 }
 

@@ -5,7 +5,7 @@
 //! command compares those.
 
 use keystead_client::{Hash, Header};
-use keystead_status::{Cluster, Endpoint, Finding, Member, Metrics, State, findings};
+use keystead_status::{Cluster, Endpoint, Finding, Member, Metrics, Reachability, findings};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
@@ -64,7 +64,7 @@ struct Facts {
 }
 
 fn member(id: u64, facts: Facts) -> Member {
-    use State::{Connected, Down, Silent, Unstarted, Up};
+    use Reachability::{Connected, Down, Silent, Unstarted, Up};
     let mut states = [Up, Connected, Silent, Down, Unstarted].into_iter();
     let state = states.find(|it| it.name() == facts.state).expect("a state");
     let status = keystead_client::Status {

@@ -10,7 +10,7 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_blocking;
 
 use crate::error::Error;
-use crate::language::{Source, Template};
+use crate::language::{RangeReader, Template};
 
 /// The different keys and prefixes of one rendering. Each costs a call and a watch.
 const MAX_RANGES: usize = 1000;
@@ -41,7 +41,7 @@ impl Snapshot {
         template: Template,
     ) -> Result<String, Error> {
         let (asking, mut requests) = mpsc::channel(1);
-        let source: Source = Arc::new(move |range| {
+        let source: RangeReader = Arc::new(move |range| {
             let (reply, response) = oneshot::channel();
             asking.blocking_send((range, reply)).ok()?;
             response.blocking_recv().ok()

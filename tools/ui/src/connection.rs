@@ -12,7 +12,7 @@ use crate::watch;
 /// Serves a connection until it ends.
 pub(crate) async fn serve(socket: TcpStream, routes: &Routes) {
     let upgrade = &Cell::new(None);
-    let response = move |mut request| async move {
+    let respond = move |mut request| async move {
         let offered = hyper::upgrade::on(&mut request);
         let mut response = routes.respond(request).await;
         if let Some(WatchAccepted { token }) = response.extensions_mut().remove() {
@@ -20,7 +20,7 @@ pub(crate) async fn serve(socket: TcpStream, routes: &Routes) {
         }
         response.map(Full::new)
     };
-    serve_http(socket, response).await;
+    serve_http(socket, respond).await;
     if let Some((offered, token)) = upgrade.take()
         && let Ok(upgraded) = offered.await
     {

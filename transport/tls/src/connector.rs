@@ -15,7 +15,7 @@ use tokio_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
 use crate::client_stream::ClientStream;
 use crate::crl::{self, Revoked};
 use crate::files;
-use crate::files::{KeyPair, Source};
+use crate::files::{KeyPair, PemInput};
 use crate::fork_gate::{poll_without_fork, without_fork};
 use crate::protocol::Protocols;
 use crate::reload::{Reload, ReloadStatus};
@@ -116,7 +116,7 @@ impl Connector {
             roots: match (&settings.trust, ca) {
                 (Trust::AnyServer, _) => None,
                 (_, Some(ca)) => Some(Reload::new(Vec::new(), move || {
-                    roots::parse(Source::memory("the CA in memory", &ca))
+                    roots::parse(PemInput::memory("the CA in memory", &ca))
                 })?),
                 (Trust::System, None) => Some(roots::follow(None)?),
                 (Trust::File(path), None) => Some(roots::follow(Some(path.clone()))?),
@@ -128,8 +128,8 @@ impl Connector {
                 .transpose()?,
             identity: match identity {
                 Some((certificate, key)) => Some(Reload::new(Vec::new(), move || {
-                    let certificate = Source::memory("the certificate in memory", &certificate);
-                    files::certified_key(certificate, Source::memory("the key in memory", &key))
+                    let certificate = PemInput::memory("the certificate in memory", &certificate);
+                    files::certified_key(certificate, PemInput::memory("the key in memory", &key))
                 })?),
                 None => settings.identity.clone().map(files::key_pair).transpose()?,
             },

@@ -26,13 +26,13 @@ pub struct KeyPair {
 
 /// PEM text, and the name that errors give it.
 #[derive(Clone, Copy)]
-pub(crate) struct Source<'a> {
+pub(crate) struct PemInput<'a> {
     pub(crate) name: &'a Path,
     /// `None` if `name` is a file with the text.
     text: Option<&'a [u8]>,
 }
 
-impl<'a> Source<'a> {
+impl<'a> PemInput<'a> {
     pub(crate) fn file(name: &'a Path) -> Self {
         Self { name, text: None }
     }
@@ -51,7 +51,7 @@ impl<'a> Source<'a> {
 }
 
 /// Returns the certificates in the blocks with one of these labels. A file without any is an error.
-pub(crate) fn certificates(source: Source<'_>, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {
+pub(crate) fn certificates(source: PemInput<'_>, labels: &[&str]) -> io::Result<Vec<Vec<u8>>> {
     let mut blocks = pem::blocks(&source.read()?);
     blocks.retain(|block| labels.contains(&block.label.as_str()));
     if blocks.is_empty() {
@@ -65,12 +65,15 @@ pub(crate) fn certificates(source: Source<'_>, labels: &[&str]) -> io::Result<Ve
 pub(crate) fn key_pair(pair: KeyPair) -> io::Result<Reload<CertifiedKey>> {
     let files = vec![pair.certificate.clone(), pair.key.clone()];
     Reload::new(files, move || {
-        certified_key(Source::file(&pair.certificate), Source::file(&pair.key))
+        certified_key(PemInput::file(&pair.certificate), PemInput::file(&pair.key))
     })
 }
 
 /// Reads a certificate and its key, and checks that they belong together.
-pub(crate) fn certified_key(certificate: Source<'_>, key: Source<'_>) -> io::Result<CertifiedKey> {
+pub(crate) fn certified_key(
+    certificate: PemInput<'_>,
+    key: PemInput<'_>,
+) -> io::Result<CertifiedKey> {
     let chain = certificates(certificate, &["CERTIFICATE"])?;
     let own = named(certificate.name, Certificate::parse(&chain[0]))?;
     named(certificate.name, own.check_key())?;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::files::{self, Source};
+use crate::files::{self, PemInput};
 use crate::reload::Reload;
 use crate::x509::Certificate;
 
@@ -15,10 +15,10 @@ pub(crate) fn read(path: Option<&Path>) -> io::Result<Roots> {
         let all = rustls_native_certs::load_native_certs().certs;
         return Ok(all.iter().flat_map(|der| Certificate::parse(der)).collect());
     };
-    parse(Source::file(path))
+    parse(PemInput::file(path))
 }
 
-pub(crate) fn parse(source: Source<'_>) -> io::Result<Roots> {
+pub(crate) fn parse(source: PemInput<'_>) -> io::Result<Roots> {
     let labels = ["CERTIFICATE", "X509 CERTIFICATE", "TRUSTED CERTIFICATE"];
     let all = files::certificates(source, &labels)?;
     files::named(

@@ -66,7 +66,7 @@ pub(super) enum Fault {
 
 /// The endpoints and the current connections.
 pub(super) struct Balancer {
-    state: Mutex<State>,
+    state: Mutex<BalancerState>,
     /// Notified when a connection was made or an attempt to connect failed.
     changed: Notify,
     /// Notified when the background tasks no longer need their running dials.
@@ -93,7 +93,7 @@ pub(super) struct Configured {
 }
 
 #[derive(Default)]
-struct State {
+struct BalancerState {
     policy: Policy,
     pool: Pool,
     /// The last ejected connection, if its member still responded.
@@ -120,9 +120,9 @@ struct State {
 impl Balancer {
     /// Creates a balancer that is not connected. There must be at least one address or SRV name.
     pub(super) fn new(configured: Configured, dialler: Dialler, tasks: Tasks) -> Balancer {
-        let mut state = State {
+        let mut state = BalancerState {
             refusals: (!configured.wait_for_server).then_some(0),
-            ..State::default()
+            ..BalancerState::default()
         };
         state.replace(configured.addresses.clone());
         Balancer {
@@ -150,7 +150,8 @@ impl Balancer {
         driven_by: DrivenBy,
         is_first_attempt: bool,
     ) -> Result<Arc<Connection>, Failure> {
-        let refusing = |state: &State| self.refusing(state, driven_by).filter(|_| is_first_attempt);
+        let refusing =
+            |state: &BalancerState| self.refusing(state, driven_by).filter(|_| is_first_attempt);
         if driven_by == DrivenBy::WaitingThread {
             if let Some(connection) = refusing(&self.state.lock()) {
                 return Ok(connection);
@@ -159,8 +160,10 @@ impl Balancer {
         }
 
         // The pause may begin while this call waits, if a stream gets the new connection first.
-        let take = |state: &State, _| Ok(state.main(driven_by)?.or_else(|| refusing(state)));
-        self.wait_for(driven_by, take, State::refused_by_all).await
+        let take =
+            |state: &BalancerState, _| Ok(state.main(driven_by)?.or_else(|| refusing(state)));
+        self.wait_for(driven_by, take, BalancerState::refused_by_all)
+            .await
     }
 
     /// Like `connection`, with room for a stream.
@@ -168,9 +171,14 @@ impl Balancer {
         self: &Arc<Self>,
         is_keepalive: bool,
     ) -> Result<StreamSlot, Failure> {
-        let reserve = |state: &State, driven_by| state.pool.reserve(driven_by, is_keepalive);
-        self.wait_for(DrivenBy::current_runtime(), reserve, State::refused_by_all)
-            .await
+        let reserve =
+            |state: &BalancerState, driven_by| state.pool.reserve(driven_by, is_keepalive);
+        self.wait_for(
+            DrivenBy::current_runtime(),
+            reserve,
+            BalancerState::refused_by_all,
+        )
+        .await
     }
 
     async fn connection_of_waiting_thread(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
@@ -197,13 +205,13 @@ impl Balancer {
     /// # Errors
     /// The failure of the last endpoint.
     pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        self.wait_for(DrivenBy::current_runtime(), State::main, |state| {
+        self.wait_for(DrivenBy::current_runtime(), BalancerState::main, |state| {
             state.policy.all_unreachable()
         })
         .await
     }
 
-    fn refusing(&self, state: &State, caller: DrivenBy) -> Option<Arc<Connection>> {
+    fn refusing(&self, state: &BalancerState, caller: DrivenBy) -> Option<Arc<Connection>> {
         let (driven_by, connection) = state.refusing.as_ref()?;
         state.policy.pause_end(Instant::now())?;
         let is_driven = *driven_by == caller || Some(*driven_by) == self.background();
@@ -325,8 +333,8 @@ impl Balancer {
     async fn wait_for<T>(
         self: &Arc<Self>,
         driven_by: DrivenBy,
-        take: impl Fn(&State, DrivenBy) -> Result<Option<T>, Failure>,
-        gives_up: fn(&State) -> bool,
+        take: impl Fn(&BalancerState, DrivenBy) -> Result<Option<T>, Failure>,
+        gives_up: fn(&BalancerState) -> bool,
     ) -> Result<T, Failure> {
         let mut waiting = None;
         loop {
@@ -358,7 +366,7 @@ impl Balancer {
     }
 }
 
-impl State {
+impl BalancerState {
     /// Removes the connections that have ended.
     ///
     /// # Errors

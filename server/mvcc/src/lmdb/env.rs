@@ -263,7 +263,7 @@ impl Environment {
         self.retired.store(true, Ordering::Release);
     }
 
-    /// Whether the environment is not the store's, or no longer.
+    /// True unless this is the store's active environment.
     pub(crate) fn is_retired(&self) -> bool {
         self.retired.load(Ordering::Acquire)
     }

@@ -8,7 +8,7 @@ use parking_lot::RwLockReadGuard;
 
 use crate::index::{Cursor, KeyRange};
 use crate::query::meta_of;
-use crate::shared::{Shared, State};
+use crate::shared::{Shared, StoreState};
 use crate::{Meta, Page, Query, ReadError, Revision, Row};
 
 /// What a reader can see.
@@ -22,7 +22,7 @@ pub(crate) struct ReadView<'a> {
     pub compacted: i64,
 }
 
-type Guard<'a> = RwLockReadGuard<'a, State>;
+type Guard<'a> = RwLockReadGuard<'a, StoreState>;
 
 impl<'a> ReadView<'a> {
     pub(crate) fn current(&self) -> i64 {
@@ -199,7 +199,11 @@ impl<'a> ReadView<'a> {
         Ok(state)
     }
 
-    pub(crate) fn recent<'s>(&'s self, state: &'s State, revision: Revision) -> Option<&'s Row> {
+    pub(crate) fn recent<'s>(
+        &'s self,
+        state: &'s StoreState,
+        revision: Revision,
+    ) -> Option<&'s Row> {
         if revision.main <= state.published {
             return state.recent_rows.get(revision);
         }
@@ -210,7 +214,7 @@ impl<'a> ReadView<'a> {
         self.unpublished.get(at)
     }
 
-    fn refuse_compacted(&self, state: &State, revision: i64) -> Result<(), ReadError> {
+    fn refuse_compacted(&self, state: &StoreState, revision: i64) -> Result<(), ReadError> {
         if revision < self.compacted.max(state.compacted) {
             Err(ReadError::Compacted)
         } else {

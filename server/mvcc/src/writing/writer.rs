@@ -1,7 +1,7 @@
 //! The write interface of the store, for the applier: log entries in order, each with any number of records.
 //!
 //! ```text
-//! begin .. put/delete_range .. commit    one record, at most one new revision
+//! begin .. put/delete_range .. finish    one record, at most one new revision
 //! copy                                   a row of another store, at its revision there
 //! set_stamp                              what the following rows are stored with
 //! set, compact                           small tables, compaction
@@ -329,8 +329,8 @@ impl Txn<'_> {
         self.sub > 0
     }
 
-    /// Completes the record and returns the store's revision after it.
-    pub fn commit(self) -> i64 {
+    /// Ends the record, as dropping it does, and returns the store's revision after it.
+    pub fn finish(self) -> i64 {
         self.latest()
     }
 

@@ -92,7 +92,7 @@ fn a_lost_page_counts_as_damage_for_reads_hashes_and_compaction() {
 
     let mut txn = writer.begin();
     txn.put(b"key00", b"new", 0);
-    let revision = txn.commit();
+    let revision = txn.finish();
     writer.compact(revision).expect("compacted");
     writer.seal(closed.position + 1, Bytes::new());
     flusher.flush(closed.position + 1).expect("flushed");

@@ -19,7 +19,7 @@ fn filled() -> (TempDir, Opened) {
         let value = format!("{key:-<VALUE_BYTES$}");
         txn.put(&key.to_be_bytes(), value.as_bytes(), 0);
     }
-    txn.commit();
+    txn.finish();
     flush(&mut opened);
     (dir, opened)
 }
@@ -39,10 +39,10 @@ fn pages_that_compaction_has_thinned_out_are_filled_again() {
     for key in (0..KEYS).filter(|key| key % 3 != 0) {
         txn.delete_range(&key.to_be_bytes(), b"", &mut |_, _| {});
     }
-    txn.commit();
+    txn.finish();
     let mut txn = opened.writer.begin();
     txn.put(b"last", b"", 0);
-    let revision = txn.commit();
+    let revision = txn.finish();
     opened.writer.compact(revision).expect("compacted");
     flush(&mut opened);
     while !opened.flusher.compact_step().expect("a step").done {}

@@ -24,7 +24,7 @@ fn put(harness: &mut Harness, position: u64) {
         &[7; VALUE_BYTES],
         0,
     );
-    txn.commit();
+    txn.finish();
     harness.writer.seal(position, "".into());
 }
 

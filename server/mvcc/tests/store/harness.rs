@@ -111,7 +111,7 @@ impl Harness {
             );
         }
         self.model.end_txn();
-        assert_eq!(txn.commit(), self.model.revision());
+        assert_eq!(txn.finish(), self.model.revision());
     }
 
     pub fn set(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) {

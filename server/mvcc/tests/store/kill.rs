@@ -35,7 +35,7 @@ fn subprocess_that_flushes_until_it_is_killed() {
         let mut txn = writer.begin();
         txn.put(b"last", &number, 0);
         txn.put(&key(position), &number, 0);
-        txn.commit();
+        txn.finish();
         writer.seal(position, number.to_vec().into());
         flusher.flush(position).expect("flushed");
         println!("flushed {position}");

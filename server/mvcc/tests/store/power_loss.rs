@@ -30,7 +30,7 @@ fn mounted<T>(disk: &LossyFs, at: &TempDir, then: impl FnOnce() -> T) -> Option<
 fn flush_one(opened: &mut Opened, key: &[u8], position: u64) {
     let mut txn = opened.writer.begin();
     txn.put(key, b"value", 0);
-    txn.commit();
+    txn.finish();
     opened.writer.seal(position, Bytes::new());
     opened.flusher.flush(position).expect("flushed");
 }
@@ -116,7 +116,7 @@ fn a_flush_that_is_retried_after_an_io_error_is_logged_and_needs_no_dropped_page
             flush_one(&mut opened, b"first", 1);
             let mut txn = opened.writer.begin();
             txn.put(b"second", &[7; 20_000], 0);
-            txn.commit();
+            txn.finish();
             opened.writer.seal(2, Bytes::new());
             let failing = disk.operations() + after;
             disk.fail(Some(Fault {

@@ -91,7 +91,7 @@ fn readers_see_only_complete_revisions_during_writes_flushes_and_compactions() {
             for key in 0..KEYS {
                 txn.put(&key.to_be_bytes(), &main.to_be_bytes(), 0);
             }
-            assert_eq!(txn.commit(), main);
+            assert_eq!(txn.finish(), main);
             if position % 8 == 0 {
                 writer.compact(main - 2).expect("compacted");
             }
@@ -123,7 +123,7 @@ fn defragmentation_replaces_the_environment_while_reads_and_writes_continue() {
             for key in 0..KEYS {
                 txn.put(&key.to_be_bytes(), &main.to_be_bytes(), 0);
             }
-            txn.commit();
+            txn.finish();
             position += 1;
             writer.compact(main).expect("compacted");
             writer.seal(position, Bytes::new());

@@ -312,7 +312,7 @@ impl State {
             Request::LeaseCheckpoint(request) => {
                 lease::checkpoint(writer, lease_table, &request, &mut changes.leases);
                 Reply::Done {
-                    revision: writer.begin().commit(),
+                    revision: writer.revision(),
                 }
             }
             Request::Alarm(request) if log == Log::Source => Reply::Alarm(alarm::alarm(
@@ -333,25 +333,25 @@ impl State {
             Request::Membership(members) => {
                 shared.members.write().replace(writer, members);
                 Reply::Done {
-                    revision: writer.begin().commit(),
+                    revision: writer.revision(),
                 }
             }
             Request::MemberAttributes(published) => {
                 shared.members.write().publish(writer, published);
                 Reply::Done {
-                    revision: writer.begin().commit(),
+                    revision: writer.revision(),
                 }
             }
             Request::ClusterVersion(version) => {
                 shared.members.write().set_cluster_version(writer, version);
                 Reply::Done {
-                    revision: writer.begin().commit(),
+                    revision: writer.revision(),
                 }
             }
             Request::Downgrade(downgrade) => {
                 shared.members.write().downgrade(writer, downgrade);
                 Reply::Done {
-                    revision: writer.begin().commit(),
+                    revision: writer.revision(),
                 }
             }
             Request::LogIn(login) => {

@@ -50,7 +50,7 @@ pub(crate) fn manage(
     current.publish(Arc::new(auth));
     changes.extend(token_change);
     Ok(Reply::Done {
-        revision: writer.begin().commit(),
+        revision: writer.revision(),
     })
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn log_in(
         });
     }
     Ok(Reply::Authenticate(AuthenticateResponse {
-        header: Some(header(writer.begin().commit())),
+        header: Some(header(writer.revision())),
         token,
     }))
 }

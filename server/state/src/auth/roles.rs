@@ -35,7 +35,7 @@ pub(super) fn add(
     Ok(())
 }
 
-/// Deletes a role and removes it from all users. CostEstimate as one change.
+/// Deletes a role and removes it from all users. Counts as one change.
 pub(super) fn delete(
     auth: &mut Auth,
     writer: &mut Writer,

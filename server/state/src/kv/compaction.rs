@@ -17,7 +17,7 @@ pub(crate) fn compact(
 ) -> Result<CompactionResponse, ApplyError> {
     match writer.compact(request.revision) {
         Ok(()) => Ok(CompactionResponse {
-            header: Some(header(writer.begin().commit())),
+            header: Some(header(writer.revision())),
         }),
         Err(ReadError::Compacted) => Err(Refusal::Compacted.into()),
         Err(ReadError::Future) => Err(Refusal::FutureRevision.into()),

@@ -11,7 +11,7 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 
 pub use restore::{Request, Restored, restore};
-pub use state::{Archive, State};
+pub use state::{Archive, PastState};
 pub use target::Target;
 pub use verify::{Verified, verify};
 

@@ -30,7 +30,7 @@ pub struct Archive {
 }
 
 /// A past state in a temporary store.
-pub struct State {
+pub struct PastState {
     replay: Replay,
     span: Span,
 }
@@ -40,24 +40,24 @@ impl Archive {
     ///
     /// # Errors
     /// Those of [`restore`](super::restore()).
-    pub async fn state(&self, target: Target) -> Result<State, Error> {
+    pub async fn state(&self, target: Target) -> Result<PastState, Error> {
         let archive = self.clone();
         on_thread(move || async move { archive.replay(target).await }).await
     }
 
-    async fn replay(&self, target: Target) -> Result<State, Error> {
+    async fn replay(&self, target: Target) -> Result<PastState, Error> {
         let chains = chains_for(&self.storage, target, self.chain).await?;
         let choice = target.choose(&chains)?;
         let mut reading =
             Reading::new(&self.storage, &self.identities, choice.chain, &self.scratch);
-        Ok(State {
+        Ok(PastState {
             replay: replay(&mut reading, &choice, target).await?.replay,
             span: choice.span,
         })
     }
 }
 
-impl State {
+impl PastState {
     /// Its revision.
     pub fn revision(&self) -> i64 {
         self.replay.revision()

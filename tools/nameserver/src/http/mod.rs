@@ -31,8 +31,8 @@ pub(crate) async fn serve(
     catalog: SharedCatalog,
     metrics: Arc<Metrics>,
 ) -> Infallible {
-    let response = |request| ready(respond(&request, &catalog.read(), &metrics));
-    let serve = |stream, _| serve_http(stream, response);
+    let handler = |request| ready(respond(&request, &catalog.read(), &metrics));
+    let serve = |stream, _| serve_http(stream, handler);
     accept(listener, MAX_CONNECTIONS, &metrics.evictions, serve).await
 }
 

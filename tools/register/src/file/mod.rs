@@ -16,14 +16,18 @@ use tokio::time::sleep;
 
 use crate::error::Error;
 use reconciler::Reconciler;
-use source::Source;
+use source::ServicesFile;
 
 /// Only reads the file. Returns the number of its endpoints.
 ///
 /// # Errors
 /// The first error in the file.
 pub async fn validate(path: PathBuf) -> Result<usize, Error> {
-    Ok(Source::new(path).load().await.map_err(Error::File)?.len())
+    Ok(ServicesFile::new(path)
+        .load()
+        .await
+        .map_err(Error::File)?
+        .len())
 }
 
 /// Runs until a signal stops it. Then it withdraws all endpoints and waits for `drain`.
@@ -39,7 +43,7 @@ pub async fn run(
     let mut signals = StopSignals::listen()?;
     signals.include_hangup()?;
     let name = path.display().to_string();
-    let mut source = Source::new(path);
+    let mut source = ServicesFile::new(path);
     let mut reconciler = Reconciler::new(client, notify);
     let mut loaded = Ok(source.load().await.map_err(Error::File)?);
     loop {

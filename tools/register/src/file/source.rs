@@ -20,16 +20,16 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 type Content = Result<Vec<u8>, String>;
 
 /// The file. Its methods work on another thread, so that a slow disk does not delay the renewal of leases.
-pub(super) struct Source {
+pub(super) struct ServicesFile {
     path: PathBuf,
     /// What the last load has found.
     loaded: Content,
 }
 
-impl Source {
-    pub(super) fn new(path: PathBuf) -> Source {
+impl ServicesFile {
+    pub(super) fn new(path: PathBuf) -> ServicesFile {
         let loaded = Ok(Vec::new());
-        Source { path, loaded }
+        ServicesFile { path, loaded }
     }
 
     /// Reads and parses the file.
@@ -55,7 +55,7 @@ impl Source {
         }
     }
 
-    /// Like [`Source::load`], for what [`Source::changed`] has returned.
+    /// Like [`ServicesFile::load`], for what [`ServicesFile::changed`] has returned.
     pub(super) async fn parse(&mut self, content: Content) -> Result<Entries, String> {
         self.loaded.clone_from(&content);
         let name = self.path.display();

@@ -8,9 +8,9 @@ use minijinja::value::Kwargs;
 use minijinja::{Environment, Error, State, Value};
 
 use super::endpoints::{by_service, describe};
-use super::{BYTES_PER_FUEL, Source, json, mistake, not_ready};
+use super::{BYTES_PER_FUEL, RangeReader, json, mistake, not_ready};
 
-pub(super) fn add(environment: &mut Environment, source: &Source) {
+pub(super) fn add(environment: &mut Environment, source: &RangeReader) {
     let from = source.clone();
     environment.add_function(
         "service",
@@ -34,7 +34,12 @@ pub(super) fn add(environment: &mut Environment, source: &Source) {
 }
 
 /// The healthy endpoints of one service. Like a resolver, it needs only the permission to read `NAME/`.
-fn service(state: &State, source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
+fn service(
+    state: &State,
+    source: &RangeReader,
+    name: &str,
+    options: &Kwargs,
+) -> Result<Value, Error> {
     let tag: Option<&str> = options.get("tag")?;
     // An undefined tag would select the endpoints of every tag.
     if tag.is_none() && options.has("tag") {
@@ -51,7 +56,7 @@ fn service(state: &State, source: &Source, name: &str, options: &Kwargs) -> Resu
 }
 
 /// The services below a prefix, under the rest of their names.
-fn services(state: &State, source: &Source, prefix: &str) -> Result<Value, Error> {
+fn services(state: &State, source: &RangeReader, prefix: &str) -> Result<Value, Error> {
     let mut prefix = prefix.to_owned();
     if !prefix.is_empty() && !prefix.ends_with('/') {
         prefix.push('/');
@@ -67,7 +72,7 @@ fn services(state: &State, source: &Source, prefix: &str) -> Result<Value, Error
     services.collect()
 }
 
-fn key(state: &State, source: &Source, name: &str, options: &Kwargs) -> Result<Value, Error> {
+fn key(state: &State, source: &RangeReader, name: &str, options: &Kwargs) -> Result<Value, Error> {
     let default = default_of(options)?;
     if name.is_empty() {
         return Err(mistake("the name of the key is empty"));
@@ -83,7 +88,7 @@ fn key(state: &State, source: &Source, name: &str, options: &Kwargs) -> Result<V
 }
 
 /// The values below a prefix, by the rest of their keys.
-fn keys(state: &State, source: &Source, prefix: &str) -> Result<Value, Error> {
+fn keys(state: &State, source: &RangeReader, prefix: &str) -> Result<Value, Error> {
     let kvs = read(state, source, KeyRange::prefix(prefix.to_owned()))?;
     let pairs = kvs.iter().map(|kv| {
         let rest = String::from_utf8_lossy(&kv.key[prefix.len()..]).into_owned();
@@ -109,7 +114,7 @@ fn default_of(options: &Kwargs) -> Result<Option<Value>, Error> {
 }
 
 /// Charges for the keys, because the caller copies them.
-fn read(state: &State, source: &Source, range: KeyRange) -> Result<Arc<[KeyValue]>, Error> {
+fn read(state: &State, source: &RangeReader, range: KeyRange) -> Result<Arc<[KeyValue]>, Error> {
     let kvs = source(range).ok_or_else(|| mistake("the keys could not be read"))?;
     let size_bytes: usize = kvs
         .iter()

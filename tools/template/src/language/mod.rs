@@ -32,7 +32,7 @@ const BYTES_PER_FUEL: u64 = 64;
 const STACK_BYTES: usize = 256 << 20;
 
 /// Returns the keys of a range; `None` if they cannot be read.
-pub(crate) type Source = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + Send + Sync>;
+pub(crate) type RangeReader = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + Send + Sync>;
 
 /// A template whose syntax has been checked.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ impl Template {
     }
 
     /// Renders the template. This thread waits for that, and `source` may block.
-    pub(crate) fn render(&self, source: &Source) -> Result<String, Error> {
+    pub(crate) fn render(&self, source: &RangeReader) -> Result<String, Error> {
         self.with_large_stack(|| {
             let mut environment = environment();
             functions::add(&mut environment, source);

@@ -24,7 +24,7 @@ const KEYS: &[(&str, &[u8])] = &[
 ];
 
 fn render(text: &str) -> Result<String, Error> {
-    let source: Source = Arc::new(|range: KeyRange| {
+    let source: RangeReader = Arc::new(|range: KeyRange| {
         let kvs = (1..).zip(KEYS).map(|(revision, (key, value))| KeyValue {
             key: key.as_bytes().into(),
             value: (*value).into(),

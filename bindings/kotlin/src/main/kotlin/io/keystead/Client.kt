@@ -269,7 +269,7 @@ public class Client private constructor(
     /**
      * Registers an endpoint, as the function above, for as long as [check] passes. While it fails, the registry has the reason instead.
      *
-     * This waits for the check's first run, which alone decides the first state. A check that fails is not an error.
+     * This waits for the check's first result, which applies regardless of the thresholds. A failed check is not an error.
      */
     public suspend fun register(service: String, endpoint: Endpoint, check: Check, ttl: Duration = 10.seconds): Registration =
         startRegistration(service, endpoint, ttl, check)
