@@ -100,7 +100,7 @@ def test_a_gateway_user_is_revoked_and_the_admin_profile_is_replaced(single: Sit
 def test_mistakes_change_nothing_and_an_unstarted_learner_can_be_replaced(single: Site) -> None:
     for words, expected in [
         ("auth disable", "this member runs with --require-auth"),
-        ("cert user cluster m1", "cluster/m1 exists already"),
+        ("cert user cluster m1", "cluster/m1 already exists"),
         ("cert user cluster ../up", "cannot be a name"),
         ("cert user cluster app --role none", "there is no role none"),
         ("cert user cluster/admin app", "is not a directory created by `keystead init`"),

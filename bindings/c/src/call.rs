@@ -207,7 +207,7 @@ pub(crate) fn in_background<T: Output>(call: facade::Call<T>) {
 fn take(call: *mut ks_call) -> Result<(Call, Box<dyn Prepared>)> {
     let call = handles::get(call)?;
     let prepared = call.0.prepared.lock().take();
-    let prepared = prepared.ok_or_else(|| Error::invalid("the call was run before"))?;
+    let prepared = prepared.ok_or_else(|| Error::invalid("a ks_call can run only once"))?;
     Ok((call, prepared))
 }
 

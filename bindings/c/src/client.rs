@@ -201,7 +201,7 @@ pub unsafe extern "C" fn ks_set_threads(threads: i64, error: *mut *mut ks_error)
         if facade::runtime::set_threads(facade::arguments::threads(threads)?) {
             return Ok(true);
         }
-        Err(Error::invalid("the I/O threads are running already"))
+        Err(Error::invalid("the I/O threads are already running"))
     };
     // SAFETY: `error` is NULL or may be written to, as the header says.
     unsafe { now(error, false, set) }

@@ -110,9 +110,9 @@ impl Lock {
 fn not_free(name: &Bytes, limit: Option<Duration>) -> Error {
     let (name, limit) = (String::from_utf8_lossy(name), limit.unwrap_or_default());
     if limit.is_zero() {
-        return Error::lock_timeout(format!("{name:?} was not free"));
+        return Error::lock_timeout(format!("{name:?} is already held"));
     }
-    Error::lock_timeout(format!("{name:?} was not free within {limit:?}"))
+    Error::lock_timeout(format!("timed out after {limit:?} waiting for {name:?}"))
 }
 
 /// Like [`not_free`], with the key that blocked the lock if that is not a holder's.

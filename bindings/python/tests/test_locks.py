@@ -97,7 +97,7 @@ def test_a_lock_has_one_holder(face, client, other):
 
 def test_a_wait_that_is_given_up_leaves_nothing_behind(face, client, other):
     with other.lock("x"):
-        with pytest.raises(keystead.LockTimeout, match=r'^"x" was not free within 50ms$'):
+        with pytest.raises(keystead.LockTimeout, match=r'^timed out after 50ms waiting for "x"$'):
             face.do(client.lock("x", timeout=0.05).lock())
         until(lambda: len(other.range(prefix="x/")) == 1, "waiter's key removed")
         # A timeout of 0 does not wait, so it must leave no key in the queue.

@@ -217,7 +217,7 @@ def test_a_timeout_names_the_data_key_that_blocks_the_lock(other, timeout):
     with pytest.raises(keystead.LockTimeout, match='the key "orders/1042"'):
         other.lock("orders").lock(timeout)
     other.delete("orders/1042")
-    with other.lock("orders"), pytest.raises(keystead.LockTimeout, match=r"was not free$"):
+    with other.lock("orders"), pytest.raises(keystead.LockTimeout, match=r"is already held$"):
         other.lock("orders").lock(0)
 
 

@@ -244,7 +244,7 @@ async fn verify(from: &ReadAccess, printer: Printer, scratch: &Path) -> Result<(
         let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
         let chunks = verified.chunks;
         anstream::eprintln!(
-            "The backup is intact. Snapshots checked: {snapshots}, pieces replayed: {chunks}"
+            "The backup is intact. Snapshots checked: {snapshots}, chunks replayed: {chunks}"
         );
         return Ok(());
     }

@@ -48,7 +48,7 @@ pub struct Lock {
     /// Show who holds the locks whose names begin with NAME, and who waits for them
     #[arg(long)]
     list: bool,
-    /// Take the lock NAME away: tell its holder, and wait until that has let go or its time is up
+    /// Take the lock NAME away: notify the holder, and wait for the release or the grace period
     #[arg(long, conflicts_with_all = ["list", "no_wait", "timeout", "ttl"])]
     release: bool,
     /// The holder's time to stop [default: a fifth of --ttl; with --release, twice the holder's TTL]

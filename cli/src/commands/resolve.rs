@@ -146,7 +146,7 @@ impl ResolveCommand {
             let error = resolver.error();
             let problem = error.map(|error| match error.kind {
                 Kind::PermissionDenied | Kind::Unauthenticated => error.message,
-                _ => "no member answers".to_owned(),
+                _ => "no member responds".to_owned(),
             });
             if replace(&mut reported, problem.clone()) != problem {
                 notice(&match problem {

@@ -93,11 +93,32 @@ fn arg(name: &'static str, kind: Kind) -> Arg {
             .require_equals(true)
             .default_missing_value("true")
             .value_name("true|false"),
-        Kind::Text | Kind::Choice(_) | Kind::List | Kind::Urls => {
-            arg.value_name("TEXT").allow_hyphen_values(true)
+        Kind::Text | Kind::Choice(_) | Kind::List => {
+            arg.value_name(placeholder(name)).allow_hyphen_values(true)
         }
+        Kind::Urls => arg.value_name("URLS").allow_hyphen_values(true),
         Kind::Unsigned | Kind::Integer => arg.value_name("N").allow_hyphen_values(true),
         Kind::Duration => arg.value_name("DURATION").allow_hyphen_values(true),
+    }
+}
+
+/// What the help shows for a text value. It follows from the last word of the flag's name.
+fn placeholder(flag: &str) -> &'static str {
+    match flag.rsplit_once('-').unwrap_or(("", flag)) {
+        (_, "file" | "cacert" | "cert" | "key") => "FILE",
+        (_, "dir") => "DIR",
+        (_, "urls" | "endpoints" | "cors") | ("standby", "of") => "URLS",
+        ("initial", "cluster") => "NAME=URL,...",
+        (_, "gates") => "NAME=BOOL,...",
+        (_, "name" | "user") => "NAME",
+        (_, "cn" | "suites") => "NAMES",
+        (_, "hostname" | "whitelist") => "HOSTS",
+        (_, "srv") => "DOMAIN",
+        (_, "address") => "HOST:PORT",
+        (_, "password") => "PASSWORD",
+        (_, "version") => "VERSION",
+        (_, "json") => "JSON",
+        _ => "VALUE",
     }
 }
 
@@ -272,7 +293,7 @@ fn parse_error(error: clap::Error, args: &[String]) -> ParseError {
         Some(ContextValue::String(text)) => text.as_str(),
         _ => "",
     };
-    // The flag as the user wrote it (`--name=x`) or as the help shows it (`--name <TEXT>`).
+    // The flag as the user wrote it (`--name=x`) or as the help shows it (`--name <NAME>`).
     let argument = named(ContextKind::InvalidArg);
     let flag = argument
         .trim_start_matches('-')

@@ -35,7 +35,7 @@ pub enum Refusal {
     #[error("the request is too large")]
     RequestTooLarge,
 
-    // The request names something that does not exist, or exists already.
+    // The request names something that does not exist, or already exists.
     /// The revision was compacted. Read at a newer one.
     #[error("the revision has been compacted")]
     Compacted,
@@ -52,15 +52,15 @@ pub enum Refusal {
     /// The lease does not exist.
     #[error("the lease does not exist")]
     LeaseNotFound,
-    /// A lease with this id exists already.
-    #[error("the lease exists already")]
+    /// A lease with this id already exists.
+    #[error("the lease already exists")]
     LeaseExists,
     /// No member has this id.
     #[error("the member does not exist")]
     MemberNotFound,
 
-    /// A member with this id exists already.
-    #[error("a member has this id already")]
+    /// A member with this id already exists.
+    #[error("a member already has this id")]
     MemberExists,
     /// Another member has one of the peer URLs.
     #[error("a member has one of the peer URLs already")]
@@ -88,8 +88,8 @@ pub enum Refusal {
     /// The request has no user. Also: the name of a new user is empty.
     #[error("the user's name is empty")]
     UserNameEmpty,
-    /// A user with this name exists already.
-    #[error("the user exists already")]
+    /// A user with this name already exists.
+    #[error("the user already exists")]
     UserExists,
     /// No user has this name.
     #[error("the user does not exist")]
@@ -97,8 +97,8 @@ pub enum Refusal {
     /// The name of a new role is empty.
     #[error("the role's name is empty")]
     RoleNameEmpty,
-    /// A role with this name exists already.
-    #[error("the role exists already")]
+    /// A role with this name already exists.
+    #[error("the role already exists")]
     RoleExists,
     /// No role has this name.
     #[error("the role does not exist")]

@@ -125,7 +125,7 @@ pub enum Problem {
     Missing(String),
     /// No chunk has these changes.
     #[error(
-        "the changes between revisions {after} and {last} are missing: they were in {name}, or in several chunks"
+        "the changes between revisions {after} and {last} are missing: expected the backup object {name}, or several chunks in its place"
     )]
     MissingChanges {
         /// The name of one chunk with all of them.

@@ -20,11 +20,11 @@ pub enum Error {
     #[error(transparent)]
     Certificates(io::Error),
     /// The path of a new directory already exists.
-    #[error("{} exists already, and is not overwritten; choose another name", .0.display())]
+    #[error("{} already exists, and is not overwritten; choose another name", .0.display())]
     Exists(PathBuf),
     /// A user who is to get a profile has one.
     #[error(
-        "the user {name} and its profile exist already; to grant another prefix, run as administrator: {commands}"
+        "the user {name} and its profile already exist; to grant another prefix, run as administrator: {commands}"
     )]
     UserExists {
         /// The user.
@@ -176,7 +176,7 @@ impl Error {
     }
 }
 
-/// Accepts that a user or role to add exists already.
+/// Accepts that a user or role to add already exists.
 pub(crate) fn unless_it_exists(added: keystead_client::Result<Header>) -> Result<()> {
     match added {
         Err(error) if error.kind != Kind::FailedPrecondition => Err(error.into()),

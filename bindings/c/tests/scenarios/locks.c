@@ -115,7 +115,7 @@ void a_lock_says_who_holds_it_and_who_waits(void) {
 void a_wait_that_is_given_up_leaves_nothing_behind(void) {
     ks_guard *theirs = ok(ks_lock(other, t("x"), NULL));
     fails(KS_ERROR_KIND_LOCK_TIMEOUT, ks_lock(client, t("x"), OPTIONS(ks_lock_options, .timeout_ms = 50)));
-    check(strcmp(failure->message, "\"x\" was not free within 50ms") == 0);
+    check(strcmp(failure->message, "timed out after 50ms waiting for \"x\"") == 0);
     /* So does a wait that ends for another reason: its own limit, or a cancellation. */
     check(ks_wait(ks_lock(client, t("x"), NULL), 50, &error) == NULL && failed_with(KS_ERROR_KIND_DEADLINE_EXCEEDED));
     struct heard heard = {0};

@@ -132,7 +132,8 @@ SCENARIO(a_wait_that_is_given_up_leaves_nothing_behind) {
     const auto queue = [&] { return other.range(prefix("x/")).count; };
     const Lock theirs = other.lock("x");
     const Error failed = failure([&] { (void)client.lock("x", within(50ms)); });
-    expect(failed.kind() == ErrorKind::LockTimeout && std::string(failed.what()) == "\"x\" was not free within 50ms");
+    expect(failed.kind() == ErrorKind::LockTimeout);
+    expect(std::string(failed.what()) == "timed out after 50ms waiting for \"x\"");
     fails(ErrorKind::DeadlineExceeded, client.async().lock("x").wait(50ms));
     fails(ErrorKind::LockTimeout, client.lock("x", within(0ms)));
     until([&] { return queue() == 1; });

@@ -81,7 +81,7 @@ impl ApiServer {
         let number = fastrand::usize(..);
         let put = self.put(Kind::Event, number, self.objects.event_lease.get());
         let response = self.txn(Kind::Event, number, 0, put).await?;
-        ensure!(response.succeeded, "a new event exists already");
+        ensure!(response.succeeded, "a new event already exists");
         Ok(())
     }
 
