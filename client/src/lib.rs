@@ -46,10 +46,10 @@
 //! assert!(swapped.succeeded);
 //!
 //! // Retries until no other client has written in between.
-//! client.update("visits", |now| Change::Put(match now {
-//!     None => "1".into(),
-//!     Some(kv) => format!("{}1", String::from_utf8_lossy(&kv.value)).into(),
-//! })).await?;
+//! client.update("visits", |now| {
+//!     let visits = now.and_then(|kv| String::from_utf8_lossy(&kv.value).parse::<u64>().ok());
+//!     Change::Put((visits.unwrap_or(0) + 1).to_string().into())
+//! }).await?;
 //!
 //! // Runs all operations of a branch atomically.
 //! let moved = client.txn(
@@ -73,7 +73,7 @@
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! // Reports every change from now on, and reconnects by itself.
 //! let watcher = client.watch(Watch::new(KeyRange::prefix("gree"))).await?;
-//! client.put("greeting", "good night").await?;
+//! client.kv().put("greeting", "good night").await?;
 //! let notice = watcher.next().await?.expect("the watch was not cancelled");
 //! assert!(matches!(notice, Notice::Events { .. }));
 //! # Ok(())
@@ -98,7 +98,7 @@
 //! assert_eq!(session.state(), SessionState::Active);
 //! // `session.lost().await` returns the reason of a loss before the server expires the lease.
 //! session.close().await?;
-//! assert_eq!(client.get("workers/7").await?, None);
+//! assert_eq!(client.kv().get("workers/7").await?, None);
 //! # Ok(())
 //! # }
 //! ```
@@ -185,7 +185,7 @@
 //! # let client = Client::connect(ConnectOptions::from_env()).await?.namespace("tour/caches/");
 //! # client.delete_with(Delete::new(KeyRange::all())).await?;
 //! let config = client.cache(KeyRange::prefix("config/")).await?;
-//! client.put("config/color", "red").await?;
+//! client.kv().put("config/color", "red").await?;
 //! config.sync().await?;
 //! let color = config.get("config/color")?.expect("it was written before the sync");
 //! assert_eq!(color.value, "red");

@@ -149,11 +149,11 @@ typedef enum ks_endpoint_state {
    */
   KS_ENDPOINT_STATE_REGISTERED = 0,
   /**
-   * Its session was lost. It is being registered again.
+   * The session was lost. The endpoint is being registered again.
    */
   KS_ENDPOINT_STATE_LOST = 1,
   /**
-   * Its check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
+   * The endpoint's check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
    */
   KS_ENDPOINT_STATE_FAILING = 2,
   /**
@@ -817,7 +817,7 @@ typedef struct ks_cache_view {
    */
   const struct ks_kv *kvs;
   /**
-   * Their number.
+   * The number of elements in `kvs`.
    */
   size_t len;
 } ks_cache_view;
@@ -959,7 +959,7 @@ typedef struct ks_texts {
    */
   const char *const *texts;
   /**
-   * Their number.
+   * The number of elements in `texts`.
    */
   size_t len;
 } ks_texts;
@@ -1266,7 +1266,7 @@ typedef struct ks_txn {
    */
   const struct ks_compare *when;
   /**
-   * Their number.
+   * The number of elements in `when`.
    */
   size_t when_len;
   /**
@@ -1274,7 +1274,7 @@ typedef struct ks_txn {
    */
   const struct ks_op *then;
   /**
-   * Its length.
+   * The number of elements in `then`.
    */
   size_t then_len;
   /**
@@ -1282,7 +1282,7 @@ typedef struct ks_txn {
    */
   const struct ks_op *otherwise;
   /**
-   * Its length.
+   * The number of elements in `otherwise`.
    */
   size_t otherwise_len;
   /**
@@ -1446,7 +1446,7 @@ typedef struct ks_resolve_options {
    */
   const char *const *tags;
   /**
-   * Their number.
+   * The number of elements in `tags`.
    */
   size_t tags_len;
 } ks_resolve_options;
@@ -1456,11 +1456,11 @@ typedef struct ks_resolve_options {
  */
 typedef struct ks_service_endpoint {
   /**
-   * Its address, as it was registered.
+   * The endpoint's address, as it was registered.
    */
   const char *address;
   /**
-   * Its metadata as JSON.
+   * The endpoint's metadata as JSON.
    */
   const char *metadata;
 } ks_service_endpoint;
@@ -1474,7 +1474,7 @@ typedef struct ks_service_endpoints {
    */
   const struct ks_service_endpoint *endpoints;
   /**
-   * Their number.
+   * The number of elements in `endpoints`.
    */
   size_t len;
 } ks_service_endpoints;
@@ -1578,7 +1578,7 @@ typedef struct ks_alarm_list {
    */
   const struct ks_alarm *alarms;
   /**
-   * Their number.
+   * The number of elements in `alarms`.
    */
   size_t len;
 } ks_alarm_list;
@@ -1632,7 +1632,7 @@ typedef struct ks_cache_notice {
    */
   const struct ks_kv *kvs;
   /**
-   * Their number.
+   * The number of elements in `kvs`.
    */
   size_t kvs_len;
   /**
@@ -1640,7 +1640,7 @@ typedef struct ks_cache_notice {
    */
   const struct ks_event *events;
   /**
-   * Their number.
+   * The number of elements in `events`.
    */
   size_t events_len;
 } ks_cache_notice;
@@ -1654,7 +1654,7 @@ typedef struct ks_cache_notices {
    */
   const struct ks_cache_notice *notices;
   /**
-   * Their number.
+   * The number of elements in `notices`.
    */
   size_t len;
 } ks_cache_notices;
@@ -1738,7 +1738,7 @@ typedef struct ks_process {
    */
   const char *program;
   /**
-   * Its id on that host.
+   * The process's id on that host.
    */
   uint32_t pid;
   /**
@@ -1798,7 +1798,7 @@ typedef struct ks_job_detail {
    */
   const int64_t *skipped;
   /**
-   * Their number.
+   * The number of elements in `skipped`.
    */
   size_t skipped_len;
 } ks_job_detail;
@@ -1812,7 +1812,7 @@ typedef struct ks_job_details {
    */
   const struct ks_job_detail *jobs;
   /**
-   * Their number.
+   * The number of elements in `jobs`.
    */
   size_t len;
 } ks_job_details;
@@ -1826,7 +1826,7 @@ typedef struct ks_jobs {
    */
   const struct ks_job_status *jobs;
   /**
-   * Their number.
+   * The number of elements in `jobs`.
    */
   size_t len;
 } ks_jobs;
@@ -1840,7 +1840,7 @@ typedef struct ks_kvs {
    */
   const struct ks_kv *kvs;
   /**
-   * Their number.
+   * The number of elements in `kvs`.
    */
   size_t len;
 } ks_kvs;
@@ -1868,7 +1868,7 @@ typedef struct ks_lease {
    */
   struct ks_header header;
   /**
-   * Its id.
+   * The lease's id.
    */
   int64_t id;
   /**
@@ -1882,7 +1882,7 @@ typedef struct ks_lease {
  */
 typedef struct ks_lease_status {
   /**
-   * Its id.
+   * The lease's id.
    */
   int64_t id;
   /**
@@ -1898,7 +1898,7 @@ typedef struct ks_lease_status {
    */
   const struct ks_bytes *keys;
   /**
-   * Their number.
+   * The number of elements in `keys`.
    */
   size_t len;
 } ks_lease_status;
@@ -1908,11 +1908,11 @@ typedef struct ks_lease_status {
  */
 typedef struct ks_leases {
   /**
-   * Their ids.
+   * The lease ids.
    */
   const int64_t *ids;
   /**
-   * Their number.
+   * The number of elements in `ids`.
    */
   size_t len;
 } ks_leases;
@@ -1922,11 +1922,11 @@ typedef struct ks_leases {
  */
 typedef struct ks_lock_client {
   /**
-   * Its process. NULL for users of Go's packages and for candidates of an election.
+   * The client's process. NULL for users of Go's packages and for candidates of an election.
    */
   const struct ks_process *process;
   /**
-   * Its key in the lock's queue. Deleting the key takes the lock away.
+   * The client's key in the lock's queue. Deleting the key takes the lock away.
    */
   struct ks_bytes key;
   /**
@@ -1934,7 +1934,7 @@ typedef struct ks_lock_client {
    */
   int64_t lease;
   /**
-   * Its fencing token.
+   * The client's fencing token.
    */
   int64_t fencing_token;
 } ks_lock_client;
@@ -1974,7 +1974,7 @@ typedef struct ks_locks {
    */
   const struct ks_lock_queue *locks;
   /**
-   * Their number.
+   * The number of elements in `locks`.
    */
   size_t len;
 } ks_locks;
@@ -1984,11 +1984,11 @@ typedef struct ks_locks {
  */
 typedef struct ks_member {
   /**
-   * Its id.
+   * The member's id.
    */
   uint64_t id;
   /**
-   * Its name. Empty before its first start.
+   * The member's name. Empty before its first start.
    */
   const char *name;
   /**
@@ -2022,7 +2022,7 @@ typedef struct ks_members {
    */
   const struct ks_member *members;
   /**
-   * Their number.
+   * The number of elements in `members`.
    */
   size_t len;
 } ks_members;
@@ -2044,7 +2044,7 @@ typedef struct ks_notice {
    */
   const struct ks_event *events;
   /**
-   * Their number.
+   * The number of elements in `events`.
    */
   size_t events_len;
   /**
@@ -2052,7 +2052,7 @@ typedef struct ks_notice {
    */
   const struct ks_kv *kvs;
   /**
-   * Their number.
+   * The number of elements in `kvs`.
    */
   size_t kvs_len;
   /**
@@ -2082,7 +2082,7 @@ typedef struct ks_notices {
    */
   const struct ks_notice *notices;
   /**
-   * Their number.
+   * The number of elements in `notices`.
    */
   size_t len;
 } ks_notices;
@@ -2100,7 +2100,7 @@ typedef struct ks_range_result {
    */
   const struct ks_kv *kvs;
   /**
-   * Their number.
+   * The number of elements in `kvs`.
    */
   size_t len;
   /**
@@ -2194,7 +2194,7 @@ typedef struct ks_pairs {
    */
   const struct ks_pair *pairs;
   /**
-   * Their number.
+   * The number of elements in `pairs`.
    */
   size_t len;
 } ks_pairs;
@@ -2226,7 +2226,7 @@ typedef struct ks_permissions {
    */
   const struct ks_permission *permissions;
   /**
-   * Their number.
+   * The number of elements in `permissions`.
    */
   size_t len;
 } ks_permissions;
@@ -2236,7 +2236,7 @@ typedef struct ks_permissions {
  */
 typedef struct ks_registry_entry {
   /**
-   * Its address and metadata.
+   * The endpoint's address and metadata.
    */
   struct ks_service_endpoint endpoint;
   /**
@@ -2262,7 +2262,7 @@ typedef struct ks_service {
    */
   const struct ks_registry_entry *healthy;
   /**
-   * Their number.
+   * The number of elements in `healthy`.
    */
   size_t healthy_len;
   /**
@@ -2270,7 +2270,7 @@ typedef struct ks_service {
    */
   const struct ks_registry_entry *failing;
   /**
-   * Their number.
+   * The number of elements in `failing`.
    */
   size_t failing_len;
 } ks_service;
@@ -2284,7 +2284,7 @@ typedef struct ks_services {
    */
   const struct ks_service *services;
   /**
-   * Their number.
+   * The number of elements in `services`.
    */
   size_t len;
 } ks_services;
@@ -2495,8 +2495,8 @@ ks_call *ks_role_revoke(ks_client *client, const char *role, ks_keys keys);
  */
 KS_MUST_USE
 ks_call *ks_cache_open(ks_client *client,
-                              ks_keys keys,
-                              size_t max_bytes);
+                       ks_keys keys,
+                       size_t max_bytes);
 
 /**
  * Reads one key from memory. NULL without an error if it does not exist.
@@ -2528,7 +2528,7 @@ bool ks_cache_close(ks_cache *cache);
  * Subscribes to a cache: the subscription returns all keys first, then every change. NULL, with an error, if there is no such cache.
  */
 ks_subscription *ks_cache_subscribe(ks_cache *cache,
-                                           ks_error **error);
+                                    ks_error **error);
 
 /**
  * Ends a subscription. Its handle must still be freed. Returns false if there is no such subscription.
@@ -2553,7 +2553,7 @@ ks_call *ks_cache_reach(ks_cache *cache, int64_t revision);
  */
 KS_MUST_USE
 ks_call *ks_subscription_next(ks_subscription *subscription,
-                                     size_t max);
+                              size_t max);
 
 /**
  * Runs a call and waits for its result, for `timeout_ms` at most; less than 0 means without a limit.
@@ -2618,7 +2618,7 @@ bool ks_cancel(ks_call *call);
  */
 KS_MUST_USE
 ks_call *ks_connect(const char *endpoints,
-                           const ks_connect_options *options);
+                    const ks_connect_options *options);
 
 /**
  * The same client, limited to the keys that begin with `prefix`, which must not be NULL. Free both.
@@ -2628,9 +2628,7 @@ ks_client *ks_namespace(ks_client *client, ks_bytes prefix, ks_error **error);
 /**
  * The same client with other options for its calls. Free both.
  */
-ks_client *ks_with_options(ks_client *client,
-                                  const ks_call_options *options,
-                                  ks_error **error);
+ks_client *ks_with_options(ks_client *client, const ks_call_options *options, ks_error **error);
 
 /**
  * The endpoints that the client was created with. NULL, with an error, if there is no such client.
@@ -2678,7 +2676,7 @@ ks_call *ks_sync_endpoints(ks_client *client);
  */
 KS_MUST_USE
 ks_call *ks_member_list(ks_client *client,
-                               bool linearizable);
+                        bool linearizable);
 
 /**
  * Adds a member with `len` peer URLs; a learner has no vote. Result: a `ks_member`.
@@ -2710,9 +2708,9 @@ ks_call *ks_member_promote(ks_client *client, uint64_t id);
  */
 KS_MUST_USE
 ks_call *ks_campaign(ks_client *client,
-                            ks_bytes name,
-                            ks_bytes value,
-                            const ks_lock_options *options);
+                     ks_bytes name,
+                     ks_bytes value,
+                     const ks_lock_options *options);
 
 /**
  * Observes an election. Sends no request. NULL, with an error, if an argument is wrong.
@@ -2758,8 +2756,8 @@ ks_call *ks_job_list_details(ks_client *client, ks_bytes prefix);
  */
 KS_MUST_USE
 ks_call *ks_job_start_with(ks_client *client,
-                                  ks_bytes name,
-                                  const ks_job_options *options);
+                           ks_bytes name,
+                           const ks_job_options *options);
 
 /**
  * Starts a job, unless it runs already or has run in this period. Result: a `ks_job_run`, or NULL without an error.
@@ -2769,9 +2767,9 @@ ks_call *ks_job_start_with(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_job_start(ks_client *client,
-                             ks_bytes name,
-                             int64_t every_ms,
-                             bool retry);
+                      ks_bytes name,
+                      int64_t every_ms,
+                      bool retry);
 
 /**
  * Starts the run of a tick of a job with a period, as `ks_job_start_with` does. Result: a `ks_job_run`, or NULL without an error.
@@ -2780,10 +2778,10 @@ ks_call *ks_job_start(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_job_start_tick(ks_client *client,
-                                  ks_bytes name,
-                                  int64_t every_ms,
-                                  bool retry,
-                                  const ks_tick *tick);
+                           ks_bytes name,
+                           int64_t every_ms,
+                           bool retry,
+                           const ks_tick *tick);
 
 /**
  * Whether this process still has the run to itself, according to the local clock. Sends no request.
@@ -2800,8 +2798,8 @@ int64_t ks_job_run_tick(ks_job_run *run);
  */
 KS_MUST_USE
 ks_call *ks_job_finish(ks_job_run *run,
-                              int32_t exit_code,
-                              ks_bytes output);
+                       int32_t exit_code,
+                       ks_bytes output);
 
 /**
  * Waits until the run is lost or finished. After a loss another process may start the job, so stop its work. Result: an `int64_t` with a
@@ -2825,10 +2823,7 @@ ks_call *ks_range(ks_client *client, ks_keys keys, const ks_range_options *optio
 /**
  * Prepares a scan. Sends no request. `options` may be NULL. NULL, with an error, if an argument is wrong.
  */
-ks_scanner *ks_scan(ks_client *client,
-                           ks_keys keys,
-                           const ks_scan_options *options,
-                           ks_error **error);
+ks_scanner *ks_scan(ks_client *client, ks_keys keys, const ks_scan_options *options, ks_error **error);
 
 /**
  * Writes one key. `options` may be NULL. Result: a `ks_put_result`.
@@ -2837,9 +2832,9 @@ ks_scanner *ks_scan(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_put(ks_client *client,
-                       ks_bytes key,
-                       ks_bytes value,
-                       const ks_put_options *options);
+                ks_bytes key,
+                ks_bytes value,
+                const ks_put_options *options);
 
 /**
  * Writes one key if its last write was at `mod_revision`; 0 means that the key must not exist. `options` must have no condition. Otherwise like
@@ -2847,10 +2842,10 @@ ks_call *ks_put(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_put_if(ks_client *client,
-                          ks_bytes key,
-                          ks_bytes value,
-                          int64_t mod_revision,
-                          const ks_put_options *options);
+                   ks_bytes key,
+                   ks_bytes value,
+                   int64_t mod_revision,
+                   const ks_put_options *options);
 
 /**
  * Deletes keys. `options` may be NULL. Result: a `ks_delete_result`.
@@ -2859,8 +2854,8 @@ ks_call *ks_put_if(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_delete(ks_client *client,
-                          ks_keys keys,
-                          const ks_delete_options *options);
+                   ks_keys keys,
+                   const ks_delete_options *options);
 
 /**
  * Deletes one key if its last write was at `mod_revision`; with 0 it never deletes anything. `options` must have no condition. Otherwise like
@@ -2868,9 +2863,9 @@ ks_call *ks_delete(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_delete_if(ks_client *client,
-                             ks_keys keys,
-                             int64_t mod_revision,
-                             const ks_delete_options *options);
+                      ks_keys keys,
+                      int64_t mod_revision,
+                      const ks_delete_options *options);
 
 /**
  * Reads one key. Result: a `ks_kv`, or NULL without an error if the key does not exist.
@@ -2883,8 +2878,8 @@ ks_call *ks_get(ks_client *client, ks_bytes key);
  */
 KS_MUST_USE
 ks_call *ks_compact(ks_client *client,
-                           int64_t revision,
-                           bool physical);
+                    int64_t revision,
+                    bool physical);
 
 /**
  * Reads the next page. Result: a `ks_kvs`, or NULL without an error after the last page.
@@ -2898,7 +2893,7 @@ ks_call *ks_scan_next(ks_scanner *scanner);
  */
 KS_MUST_USE
 ks_call *ks_lease_grant(ks_client *client,
-                               int64_t ttl_ms);
+                        int64_t ttl_ms);
 
 /**
  * Like `ks_lease_grant`, with an id that the application chooses; 0 lets the server choose. Result: a `ks_lease`. Fails with
@@ -2906,8 +2901,8 @@ ks_call *ks_lease_grant(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_lease_grant_with_id(ks_client *client,
-                                       int64_t ttl_ms,
-                                       int64_t lease);
+                                int64_t ttl_ms,
+                                int64_t lease);
 
 /**
  * Reads the remaining time of a lease, and with `keys` the keys that are attached to it. Result: a `ks_lease_status`.
@@ -2935,11 +2930,17 @@ ks_call *ks_lease_revoke(ks_client *client, int64_t lease);
 
 /**
  * Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
+ *
+ * Errors:
+ * - `KS_ERROR_KIND_LOCK_TIMEOUT`: the lock was still held after `timeout_ms`, or with `no_wait`.
+ * - `KS_ERROR_KIND_UNAVAILABLE`: the cluster did not respond in time.
+ * - `KS_ERROR_KIND_LOCK_LOST`: the caller's key was deleted while it waited.
+ * - `KS_ERROR_KIND_LEASE_NOT_FOUND`: the caller's lease was revoked, or `session` was lost.
  */
 KS_MUST_USE
 ks_call *ks_lock(ks_client *client,
-                        ks_bytes name,
-                        const ks_lock_options *options);
+                 ks_bytes name,
+                 const ks_lock_options *options);
 
 /**
  * Takes a lock if it is free. Result: a `ks_guard`, or NULL without an error.
@@ -2969,27 +2970,19 @@ ks_call *ks_write_lock(ks_client *client, ks_bytes name, const ks_lock_options *
  * Takes a reader-writer lock for writing if it is free. Otherwise like `ks_try_lock`.
  */
 KS_MUST_USE
-ks_call *ks_try_write_lock(ks_client *client,
-                                  ks_bytes name,
-                                  const ks_lock_options *options);
+ks_call *ks_try_write_lock(ks_client *client, ks_bytes name, const ks_lock_options *options);
 
 /**
  * Takes one of the `permits` of a semaphore. All its users must give the same number. Otherwise like `ks_lock`.
  */
 KS_MUST_USE
-ks_call *ks_acquire(ks_client *client,
-                           ks_bytes name,
-                           int64_t permits,
-                           const ks_lock_options *options);
+ks_call *ks_acquire(ks_client *client, ks_bytes name, int64_t permits, const ks_lock_options *options);
 
 /**
  * Takes a permit of a semaphore if one is free. Otherwise like `ks_try_lock`.
  */
 KS_MUST_USE
-ks_call *ks_try_acquire(ks_client *client,
-                               ks_bytes name,
-                               int64_t permits,
-                               const ks_lock_options *options);
+ks_call *ks_try_acquire(ks_client *client, ks_bytes name, int64_t permits, const ks_lock_options *options);
 
 /**
  * A number that is higher for each later holder. Pass it to other systems, which refuse lower ones. 0 if there is no such guard.
@@ -3028,9 +3021,9 @@ bool ks_guard_check(ks_guard *guard,
  */
 KS_MUST_USE
 ks_call *ks_guard_put(ks_guard *guard,
-                             ks_bytes key,
-                             ks_bytes value,
-                             const ks_put_options *options);
+                      ks_bytes key,
+                      ks_bytes value,
+                      const ks_put_options *options);
 
 /**
  * Runs a transaction if the lock is still held, which the server checks in the same step. `once` has no effect. Result: a `ks_txn_result`.
@@ -3038,7 +3031,7 @@ ks_call *ks_guard_put(ks_guard *guard,
  */
 KS_MUST_USE
 ks_call *ks_guard_txn(ks_guard *guard,
-                             const ks_txn *txn);
+                      const ks_txn *txn);
 
 /**
  * Releases a lock or a permit, or resigns a leadership. The handle must still be freed. No result. Releasing it again does nothing.
@@ -3057,7 +3050,7 @@ ks_call *ks_guard_lost(ks_guard *guard);
  */
 KS_MUST_USE
 ks_call *ks_lock_list(ks_client *client,
-                             ks_bytes prefix);
+                      ks_bytes prefix);
 
 /**
  * Passes the library's log records of `level`, a `ks_log_level`, and more severe ones to `callback`. After NULL the library logs nothing.
@@ -3156,8 +3149,8 @@ bool ks_queue_next(ks_queue *queue, ks_completion *completion);
  */
 KS_MUST_USE
 ks_call *ks_claim(ks_client *client,
-                         ks_bytes name,
-                         const ks_lock_options *options);
+                  ks_bytes name,
+                  const ks_lock_options *options);
 
 /**
  * Like `ks_claim`, but after `max_attempts` deliveries an item moves to the queue named `dead_letter`. An empty name stands for the
@@ -3165,10 +3158,10 @@ ks_call *ks_claim(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_claim_limited(ks_client *client,
-                                 ks_bytes name,
-                                 int64_t max_attempts,
-                                 ks_bytes dead_letter,
-                                 const ks_lock_options *options);
+                          ks_bytes name,
+                          int64_t max_attempts,
+                          ks_bytes dead_letter,
+                          const ks_lock_options *options);
 
 /**
  * The id of a claimed item, which is the same in every delivery. NULL, with an error, if the guard is not a claim.
@@ -3195,8 +3188,8 @@ ks_bytes *ks_claimed_item(ks_guard *guard, ks_error **error);
  */
 KS_MUST_USE
 ks_call *ks_dequeue(ks_client *client,
-                           ks_bytes name,
-                           int64_t timeout_ms);
+                    ks_bytes name,
+                    int64_t timeout_ms);
 
 /**
  * Waits up to `timeout_ms` until a barrier is released. No result. After that time the call fails with `KS_ERROR_KIND_DEADLINE_EXCEEDED` if
@@ -3204,8 +3197,8 @@ ks_call *ks_dequeue(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_barrier_wait_for(ks_client *client,
-                                    ks_bytes name,
-                                    int64_t timeout_ms);
+                             ks_bytes name,
+                             int64_t timeout_ms);
 
 /**
  * Acknowledges a claimed item, which removes it from its queue. The handle must still be freed. No result. Fails with
@@ -3220,7 +3213,7 @@ ks_call *ks_ack(ks_guard *guard);
  */
 KS_MUST_USE
 ks_call *ks_retry(ks_guard *guard,
-                         int64_t delay_ms);
+                  int64_t delay_ms);
 
 /**
  * Counts the items of a queue in the store, including those that are claimed or wait for a retry. Result: an `int64_t`.
@@ -3259,10 +3252,10 @@ ks_call *ks_barrier_wait(ks_client *client, ks_bytes name);
  */
 KS_MUST_USE
 ks_call *ks_register(ks_client *client,
-                            ks_bytes service,
-                            const char *address,
-                            const char *metadata,
-                            int64_t ttl_ms);
+                     ks_bytes service,
+                     const char *address,
+                     const char *metadata,
+                     int64_t ttl_ms);
 
 /**
  * Registers an endpoint for as long as `check` passes. The call waits for the check's first run; if that fails, the registration begins as
@@ -3270,11 +3263,11 @@ ks_call *ks_register(ks_client *client,
  */
 KS_MUST_USE
 ks_call *ks_register_checked(ks_client *client,
-                                    ks_bytes service,
-                                    const char *address,
-                                    const char *metadata,
-                                    int64_t ttl_ms,
-                                    const ks_check *check);
+                             ks_bytes service,
+                             const char *address,
+                             const char *metadata,
+                             int64_t ttl_ms,
+                             const ks_check *check);
 
 /**
  * The key of a registration. NULL, with an error, if there is no such registration.
@@ -3285,14 +3278,13 @@ ks_bytes *ks_registration_key(ks_registration *registration, ks_error **error);
  * Whether an endpoint is registered, as far as this process knows. Sends no request. NULL, with an error, if there is no such registration.
  */
 ks_registration_status *ks_registration_look(ks_registration *registration,
-                                                    ks_error **error);
+                                             ks_error **error);
 
 /**
  * Waits until the status differs from `seen`. Result: a `ks_registration_status`.
  */
 KS_MUST_USE
-ks_call *ks_registration_changed(ks_registration *registration,
-                                        const ks_registration_status *seen);
+ks_call *ks_registration_changed(ks_registration *registration, const ks_registration_status *seen);
 
 /**
  * The state of a registration, as far as this process knows. Sends no request. `KS_ENDPOINT_STATE_LOST` if there is no such registration.
@@ -3322,7 +3314,7 @@ ks_call *ks_withdraw(ks_registration *registration);
  */
 KS_MUST_USE
 ks_call *ks_drain(ks_registration *registration,
-                         int64_t drain_ms);
+                  int64_t drain_ms);
 
 /**
  * Follows the healthy endpoints of a service and of the services below it. Result: a `ks_resolver`, which knows them.
@@ -3334,9 +3326,7 @@ ks_call *ks_resolve(ks_client *client, ks_bytes service);
  * Takes options. Otherwise like `ks_resolve`.
  */
 KS_MUST_USE
-ks_call *ks_resolve_with(ks_client *client,
-                                ks_bytes service,
-                                const ks_resolve_options *options);
+ks_call *ks_resolve_with(ks_client *client, ks_bytes service, const ks_resolve_options *options);
 
 /**
  * All healthy endpoints of the service, from memory. NULL, with an error, if the resolver was closed or has failed.
@@ -3348,8 +3338,8 @@ ks_service_endpoints *ks_resolver_endpoints(ks_resolver *resolver, ks_error **er
  * choice. NULL without an error if none is registered.
  */
 ks_service_endpoint *ks_resolver_pick(ks_resolver *resolver,
-                                             bool random,
-                                             ks_error **error);
+                                      bool random,
+                                      ks_error **error);
 
 /**
  * Like `ks_resolver_pick`, at random in proportion to the `weight` in the endpoints' metadata, which is 1 by default.
@@ -3370,7 +3360,7 @@ bool ks_resolver_report_failure(ks_resolver *resolver,
  */
 KS_MUST_USE
 ks_call *ks_resolver_changed(ks_resolver *resolver,
-                                    const ks_service_endpoints *seen);
+                             const ks_service_endpoints *seen);
 
 /**
  * Whether the endpoints are current. Otherwise returns false, and the error says why: the cluster is unreachable, a permission is
@@ -3394,7 +3384,7 @@ ks_call *ks_resolver_sync(ks_resolver *resolver);
  * Starts a server and returns when it serves clients. `options` may be NULL. NULL, with an error that has the server's log, if it does not start.
  */
 ks_server *ks_server_start(const ks_server_options *options,
-                                  ks_error **error);
+                           ks_error **error);
 
 /**
  * The server's URL for clients, which stays the same for its lifetime. NULL, with an error, if there is no such server.
@@ -3427,7 +3417,7 @@ bool ks_server_restart(ks_server *server,
  */
 KS_MUST_USE
 ks_call *ks_service_list(ks_client *client,
-                                ks_bytes prefix);
+                         ks_bytes prefix);
 
 /**
  * The id of the session's lease. -1 if there is no such session, which every call refuses as a lease.
@@ -3524,7 +3514,7 @@ ks_call *ks_stm_begin(ks_stm *stm);
  */
 KS_MUST_USE
 ks_call *ks_stm_get(ks_stm_run *run,
-                           ks_bytes key);
+                    ks_bytes key);
 
 /**
  * Reads a range of keys, including the run's own writes. Result: a `ks_pairs`.
@@ -3555,7 +3545,7 @@ ks_update *ks_update_new(ks_client *client, ks_bytes key, ks_error **error);
  */
 KS_MUST_USE
 ks_call *ks_update_write(ks_update *update,
-                                ks_bytes value);
+                         ks_bytes value);
 
 /**
  * The key as it was last read. Sends no request. NULL without an error if it did not exist.
@@ -3592,7 +3582,7 @@ ks_lag *ks_watch_lag(ks_watcher *watcher, ks_error **error);
  */
 KS_MUST_USE
 ks_call *ks_watch_next(ks_watcher *watcher,
-                              size_t max);
+                       size_t max);
 
 /**
  * Requests a `KS_NOTICE_KIND_PROGRESS`, without waiting for it. Result: an `int64_t` with the store's current revision.

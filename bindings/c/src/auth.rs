@@ -92,7 +92,7 @@ impl Record for Permission {
 pub struct ks_permissions {
     /// The permissions.
     pub permissions: *const ks_permission,
-    /// Their number.
+    /// The number of elements in `permissions`.
     pub len: usize,
 }
 

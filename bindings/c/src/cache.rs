@@ -57,7 +57,7 @@ pub struct ks_cache_view {
     pub revision: i64,
     /// The keys.
     pub kvs: *const ks_kv,
-    /// Their number.
+    /// The number of elements in `kvs`.
     pub len: usize,
 }
 
@@ -160,11 +160,11 @@ pub struct ks_cache_notice {
     pub revision: i64,
     /// All keys.
     pub kvs: *const ks_kv,
-    /// Their number.
+    /// The number of elements in `kvs`.
     pub kvs_len: usize,
     /// The changes.
     pub events: *const ks_event,
-    /// Their number.
+    /// The number of elements in `events`.
     pub events_len: usize,
 }
 
@@ -174,7 +174,7 @@ pub struct ks_cache_notice {
 pub struct ks_cache_notices {
     /// The notices, in their order.
     pub notices: *const ks_cache_notice,
-    /// Their number.
+    /// The number of elements in `notices`.
     pub len: usize,
 }
 

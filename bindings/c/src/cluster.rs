@@ -15,9 +15,9 @@ use crate::records::{Record, records, responses};
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_member {
-    /// Its id.
+    /// The member's id.
     pub id: u64,
-    /// Its name. Empty before its first start.
+    /// The member's name. Empty before its first start.
     pub name: *const c_char,
     /// Where the other members reach it.
     pub peer_urls: *const *const c_char,
@@ -53,7 +53,7 @@ impl Record for facade::Member {
 pub struct ks_members {
     /// The members.
     pub members: *const ks_member,
-    /// Their number.
+    /// The number of elements in `members`.
     pub len: usize,
 }
 

@@ -77,7 +77,7 @@ impl Record for facade::JobStatus {
 pub struct ks_jobs {
     /// The jobs, in the order of their names.
     pub jobs: *const ks_job_status,
-    /// Their number.
+    /// The number of elements in `jobs`.
     pub len: usize,
 }
 
@@ -104,7 +104,7 @@ pub struct ks_job_detail {
     pub cron: ks_bytes,
     /// The latest 64 scheduled times that did not run, in seconds since 1970, the oldest first.
     pub skipped: *const i64,
-    /// Their number.
+    /// The number of elements in `skipped`.
     pub skipped_len: usize,
 }
 
@@ -114,7 +114,7 @@ pub struct ks_job_detail {
 pub struct ks_job_details {
     /// The jobs, in the order of their names.
     pub jobs: *const ks_job_detail,
-    /// Their number.
+    /// The number of elements in `jobs`.
     pub len: usize,
 }
 

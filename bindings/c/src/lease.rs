@@ -15,7 +15,7 @@ use crate::records::{Record, ks_header, records, responses};
 pub struct ks_lease {
     /// The member and revision of the response.
     pub header: ks_header,
-    /// Its id.
+    /// The lease's id.
     pub id: i64,
     /// The lifetime that the server granted.
     pub ttl_ms: i64,
@@ -37,7 +37,7 @@ impl Record for facade::Granted {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_lease_status {
-    /// Its id.
+    /// The lease's id.
     pub id: i64,
     /// The remaining time; -1 if the lease does not exist.
     pub remaining_ms: i64,
@@ -45,7 +45,7 @@ pub struct ks_lease_status {
     pub ttl_ms: i64,
     /// The attached keys, if they were asked for.
     pub keys: *const ks_bytes,
-    /// Their number.
+    /// The number of elements in `keys`.
     pub len: usize,
 }
 
@@ -67,9 +67,9 @@ impl Record for facade::TimeToLive {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_leases {
-    /// Their ids.
+    /// The lease ids.
     pub ids: *const i64,
-    /// Their number.
+    /// The number of elements in `ids`.
     pub len: usize,
 }
 

@@ -132,13 +132,13 @@ impl Wanted {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_lock_client {
-    /// Its process. NULL for users of Go's packages and for candidates of an election.
+    /// The client's process. NULL for users of Go's packages and for candidates of an election.
     pub process: *const ks_process,
-    /// Its key in the lock's queue. Deleting the key takes the lock away.
+    /// The client's key in the lock's queue. Deleting the key takes the lock away.
     pub key: ks_bytes,
     /// The lease that the key is attached to.
     pub lease: i64,
-    /// Its fencing token.
+    /// The client's fencing token.
     pub fencing_token: i64,
 }
 
@@ -192,7 +192,7 @@ impl Record for facade::LockQueue {
 pub struct ks_locks {
     /// The locks, in the order of their names.
     pub locks: *const ks_lock_queue,
-    /// Their number.
+    /// The number of elements in `locks`.
     pub len: usize,
 }
 
@@ -210,6 +210,12 @@ impl Record for Vec<facade::LockQueue> {
 responses!(Vec<facade::LockQueue>);
 
 /// Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
+///
+/// Errors:
+/// - `KS_ERROR_KIND_LOCK_TIMEOUT`: the lock was still held after `timeout_ms`, or with `no_wait`.
+/// - `KS_ERROR_KIND_UNAVAILABLE`: the cluster did not respond in time.
+/// - `KS_ERROR_KIND_LOCK_LOST`: the caller's key was deleted while it waited.
+/// - `KS_ERROR_KIND_LEASE_NOT_FOUND`: the caller's lease was revoked, or `session` was lost.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn ks_lock(
     client: *mut ks_client,

@@ -145,7 +145,7 @@ impl Record for Alarm {
 pub struct ks_alarm_list {
     /// The alarms.
     pub alarms: *const ks_alarm,
-    /// Their number.
+    /// The number of elements in `alarms`.
     pub len: usize,
 }
 

@@ -156,7 +156,7 @@ impl Record for facade::KeyValue {
 pub struct ks_kvs {
     /// The keys.
     pub kvs: *const ks_kv,
-    /// Their number.
+    /// The number of elements in `kvs`.
     pub len: usize,
 }
 
@@ -179,7 +179,7 @@ pub struct ks_range_result {
     pub header: ks_header,
     /// The keys that were found.
     pub kvs: *const ks_kv,
-    /// Their number.
+    /// The number of elements in `kvs`.
     pub len: usize,
     /// The number of keys in the range, whatever the limit was.
     pub count: i64,
@@ -342,7 +342,7 @@ impl Record for facade::OnceResult {
 pub struct ks_texts {
     /// The texts. Each ends with a zero byte.
     pub texts: *const *const c_char,
-    /// Their number.
+    /// The number of elements in `texts`.
     pub len: usize,
 }
 
@@ -378,7 +378,7 @@ pub struct ks_process {
     pub host: *const c_char,
     /// The name of its program.
     pub program: *const c_char,
-    /// Its id on that host.
+    /// The process's id on that host.
     pub pid: u32,
     /// When it asked for the lock, started the job or registered the endpoint, by the clock of its host: a `time_t`, in seconds since 1970.
     pub since: i64,
@@ -403,7 +403,7 @@ impl Record for facade::Process {
 pub struct ks_service_endpoints {
     /// The endpoints, in the order of their keys.
     pub endpoints: *const ks_service_endpoint,
-    /// Their number.
+    /// The number of elements in `endpoints`.
     pub len: usize,
 }
 
@@ -411,9 +411,9 @@ pub struct ks_service_endpoints {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_service_endpoint {
-    /// Its address, as it was registered.
+    /// The endpoint's address, as it was registered.
     pub address: *const c_char,
-    /// Its metadata as JSON.
+    /// The endpoint's metadata as JSON.
     pub metadata: *const c_char,
 }
 

@@ -145,9 +145,9 @@ responses!(ks_registration_status);
 pub enum ks_endpoint_state {
     /// Resolvers find it.
     Registered = 0,
-    /// Its session was lost. It is being registered again.
+    /// The session was lost. The endpoint is being registered again.
     Lost = 1,
-    /// Its check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
+    /// The endpoint's check fails or it is in maintenance: see `ks_registration_failure`. It returns when neither is the case.
     Failing = 2,
     /// Another client deleted its key.
     Removed = 3,

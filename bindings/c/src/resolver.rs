@@ -42,7 +42,7 @@ pub struct ks_resolve_options {
     pub exact: flag,
     /// The resolver has only the endpoints with all of these strings in their metadata's array `tags`.
     pub tags: *const *const c_char,
-    /// Their number.
+    /// The number of elements in `tags`.
     pub tags_len: usize,
 }
 

@@ -36,7 +36,7 @@ impl Record for facade::CheckFailure {
 #[repr(C)]
 #[derive(Clone, Copy)]
 pub struct ks_registry_entry {
-    /// Its address and metadata.
+    /// The endpoint's address and metadata.
     pub endpoint: ks_service_endpoint,
     /// NULL for a healthy endpoint.
     pub failure: *const ks_check_failure,
@@ -64,11 +64,11 @@ pub struct ks_service {
     pub name: ks_bytes,
     /// The addresses that have a healthy registration.
     pub healthy: *const ks_registry_entry,
-    /// Their number.
+    /// The number of elements in `healthy`.
     pub healthy_len: usize,
     /// The addresses whose registrations are all failing.
     pub failing: *const ks_registry_entry,
-    /// Their number.
+    /// The number of elements in `failing`.
     pub failing_len: usize,
 }
 
@@ -92,7 +92,7 @@ impl Record for facade::Service {
 pub struct ks_services {
     /// The services, in the order of their names.
     pub services: *const ks_service,
-    /// Their number.
+    /// The number of elements in `services`.
     pub len: usize,
 }
 

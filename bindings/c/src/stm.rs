@@ -81,7 +81,7 @@ pub struct ks_pair {
 pub struct ks_pairs {
     /// The pairs, in the order of the keys.
     pub pairs: *const ks_pair,
-    /// Their number.
+    /// The number of elements in `pairs`.
     pub len: usize,
 }
 

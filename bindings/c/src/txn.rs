@@ -100,15 +100,15 @@ pub struct ks_txn {
     pub size: usize,
     /// The conditions. Without any, `then` runs.
     pub when: *const ks_compare,
-    /// Their number.
+    /// The number of elements in `when`.
     pub when_len: usize,
     /// What runs if all conditions hold.
     pub then: *const ks_op,
-    /// Its length.
+    /// The number of elements in `then`.
     pub then_len: usize,
     /// What runs if one of them does not hold.
     pub otherwise: *const ks_op,
-    /// Its length.
+    /// The number of elements in `otherwise`.
     pub otherwise_len: usize,
     /// Applies the transaction exactly once, even if connections break. Costs a second write.
     pub once: flag,

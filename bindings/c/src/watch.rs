@@ -229,11 +229,11 @@ pub struct ks_notice {
     pub revision: i64,
     /// The changes.
     pub events: *const ks_event,
-    /// Their number.
+    /// The number of elements in `events`.
     pub events_len: usize,
     /// The keys of a page.
     pub kvs: *const ks_kv,
-    /// Their number.
+    /// The number of elements in `kvs`.
     pub kvs_len: usize,
     /// The number of the page, from 0.
     pub page: u32,
@@ -251,7 +251,7 @@ pub struct ks_notice {
 pub struct ks_notices {
     /// The notices, in their order.
     pub notices: *const ks_notice,
-    /// Their number.
+    /// The number of elements in `notices`.
     pub len: usize,
 }
 

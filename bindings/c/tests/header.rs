@@ -49,10 +49,12 @@ fn macros() -> String {
     )
 }
 
-fn main_header() -> String {
+/// The types and the functions, as cbindgen writes them in this style.
+fn declarations(style: cbindgen::Style) -> (String, String) {
     let mut config =
         cbindgen::Config::from_file(package().join("cbindgen.toml")).expect("it is valid");
     config.export.include = types(&package().join("src"));
+    config.style = style;
     config.after_includes = Some(macros());
     // All files in the order of `lib.rs`, without asking cargo for the crate's dependencies.
     let bindings = cbindgen::Builder::new()
@@ -63,13 +65,17 @@ fn main_header() -> String {
     let mut fresh = Vec::new();
     bindings.write(&mut fresh);
     let fresh = String::from_utf8(fresh).expect("it is text");
-    // The functions can use the short names of the types, which are all declared before them.
     let (types, functions) = fresh
         .split_once("extern \"C\"")
         .expect("there are functions");
+    (types.to_owned(), functions.to_owned())
+}
+
+fn main_header() -> String {
+    let (types, _) = declarations(cbindgen::Style::Both);
+    // The functions can use the short names of the types, which are all declared before them.
+    let (_, functions) = declarations(cbindgen::Style::Type);
     let functions = functions
-        .replace("struct ks_", "ks_")
-        .replace("enum ks_", "ks_")
         .replace("\nks_call *", "\nKS_MUST_USE\nks_call *")
         .replace(
             "#endif  /* KEYSTEAD_H",

@@ -18,8 +18,8 @@ impl Client {
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
     /// # use keystead_client::Change;
     /// client.update("visits", |now| {
-    ///     let visits = now.map_or(0, |kv| kv.value.len());
-    ///     Change::Put("|".repeat(visits + 1).into())
+    ///     let visits = now.and_then(|kv| String::from_utf8_lossy(&kv.value).parse::<u64>().ok());
+    ///     Change::Put((visits.unwrap_or(0) + 1).to_string().into())
     /// }).await?;
     /// # Ok(())
     /// # }

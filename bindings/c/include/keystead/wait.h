@@ -590,6 +590,12 @@ static inline ks_header *ks_wait_lease_revoke(ks_client *client, int64_t lease, 
 /**
  * Waits for a lock and takes it. `options` may be NULL. Result: a `ks_guard`. Go's `concurrency.Mutex` uses the same locks.
  *
+ * Errors:
+ * - `KS_ERROR_KIND_LOCK_TIMEOUT`: the lock was still held after `timeout_ms`, or with `no_wait`.
+ * - `KS_ERROR_KIND_UNAVAILABLE`: the cluster did not respond in time.
+ * - `KS_ERROR_KIND_LOCK_LOST`: the caller's key was deleted while it waited.
+ * - `KS_ERROR_KIND_LEASE_NOT_FOUND`: the caller's lease was revoked, or `session` was lost.
+ *
  * Runs `ks_lock` and waits as `ks_wait` does. Free the result with `ks_free`.
  */
 KS_MUST_USE
