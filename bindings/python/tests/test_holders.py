@@ -64,11 +64,15 @@ def test_a_holder_is_told_when_its_key_is_deleted(face, client, other):
 
 
 def test_a_run_is_told_when_it_is_lost(other):
+    passed = []
     with pytest.raises(keystead.LockLost), other.job("report", every="1h") as run:
         run.check()
+        passed.append("while held")
         other.delete("__jobs/report")
         until(lambda: not run.held, "loss")
         run.check()
+        passed.append("after the loss")
+    assert passed == ["while held"]
 
 
 async def test_the_body_of_a_lost_run_is_cancelled(other):
