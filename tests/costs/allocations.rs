@@ -1,5 +1,7 @@
 //! Counts the heap allocations of a member that runs in this process. LMDB's own allocations are not counted.
 
+#![allow(unsafe_code, reason = "a global allocator")]
+
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::cell::Cell;
 use std::net::SocketAddr;

@@ -9,6 +9,7 @@
 //! A function converts its arguments, takes a call from the facade and returns. Handles are keys of one table (`handles.rs`), so a freed one
 //! is an error. Results are plain structs in memory of their own (`memory.rs`). No panic leaves this crate.
 
+#![allow(unsafe_code, reason = "the boundary to C")]
 #![allow(non_camel_case_types, reason = "they are the names of C")]
 #![allow(
     clippy::missing_safety_doc,

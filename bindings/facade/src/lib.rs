@@ -16,6 +16,8 @@
 //! methods that add nothing to the client's, and `adapted.rs` those that add little.
 //! This crate never touches an interpreter, a callback or a lock of a language.
 
+#![allow(unsafe_code, reason = "system calls and the language boundaries")]
+
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]
 extern crate keystead_failpoints;

@@ -4,6 +4,8 @@
 //! Only threads of Python run this code. The facade's own threads never touch a Python object, so they never wait for the interpreter's
 //! lock and cannot use it while the interpreter exits.
 
+#![allow(unsafe_code, reason = "Python's C API")]
+
 mod args;
 mod auth;
 mod cache;

@@ -1,5 +1,7 @@
 //! What the client does differently on each operating system. The files for Unix and for Windows define the same names.
 
+#![allow(unsafe_code, reason = "system calls")]
+
 #[cfg(unix)]
 mod descriptors;
 #[cfg_attr(unix, path = "process_unix.rs")]

@@ -4,6 +4,8 @@
 //! The public functions state what holds on every system. `linux.rs` and `macos.rs` make the calls, under the same names and
 //! in the same order. `portable.rs` holds the parts of `macos.rs` that are plain POSIX, so that Linux can test them.
 
+#![allow(unsafe_code, reason = "system calls")]
+
 #[cfg(target_os = "linux")]
 mod cgroup;
 mod clock;

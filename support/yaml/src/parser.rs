@@ -3,6 +3,8 @@
 //! Its serde wrapper is not used: that confuses anchors of the same name, and checks the depth only after the whole text
 //! is parsed, which takes time quadratic in that depth.
 
+#![allow(unsafe_code, reason = "libyaml's API")]
+
 use std::ffi::CStr;
 use std::mem::MaybeUninit;
 use std::slice;

@@ -4,6 +4,8 @@
 //! which tokio and futures also seed their `select!`. rand's thread generators, which openraft uses for election timeouts, call it too.
 //! No special build flags are needed. Each thread has its own sequence, so the order in which threads run does not matter.
 
+#![allow(unsafe_code, reason = "replaces a function of libc")]
+
 use std::cell::Cell;
 use std::ffi::c_uint;
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -7,6 +7,8 @@
 //! It changes signal handlers and reaps every child of the process, so only a binary may use it, on its main thread. That
 //! binary must call [`run_watchdog`] when it is started as [`WATCHDOG_NAME`].
 
+#![allow(unsafe_code, reason = "system calls")]
+
 mod error;
 mod executable;
 mod groups;

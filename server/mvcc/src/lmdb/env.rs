@@ -4,6 +4,8 @@
 //! filled. LMDB's flag WRITEMAP must not be set, nor NOSYNC for a store in use: with them a crash can corrupt the data
 //! without notice.
 
+#![allow(unsafe_code, reason = "LMDB's memory map")]
+
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
