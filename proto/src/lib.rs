@@ -37,7 +37,7 @@ package! {
     history = "keystead.history",
     /// The content of Raft log entries.
     internal = "keystead.internal",
-    /// The protocol between members.
+    /// The protocol between members. Its Rust names may change in any release.
     peer = "keystead.peer",
     /// The service for backups and standbys.
     replication = "keystead.replication",
