@@ -6,7 +6,7 @@ use std::time::Duration;
 use keystead_metrics::{Counter, Families};
 use tokio::time::Instant;
 
-use super::queue::Backlog;
+use super::queue::UploadState;
 use crate::error::Error;
 use crate::layout::{ChainDir, Head};
 use crate::time::Time;
@@ -32,7 +32,7 @@ pub(super) struct Metrics {
 }
 
 impl Metrics {
-    pub(super) fn observe(&self, dir: ChainDir, queue: &Backlog) {
+    pub(super) fn observe(&self, dir: ChainDir, queue: &UploadState) {
         self.queued_bytes.set(queue.bytes);
         let Some(coverage) = queue.coverage else {
             return;

@@ -36,7 +36,7 @@ use crate::layout::Head;
 use crate::storage::Storage;
 use crate::time::Time;
 use metrics::Metrics;
-use queue::{Backlog, Queue};
+use queue::{Queue, UploadState};
 use start::{Origin, Start};
 
 /// The pause before failed work is tried again. The storage and the feed also retry by themselves.
@@ -185,7 +185,7 @@ impl Backup {
         poller: &RolePoller,
         primary: &Primary,
     ) -> Duration {
-        let is_ahead = |state: &Backlog| is_ahead_of_clock(&state.received().head);
+        let is_ahead = |state: &UploadState| is_ahead_of_clock(&state.received().head);
         let moved = async {
             tokio::select! {
                 () = poller.moved(primary, queue.label.timeline.as_ref()) => {}

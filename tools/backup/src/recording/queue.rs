@@ -25,10 +25,10 @@ pub(super) struct Queue {
     /// Asks for an inspection.
     pub new_snapshot: Notify,
     began: (RunTime, Instant),
-    state: watch::Sender<Backlog>,
+    state: watch::Sender<UploadState>,
 }
 
-pub(super) struct Backlog {
+pub(super) struct UploadState {
     /// Each encoded entry, with the end of the chain after it.
     entries: VecDeque<(Bytes, End)>,
     pub bytes: usize,
@@ -63,7 +63,7 @@ pub(super) struct Coverage {
     pub snapshot: Option<(Time, Option<RunTime>)>,
 }
 
-impl Backlog {
+impl UploadState {
     pub(super) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
@@ -110,7 +110,7 @@ impl Queue {
     /// `run_time` is the highest run time in the backup.
     pub(super) fn new(dir: ChainDir, label: Label, head: Head, run_time: RunTime) -> Queue {
         let confirmed = None;
-        let state = watch::Sender::new(Backlog {
+        let state = watch::Sender::new(UploadState {
             entries: VecDeque::new(),
             bytes: 0,
             stored: End { head, confirmed },
@@ -133,11 +133,11 @@ impl Queue {
         self.began.0.after(self.began.1.elapsed())
     }
 
-    pub(super) fn read<T>(&self, read: impl FnOnce(&Backlog) -> T) -> T {
+    pub(super) fn read<T>(&self, read: impl FnOnce(&UploadState) -> T) -> T {
         read(&self.state.borrow())
     }
 
-    pub(super) async fn wait_until(&self, condition: impl FnMut(&Backlog) -> bool) {
+    pub(super) async fn wait_until(&self, condition: impl FnMut(&UploadState) -> bool) {
         drop(self.state.subscribe().wait_for(condition).await);
     }
 

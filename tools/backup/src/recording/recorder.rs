@@ -8,7 +8,7 @@ use keystead_proto::replication::Batch;
 use tokio::time::{Instant, timeout};
 
 use super::Backup;
-use super::queue::{Backlog, Queue, checked};
+use super::queue::{Queue, UploadState, checked};
 
 /// A feed that was not read for this long is reopened. Its buffered batches would make the backup's lag look too small.
 const STALE_AFTER: Duration = Duration::from_secs(2);
@@ -49,10 +49,15 @@ struct Recorder<'a> {
 impl Recorder<'_> {
     async fn follow(&mut self, opened: Instant) {
         // A feed of etcd's history polls the source only while it is read, so a slow start does not make it stale.
-        let is_history = self.queue.read(Backlog::received).head.cursor.by_revision;
+        let is_history = self
+            .queue
+            .read(UploadState::received)
+            .head
+            .cursor
+            .by_revision;
         let mut unread_since = if is_history { Instant::now() } else { opened };
         loop {
-            self.queue.wait_until(Backlog::has_room).await;
+            self.queue.wait_until(UploadState::has_room).await;
             let read = match unread_since.elapsed() > STALE_AFTER {
                 true => self.reopen().await,
                 false => self.next().await,
@@ -86,14 +91,14 @@ impl Recorder<'_> {
                 Err(FeedError::Unreachable(_)) if failures < CATCH_UP_RETRIES => failures += 1,
                 Err(error) => return tracing::warn!(%error, "cannot read the last changes"),
             }
-            self.queue.wait_until(Backlog::has_room).await;
+            self.queue.wait_until(UploadState::has_room).await;
             read = self.next().await;
         }
     }
 
     /// Replaces the feed, and returns the new one's first batch. The old one keeps the source's log until then.
     async fn reopen(&mut self) -> Result<Batch, FeedError> {
-        let cursor = self.queue.read(Backlog::received).head.cursor;
+        let cursor = self.queue.read(UploadState::received).head.cursor;
         let mut feed = self.source.follow(cursor).await;
         feed.refresh();
         let _old = mem::replace(&mut self.feed, feed);
@@ -105,6 +110,6 @@ impl Recorder<'_> {
         if batch.timeline != self.queue.label.timeline {
             return Err(GapReason::Log("the source has a new timeline".to_owned()).into());
         }
-        checked(&self.queue.read(Backlog::received).head, batch)
+        checked(&self.queue.read(UploadState::received).head, batch)
     }
 }

@@ -14,7 +14,7 @@ use keystead_feed::{Feed, Source};
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::queue::{Backlog, Coverage, Queue};
+use super::queue::{Coverage, Queue, UploadState};
 use super::{Backup, uploader};
 use crate::error::Error;
 use crate::layout::{self, Head, Mark, Role, Snapshot};
@@ -146,7 +146,7 @@ async fn add(
     source: &Source,
     coverage: Coverage,
 ) -> Result<(), Error> {
-    let before = queue.read(Backlog::received).head;
+    let before = queue.read(UploadState::received).head;
     let (mut file, _) = SnapshotFile::take(source).await?;
     let (arrived, cursor, own) = (Instant::now(), file.snapshot.cursor, before.cursor);
     let is_own = (cursor.origin, cursor.by_revision) == (own.origin, own.by_revision);
@@ -155,7 +155,7 @@ async fn add(
         return Ok(());
     }
     // The snapshot is of this history only if the source still continues the chain after it was taken.
-    let is_confirmed = |Backlog { stored, .. }: &Backlog| {
+    let is_confirmed = |UploadState { stored, .. }: &UploadState| {
         stored.confirmed > Some(arrived) && stored.head.mark.position >= cursor.position
     };
     queue.wait_until(is_confirmed).await;

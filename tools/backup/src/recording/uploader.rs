@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::Backup;
-use super::queue::{Backlog, Queue};
+use super::queue::{Queue, UploadState};
 use crate::layout;
 use crate::time::RunTime;
 
@@ -18,7 +18,7 @@ pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
 /// Returns when the queue is closed, and everything is stored with the first snapshot.
 pub(super) async fn upload(backup: &Backup, queue: &Queue) {
     let reporting = async {
-        let report = |state: &Backlog| {
+        let report = |state: &UploadState| {
             backup.metrics.observe(queue.dir, state);
             false
         };
@@ -55,7 +55,7 @@ async fn write_all(backup: &Backup, queue: &Queue) {
 }
 
 async fn write_chunk(backup: &Backup, queue: &Queue) {
-    let Some((chunk, end, content)) = queue.read(Backlog::next_chunk) else {
+    let Some((chunk, end, content)) = queue.read(UploadState::next_chunk) else {
         return;
     };
     let (name, recipients) = (queue.dir.chunk(&chunk), &backup.options.recipients);
