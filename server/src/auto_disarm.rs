@@ -37,7 +37,7 @@ pub(crate) async fn run(member: Arc<LocalMember>) {
     }
     let mut progress = Progress::default();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        member.consensus.cadence().tick(CHECK_INTERVAL).await;
         if alarmed_ids(&member).is_empty() {
             progress = Progress::default();
         } else if let Err(refusal) = check(&member, &mut progress).await {

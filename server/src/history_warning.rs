@@ -25,7 +25,7 @@ pub(crate) async fn run(member: Arc<LocalMember>) {
     };
     let (mut measured_bytes, mut measured_at) = (0, Instant::now());
     loop {
-        tokio::time::sleep(INTERVAL).await;
+        member.consensus.cadence().tick(INTERVAL).await;
         let used_bytes = member.reader.store().sizes().logical_bytes;
         let is_due = used_bytes.abs_diff(measured_bytes) >= quota_bytes / STEP_PART
             || measured_at.elapsed() >= HOUR;

@@ -24,6 +24,7 @@ extern crate keystead_failpoints;
 pub mod advice;
 mod alarms;
 mod applying;
+mod cadence;
 mod callbacks;
 mod checks;
 mod config;
@@ -49,6 +50,7 @@ mod task;
 mod tests;
 mod types;
 
+pub use cadence::Cadence;
 pub use callbacks::{Observer, ReplySink, ResponseFuture};
 pub use checks::peer_hashes::{HashError, MemberHash, PeerHash};
 pub use config::{Config, PeerTls};

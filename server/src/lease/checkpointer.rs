@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseCheckpoint;
+use keystead_raft::Cadence;
 use keystead_state::Refusal;
-use tokio::time::MissedTickBehavior;
 
 use super::lessor::Lessor;
 
@@ -38,9 +38,8 @@ pub trait Checkpoint {
 ///
 /// The task waits for each proposal before it makes the next, so a late checkpoint cannot follow
 /// the record that clears it.
-pub async fn checkpoint(lessor: Arc<Lessor>, log: impl Checkpoint) {
-    let mut scans = tokio::time::interval(SCAN_INTERVAL);
-    scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub async fn checkpoint(lessor: Arc<Lessor>, log: impl Checkpoint, cadence: Cadence) {
+    let mut scans = cadence.interval(SCAN_INTERVAL);
     loop {
         tokio::select! {
             _ = scans.tick() => {

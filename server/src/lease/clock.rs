@@ -1,12 +1,11 @@
 //! The clock that measures lease deadlines. Only the lessor reads it.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
 
 /// How often a [`RunningClock`] is read at least.
-const TICK: Duration = Duration::from_millis(250);
+pub(super) const TICK: Duration = Duration::from_millis(250);
 /// If there was no reading for longer than this, the process did not run. The shortest TTL is well above it.
 const LONGEST_GAP: Duration = Duration::from_millis(750);
 
@@ -27,7 +26,7 @@ impl Clock for BootClock {
 }
 
 /// The time in which this process ran. A member that is frozen cannot receive renewals, so that time
-/// must not count for leases. The task [`RunningClock::tick`] must run concurrently.
+/// must not count for leases. [`monitor_leader`](super::monitor_leader) must run concurrently.
 pub struct RunningClock<C> {
     clock: C,
     /// The last reading of `clock`, and this clock's time then.
@@ -39,15 +38,6 @@ impl<C: Clock> RunningClock<C> {
     pub fn new(clock: C) -> Self {
         let last = Mutex::new((clock.now(), Duration::ZERO));
         Self { clock, last }
-    }
-
-    /// Reads the clock at short intervals, so that only a freeze leaves a gap. Runs until it is
-    /// dropped.
-    pub async fn tick(self: Arc<Self>) {
-        loop {
-            self.now();
-            tokio::time::sleep(TICK).await;
-        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use tokio::time::MissedTickBehavior;
+use keystead_raft::Cadence;
 
 use super::lessor::Lessor;
 
@@ -24,9 +24,8 @@ pub trait Revoke {
 
 /// Revokes expired leases, for ever. One task per member runs this. Nothing expires while the
 /// member does not lead.
-pub async fn reap(lessor: Arc<Lessor>, revoke: impl Revoke) {
-    let mut scans = tokio::time::interval(SCAN_INTERVAL);
-    scans.set_missed_tick_behavior(MissedTickBehavior::Delay);
+pub async fn reap(lessor: Arc<Lessor>, revoke: impl Revoke, cadence: Cadence) {
+    let mut scans = cadence.interval(SCAN_INTERVAL);
     loop {
         scans.tick().await;
         reap_expired(&lessor, &revoke).await;

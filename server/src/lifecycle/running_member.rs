@@ -40,7 +40,7 @@ use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
-use crate::member::{auth, lag};
+use crate::member::{auth, lag, stream_end};
 use crate::metrics::Metrics;
 use crate::net::{
     Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
@@ -225,9 +225,8 @@ impl RunningMember {
             Some(_) => Marker::Restored.is_set(&data_dir)?,
         };
         let headers = Arc::new(Headers::new(identity.cluster_id, identity.member_id));
-        let lease_clock = Arc::new(RunningClock::new(BootClock));
         let lessor = Arc::new(Lessor::new(
-            lease_clock.clone(),
+            Arc::new(RunningClock::new(BootClock)),
             config.consensus.election_timeout,
             config.lease_checkpoint_interval,
         ));
@@ -304,6 +303,7 @@ impl RunningMember {
             hash_limit: ConcurrencyLimit::for_hashes(),
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
             was_removed: was_removed.clone(),
+            leaderless: watch::Sender::default(),
             is_behind: watch::Sender::default(),
             backlog: parking_lot::Mutex::default(),
             stopping,
@@ -323,8 +323,7 @@ impl RunningMember {
                 Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
             }
         })?;
-        let background =
-            start_background(member.clone(), lessor.clone(), lease_clock, queued_changes)?;
+        let background = start_background(member.clone(), lessor.clone(), queued_changes)?;
         probes.pause();
         let shards = start_shards(member, lessor, hub_queues, ports, client_tls)?;
         Ok(Self {
@@ -447,21 +446,21 @@ fn raft_config(
 fn start_background(
     member: Arc<LocalMember>,
     lessor: Arc<Lessor>,
-    lease_clock: Arc<RunningClock<BootClock>>,
     queued_changes: mpsc::Receiver<QueuedChange>,
 ) -> io::Result<JoinHandle<()>> {
     let runtime = Builder::new_current_thread().enable_all().build()?;
     let mut stopping = member.stopping.clone();
     let revocations = lease::Revocations::new(member.consensus.clone());
     let checkpoints = Checkpoints::new(member.consensus.clone());
+    let cadence = member.consensus.cadence();
     let checked = member.clone();
     let tasks = [
         auth::confirmation::run(member.clone()).boxed(),
-        lease_clock.tick().boxed(),
-        lease::reap(lessor.clone(), revocations).boxed(),
+        lease::reap(lessor.clone(), revocations, cadence).boxed(),
         lease::monitor_leader(lessor.clone(), member.consensus.clone()).boxed(),
+        stream_end::monitor_leader(member.clone()).boxed(),
         lag::monitor(member.clone()).boxed(),
-        lease::checkpoint(lessor, checkpoints).boxed(),
+        lease::checkpoint(lessor, checkpoints, cadence).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
         token_upkeep::run(member.clone()).boxed(),
         auto_promotion::run(member.clone()).boxed(),

@@ -12,7 +12,7 @@ use keystead_proto::peer::TokenList;
 use keystead_storage::data_dir::token_file;
 use prost::Message as _;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::auth::SimpleTokens;
 use crate::cluster::leader_request;
@@ -57,7 +57,7 @@ pub(super) async fn run(member: Arc<LocalMember>) {
 async fn keep_saved(member: &Arc<LocalMember>, tokens: &SimpleTokens) {
     let mut saved = Instant::now();
     loop {
-        sleep(TICK).await;
+        member.consensus.cadence().tick(TICK).await;
         tokens.sweep();
         let is_due = tokens.take_unsaved() || saved.elapsed() >= tokens.ttl() / ROUNDS_PER_TTL;
         if is_due && member.reader.auth_enabled() {
@@ -80,9 +80,9 @@ async fn keep_shared(member: &LocalMember, tokens: &SimpleTokens) {
             false => (backoff, backoff.saturating_mul(2).min(interval)),
         };
         let exchanged = Instant::now();
-        sleep(TICK).await;
+        member.consensus.cadence().tick(TICK).await;
         while !tokens.take_gap() && exchanged.elapsed() < pause {
-            sleep(TICK).await;
+            member.consensus.cadence().tick(TICK).await;
         }
     }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn monitor(member: Arc<LocalMember>) {
     let interval = SHORTEST_INTERVAL.max(member.config.consensus.election_timeout / 2);
     let mut lag = Lag::default();
     loop {
-        tokio::time::sleep(interval).await;
+        member.consensus.cadence().tick(interval).await;
         let (applied, committed) = (
             member.consensus.applied(),
             member.consensus.leader_committed(),

@@ -89,6 +89,8 @@ pub struct LocalMember {
     pub(crate) was_removed: watch::Receiver<bool>,
     /// Whether the member lags far behind the cluster, so that clients should use another one.
     pub(crate) is_behind: watch::Sender<bool>,
+    /// Notified each time the leader has been missing for so long that streams end.
+    pub(crate) leaderless: watch::Sender<()>,
     /// How long entries have waited to be committed and applied.
     pub(crate) backlog: Mutex<Backlog>,
     /// Becomes true when the member begins to stop. Streams end then.

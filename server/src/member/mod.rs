@@ -7,3 +7,4 @@ pub(crate) mod header;
 pub(crate) mod lag;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
+pub(crate) mod stream_end;

@@ -46,7 +46,7 @@ pub struct Proposals {
 /// A client's call that waits for the outcome of a record. The record's token is the index of its
 /// slot. The slot stays in use until consensus has responded.
 struct Slot {
-    /// None if the client's deadline has passed and it got that respond.
+    /// None if the client's deadline has passed and it got that response.
     responder: Option<Responder>,
     deadline: Option<Instant>,
 }
@@ -104,26 +104,29 @@ impl Proposals {
     }
 
     /// Proposes the queued records. The first record wakes this task. It runs after all connections
-    /// that were ready at that time, so their records share the batch.
+    /// that were ready at that time, so their records share the batch. While calls wait, it also
+    /// checks their deadlines.
     async fn propose_batches(self: Rc<Self>) {
         let sink: Arc<dyn ReplySink> = self.replies.clone();
+        let mut deadlines = self.member.consensus.cadence().interval(DEADLINES_INTERVAL);
         loop {
-            self.filled.notified().await;
-            // The next batch is likely to be as long as this one.
-            let batch = self.queue.replace_with(|it| Vec::with_capacity(it.len()));
-            self.member.consensus.propose(&sink, batch);
+            let is_waiting = !self.slots.borrow().is_empty();
+            tokio::select! {
+                biased;
+                () = self.filled.notified() => {
+                    // The next batch is likely to be as long as this one.
+                    let batch = self.queue.replace_with(|it| Vec::with_capacity(it.len()));
+                    self.member.consensus.propose(&sink, batch);
+                }
+                _ = deadlines.tick(), if is_waiting => self.time_out(Instant::now()),
+            }
         }
     }
 
     async fn dispatch(self: Rc<Self>) {
-        let mut deadlines = tokio::time::interval(DEADLINES_INTERVAL);
-        deadlines.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            tokio::select! {
-                biased;
-                () = self.replies.delivered.notified() => self.respond_to_all(),
-                now = deadlines.tick() => self.time_out(now.into_std()),
-            }
+            self.replies.delivered.notified().await;
+            self.respond_to_all();
         }
     }
 

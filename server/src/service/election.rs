@@ -17,7 +17,6 @@ use super::decode_in_stream;
 use super::lock_queue::{
     LockQueue, proclaim, resign, session_error, session_lease, wait_failed, without_code,
 };
-use super::stream_monitor::StreamMonitor;
 use super::waiting_call::{WaitingCall, respond_to_unary};
 use crate::error::{Code, GrpcStatus};
 use crate::member::cluster_role::{Needs, RoleMonitor};
@@ -36,20 +35,11 @@ const MISSING_LEADER: &str = "\"leader\" field must be provided";
 pub(super) struct Election {
     member: Arc<LocalMember>,
     changes: Changes,
-    stream_monitor: std::rc::Rc<StreamMonitor>,
 }
 
 impl Election {
-    pub(super) fn new(
-        member: Arc<LocalMember>,
-        changes: Changes,
-        stream_monitor: std::rc::Rc<StreamMonitor>,
-    ) -> Self {
-        Self {
-            member,
-            changes,
-            stream_monitor,
-        }
+    pub(super) fn new(member: Arc<LocalMember>, changes: Changes) -> Self {
+        Self { member, changes }
     }
 
     pub(super) fn campaign(&self, call: Call) {
@@ -176,7 +166,7 @@ impl Election {
         let status = match request {
             Ok(request) => tokio::select! {
                 status = self.send_leaders(&request.name, &metadata, incoming, &mut outgoing) => status,
-                status = self.stream_monitor.ended(&metadata) => status,
+                status = self.member.stream_end(&metadata) => status,
                 refusal = self.member.behind() => refusal.into(),
                 refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
             },

@@ -20,7 +20,6 @@ use prost::Message;
 use tokio::time::Instant;
 
 use super::keepalive_reports::{report_delayed, report_refused};
-use super::stream_monitor::StreamMonitor;
 use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
 use crate::cluster::renewals::Renewals;
@@ -50,7 +49,6 @@ pub(super) struct Lease {
     lessor: Arc<Lessor>,
     renewals: Renewals,
     proposals: Rc<Proposals>,
-    stream_monitor: Rc<StreamMonitor>,
 }
 
 impl Lease {
@@ -58,7 +56,6 @@ impl Lease {
         member: Arc<LocalMember>,
         lessor: Arc<Lessor>,
         proposals: Rc<Proposals>,
-        stream_monitor: Rc<StreamMonitor>,
     ) -> Self {
         let limit = member.config.request_timeout();
         let renewals = Renewals::new(member.consensus.clone(), lessor.clone(), limit);
@@ -67,7 +64,6 @@ impl Lease {
             lessor,
             renewals,
             proposals,
-            stream_monitor,
         }
     }
 
@@ -204,7 +200,7 @@ impl Lease {
     async fn serve(self, metadata: Metadata, mut incoming: Incoming, mut outgoing: Outgoing) {
         let status = tokio::select! {
             status = self.renew_until_end(&metadata, &mut incoming, &mut outgoing) => status,
-            status = self.stream_monitor.ended(&metadata) => status,
+            status = self.member.stream_end(&metadata) => status,
             // The leader renews, so a client without another endpoint can come back and keep its leases.
             refusal = self.member.falls_behind() => refusal.into(),
             refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),

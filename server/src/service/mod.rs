@@ -25,7 +25,6 @@ mod role_refusals;
 mod routes;
 mod snapshot_stream;
 mod store_reads;
-mod stream_monitor;
 mod top;
 mod unary;
 mod waiting_call;
@@ -71,7 +70,6 @@ use replication::Replication;
 use role_refusals::RoleRefusals;
 use routes::Route;
 pub(crate) use routes::rpcs;
-use stream_monitor::StreamMonitor;
 use top::Top;
 use watch::Watch;
 
@@ -106,7 +104,6 @@ impl Services {
         load: Arc<ShardLoad>,
     ) -> Self {
         let proposals = Proposals::start(member.clone(), metrics.clone());
-        let stream_monitor = StreamMonitor::start(member.clone());
         let hub = start_hub(member, hub_queue);
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
@@ -115,15 +112,10 @@ impl Services {
             role_refusals: role_refusals.clone(),
             admission: Admission::new(member.consensus.clone(), member.budget.clone()),
             kv: Kv::new(member.clone(), proposals.clone(), role_refusals),
-            watch: Watch::new(member.clone(), hub, stream_monitor.clone()),
-            lease: Lease::new(
-                member.clone(),
-                lessor.clone(),
-                proposals,
-                stream_monitor.clone(),
-            ),
+            watch: Watch::new(member.clone(), hub),
+            lease: Lease::new(member.clone(), lessor.clone(), proposals),
             lock: Lock::new(member.clone(), changes.clone()),
-            election: Election::new(member.clone(), changes, stream_monitor),
+            election: Election::new(member.clone(), changes),
             history: History::new(member.clone()),
             auth: Auth::new(member.clone()),
             cluster: Cluster::new(member.clone()),

@@ -18,7 +18,6 @@ use prost::Message;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::decode_in_stream;
-use super::stream_monitor::StreamMonitor;
 use crate::error::{Code, GrpcStatus};
 use crate::member::cluster_role::{Needs, RoleMonitor};
 use crate::member::header::Headers;
@@ -36,20 +35,11 @@ const YIELD_BYTES: usize = 64 << 10;
 pub(super) struct Watch {
     member: Arc<LocalMember>,
     hub: Rc<Hub<StoredHistory>>,
-    stream_monitor: Rc<StreamMonitor>,
 }
 
 impl Watch {
-    pub(super) fn new(
-        member: Arc<LocalMember>,
-        hub: Rc<Hub<StoredHistory>>,
-        stream_monitor: Rc<StreamMonitor>,
-    ) -> Self {
-        Self {
-            member,
-            hub,
-            stream_monitor,
-        }
+    pub(super) fn new(member: Arc<LocalMember>, hub: Rc<Hub<StoredHistory>>) -> Self {
+        Self { member, hub }
     }
 
     pub(super) fn watch(&self, call: Call) {
@@ -76,7 +66,7 @@ impl Watch {
         // The monitor comes first, so that a deleted user gets no later event.
         let status = tokio::select! {
             biased;
-            status = self.stream_monitor.ended(&metadata) => status,
+            status = self.member.stream_end(&metadata) => status,
             refusal = self.member.behind() => refusal.into(),
             status = session.run() => status,
             refusal = role.ended() => GrpcStatus::reopen(refusal),

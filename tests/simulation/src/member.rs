@@ -44,7 +44,6 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
     };
     let election = config.election_timeout;
     let clock = Arc::new(RunningClock::new(HostClock::of(&world, at)));
-    tokio::task::spawn_local(clock.clone().tick());
     let lessor = Arc::new(Lessor::new(clock, election, None));
     let observer = Arc::new(Reporter {
         world: world.clone(),
@@ -64,10 +63,11 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
                 tokio::task::spawn_local(load::read(world.clone(), at, nth, consensus, reader));
             }
             lessor.adopt(|| reader.leases());
+            let cadence = consensus.cadence();
             let revocations = Revocations::new(consensus.clone());
-            tokio::task::spawn_local(lease::reap(lessor.clone(), revocations));
+            tokio::task::spawn_local(lease::reap(lessor.clone(), revocations, cadence));
             let checkpoints = Checkpoints::new(consensus.clone());
-            tokio::task::spawn_local(lease::checkpoint(lessor.clone(), checkpoints));
+            tokio::task::spawn_local(lease::checkpoint(lessor.clone(), checkpoints, cadence));
             tokio::task::spawn_local(lease::monitor_leader(lessor.clone(), consensus.clone()));
             let timeout = Duration::from_secs(5) + 2 * election;
             let renewals = Renewals::new(consensus.clone(), lessor, timeout);

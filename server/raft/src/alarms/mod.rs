@@ -20,7 +20,6 @@ use keystead_proto::peer::{Ping, Pong};
 use keystead_state::{Outcome, Reader};
 use prost::Message as _;
 use tokio::sync::Notify;
-use tokio::time::sleep;
 
 use crate::callbacks::ReplySink;
 use crate::config::Config;
@@ -73,7 +72,7 @@ impl Alarms {
                 () = shared.member_state.faults.alarm_requested.notified() => {}
                 // The next check must see a raised alarm before an operator can disarm it.
                 () = self.proposal.applied.notified() => {}
-                () = sleep(shared.timing.election / 4) => {}
+                () = shared.member_state.cadence.tick(shared.timing.election / 5) => {}
             }
         }
     }

@@ -25,6 +25,7 @@ use openraft::{Instant as _, LogIdOptionExt as _, RaftMetrics, ServerState};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
+use crate::cadence::Cadence;
 use crate::callbacks::ReplySink;
 use crate::disks::{Disk, DiskProblem, Disks};
 use crate::leading::transfer::LeadershipTransfer;
@@ -195,6 +196,11 @@ impl Consensus {
     /// not lead, or if no other member can.
     pub async fn transfer_leadership(&self) {
         self.0.leadership_transfer.before_stop().await;
+    }
+
+    /// The schedule for the member's periodic checks.
+    pub fn cadence(&self) -> Cadence {
+        self.0.member_state.cadence
     }
 
     /// The member's status.

@@ -126,7 +126,7 @@ impl Disks {
         let mut applier = Waits::new(self.interval, STORE_FACTOR * self.limit);
         let mut warned = [None; 2];
         loop {
-            sleep(self.interval).await;
+            self.member_state.cadence.tick(self.interval).await;
             // openraft learns of a failure only with its next write.
             if let Some(failure) = self.wal.failure() {
                 halt(&failure.to_string());

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use keystead_proto::peer::Ping;
 use openraft::async_runtime::WatchReceiver as _;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::config::Config;
 use crate::leading::transfer::LeadershipTransfer;
@@ -42,8 +42,9 @@ impl LeaderPlacement {
     /// Runs until it is dropped.
     pub(crate) async fn run(self) {
         let mut checks = 0;
+        let cadence = self.peers.shared.member_state.cadence;
         loop {
-            sleep(self.interval).await;
+            cadence.tick(self.interval).await;
             let better = self.better_leader().await;
             checks = if better.is_some() { checks + 1 } else { 0 };
             if let Some(better) = better.filter(|_| checks >= CHECKS) {

@@ -11,7 +11,6 @@ use futures::future::join_all;
 use keystead_proto::peer::{self, Ping};
 use openraft::async_runtime::WatchReceiver as _;
 use tokio::sync::watch;
-use tokio::time::sleep;
 
 use crate::config::Config;
 use crate::disks::{Disk, Disks, Speed};
@@ -46,8 +45,9 @@ impl DiskComparison {
 
     /// Runs until it is dropped.
     pub(crate) async fn run(self, leading: watch::Receiver<Leadership>) {
+        let cadence = self.peers.shared.member_state.cadence;
         loop {
-            sleep(self.disks.interval).await;
+            cadence.tick(self.disks.interval).await;
             let outpaced = self.compare().await;
             let disk = outpaced.as_ref().map(|(disk, _)| *disk);
             self.disks.set_outpaced(disk);

@@ -16,7 +16,7 @@ use keystead_storage::Position;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
 use openraft::{LogIdOptionExt as _, LogIndexOptionExt as _, RaftLogReader as _, RaftMetrics};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use crate::log_storage::LogReader;
 use crate::peers::{Peers, translate};
@@ -54,7 +54,7 @@ impl LinkComparison {
         // Time is counted in samples, so it does not pass while this process is frozen.
         let (mut last, mut samples, mut due) = (None, 0, FIRST_COMPARISON);
         loop {
-            sleep(election).await;
+            self.peers.shared.member_state.cadence.tick(election).await;
             let now = self.frontier();
             let before = std::mem::replace(&mut last, now);
             let Some(frontier) = now.filter(|_| now == before) else {

@@ -9,7 +9,7 @@ use openraft::Instant as _;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::VoteRequest;
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use crate::config::Config;
 use crate::disks::hung_after;
@@ -46,6 +46,7 @@ impl StepDown {
 
     /// Runs until the core ends.
     pub(crate) async fn run(self, mut leading: watch::Receiver<Leadership>) {
+        let cadence = self.peers.shared.member_state.cadence;
         let leads = |leading: &Leadership| matches!(leading.leader, Leader::Me { .. });
         while leading.wait_for(leads).await.is_ok() {
             let leader = leading.borrow().leader;
@@ -57,7 +58,7 @@ impl StepDown {
                 if confirmed.elapsed() > self.max_wait && !self.step_down().await {
                     return;
                 }
-                sleep(self.interval).await;
+                cadence.tick(self.interval).await;
             }
         }
     }

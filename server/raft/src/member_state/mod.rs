@@ -22,6 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use crate::cadence::Cadence;
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
 use confirmations::Confirmations;
@@ -57,6 +58,7 @@ pub(crate) struct MemberState {
     pub(crate) tails: Tails,
     /// The history that this member keeps when it leads, if it compacts periodically.
     pub(crate) retention: OnceLock<Duration>,
+    pub(crate) cadence: Cadence,
     begun: Instant,
     /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
     heard_leader: AtomicU64,
@@ -104,6 +106,7 @@ impl MemberState {
             transfers: Transfers::default(),
             retention: OnceLock::new(),
             tails: Tails::default(),
+            cadence: Cadence::from_now(),
             begun: Instant::now(),
             heard_leader: AtomicU64::new(0),
             led_until: Mutex::default(),

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_state::Refusal;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 use super::{MemberChange, Members};
 
@@ -80,8 +80,9 @@ impl Members {
         };
         let me = self.peers.shared.me.member_id;
         let mut down_since = BTreeMap::new();
+        let cadence = self.peers.shared.member_state.cadence;
         loop {
-            sleep(self.silence).await;
+            cadence.tick(self.silence).await;
             let mut down = if self.leads() {
                 self.list()
             } else {

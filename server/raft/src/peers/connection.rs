@@ -21,7 +21,7 @@ use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use tokio::io::{AsyncWriteExt as _, WriteHalf};
 use tokio::sync::{Notify, OwnedMutexGuard, mpsc, oneshot};
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::Instant;
 
 use super::connect::connect;
 use super::handshake::{HandshakeError, OTHER_CLUSTER};
@@ -411,8 +411,8 @@ impl Exchange {
         } = connection;
         frames.count(self.metrics.clone());
         let mut unflushed = false;
-        let mut liveness_timer = interval(self.response_timeout / 4);
-        liveness_timer.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let cadence = self.shared.member_state.cadence;
+        let mut liveness_timer = cadence.interval(self.response_timeout / 4);
         let mut stalled = pin!(calls_stalled.notified());
         loop {
             tokio::select! {

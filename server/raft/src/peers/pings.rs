@@ -31,7 +31,7 @@ pub(crate) async fn send(raft: Raft, peers: Peers, interval: Duration) {
             join_all(pings).await;
             shared.histories.resolve_deferred();
         });
-        tokio::time::sleep(interval).await;
+        peers.shared.member_state.cadence.tick(interval).await;
     }
 }
 

@@ -42,7 +42,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(20);
 /// How often to check the flusher while requests wait for it.
 const BACKLOG_STEP: Duration = Duration::from_millis(5);
 /// The precision of proposal deadlines.
-const DEADLINE_STEP: Duration = Duration::from_millis(250);
+const DEADLINE_STEP: Duration = Duration::from_millis(200);
 
 /// The task that proposes or forwards what is queued.
 pub(crate) struct Proposer {
@@ -132,8 +132,7 @@ impl Proposer {
 
     /// Runs until the queue is closed and every request got a response.
     pub(crate) async fn run(mut self) {
-        let mut deadlines = tokio::time::interval(DEADLINE_STEP);
-        deadlines.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut deadlines = self.member_state.cadence.interval(DEADLINE_STEP);
         let queue = self.queue.clone();
         let (mut leading_gone, mut waits_for_flush) = (false, false);
         while !self.is_done() {

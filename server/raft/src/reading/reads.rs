@@ -122,7 +122,10 @@ impl ReadRounds {
         // Reads whose round succeeded, by the position that must be applied before they get a response.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
         let mut retry_at = None;
-        let mut overdue = tokio::time::interval(context.check_interval);
+        let mut overdue = context
+            .member_state
+            .cadence
+            .interval(context.check_interval);
         loop {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
                 // Reads that are still in the channel would need a round of their own.
