@@ -62,6 +62,7 @@ pub use keystead_storage::data_dir::Identity;
 pub use member_state::faults::DiskFault;
 pub use member_state::tails::Head;
 pub use membership::MemberChange;
+pub use peers::batching::Urgency;
 pub use peers::{MemberList, MemberListError, fetch_member_list};
 pub use proposing::priority::Priority;
 pub use serving::PeerListener;

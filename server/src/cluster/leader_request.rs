@@ -13,7 +13,7 @@ use keystead_proto::peer::{
     self, LeaderRequest, LeaderResponse, LeaseRemaining, MemberUrls, Members, Status, TokenList,
     leader_request, leader_response, member_change,
 };
-use keystead_raft::{Consensus, MemberChange};
+use keystead_raft::{Consensus, MemberChange, Urgency};
 use keystead_state::Refusal;
 use prost::Message;
 
@@ -116,7 +116,10 @@ pub(crate) async fn change(
     timeout: Duration,
 ) -> Option<Changed> {
     let body = leader_request::Body::Change(write_change(change));
-    match call_leader(consensus, body, timeout).await.ok()? {
+    match call_leader(consensus, body, Urgency::Immediate, timeout)
+        .await
+        .ok()?
+    {
         leader_response::Body::Changed(Members { members }) => {
             let members: Result<_, _> = members.into_iter().map(Member::decode).collect();
             members.ok().map(Ok)
@@ -135,9 +138,10 @@ pub(crate) async fn change(
 pub(crate) async fn renew(
     consensus: &Consensus,
     id: i64,
+    urgency: Urgency,
     timeout: Duration,
 ) -> Result<Renewal, Refusal> {
-    match call_leader(consensus, leader_request::Body::Renew(id), timeout).await? {
+    match call_leader(consensus, leader_request::Body::Renew(id), urgency, timeout).await? {
         leader_response::Body::Renewed(0) => Ok(Renewal::Gone),
         leader_response::Body::Renewed(ttl_secs) => Ok(Renewal::Alive { ttl_secs }),
         _ => Err(Refusal::NoLeader),
@@ -153,7 +157,8 @@ pub(crate) async fn remaining(
     id: i64,
     timeout: Duration,
 ) -> Result<Option<Remaining>, Refusal> {
-    match call_leader(consensus, leader_request::Body::Remaining(id), timeout).await? {
+    let body = leader_request::Body::Remaining(id);
+    match call_leader(consensus, body, Urgency::Immediate, timeout).await? {
         leader_response::Body::Remaining(it) => Ok(it.exists.then_some(Remaining {
             remaining_secs: it.remaining_secs,
             granted_secs: it.granted_secs,
@@ -168,7 +173,8 @@ pub(crate) async fn exchange_tokens(
     own: TokenList,
     timeout: Duration,
 ) -> Option<TokenList> {
-    match call_leader(consensus, leader_request::Body::Tokens(own), timeout).await {
+    let body = leader_request::Body::Tokens(own);
+    match call_leader(consensus, body, Urgency::Immediate, timeout).await {
         Ok(leader_response::Body::Tokens(list)) => Some(list),
         _ => None,
     }
@@ -177,11 +183,14 @@ pub(crate) async fn exchange_tokens(
 async fn call_leader(
     consensus: &Consensus,
     body: leader_request::Body,
+    urgency: Urgency,
     timeout: Duration,
 ) -> Result<leader_response::Body, Refusal> {
     let body = Some(body);
     let request = LeaderRequest { body }.encode_to_vec();
-    let response = consensus.call_leader(request.into(), timeout).await?;
+    let response = consensus
+        .call_leader(request.into(), urgency, timeout)
+        .await?;
     let response = LeaderResponse::decode(response).ok();
     response
         .and_then(|response| response.body)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_raft::Consensus;
+use keystead_raft::{Consensus, Urgency};
 use keystead_state::Refusal;
 use tokio::time::Instant;
 
@@ -39,12 +39,12 @@ impl Renewals {
     ///
     /// # Errors
     /// [`Refusal::NoLeader`] when no leader responded in time. The lease may have been renewed.
-    pub async fn renew(&self, id: i64) -> Result<Renewal, Refusal> {
+    pub async fn renew(&self, id: i64, urgency: Urgency) -> Result<Renewal, Refusal> {
         let (began, mut paused) = (Instant::now(), Duration::ZERO);
         loop {
             let renewal = match self.lessor.renew(id).await {
                 // Boxed, so that the leader's renewals do not pay for the size of this future.
-                Renewal::NotLeading => Box::pin(self.renew_at_leader(id)).await,
+                Renewal::NotLeading => Box::pin(self.renew_at_leader(id, urgency)).await,
                 // This member may have been suspended and not know yet that another one leads and
                 // keeps the lease.
                 _ if !self.consensus.confirm_leadership().await => Err(Refusal::NoLeader),
@@ -95,8 +95,8 @@ impl Renewals {
 
     /// Asks the leader to renew. Fails if the leader does not know the lease but this member does,
     /// so that the caller tries again.
-    async fn renew_at_leader(&self, id: i64) -> Result<Renewal, Refusal> {
-        let renewal = leader_request::renew(&self.consensus, id, self.limit).await?;
+    async fn renew_at_leader(&self, id: i64, urgency: Urgency) -> Result<Renewal, Refusal> {
+        let renewal = leader_request::renew(&self.consensus, id, urgency, self.limit).await?;
         if renewal == Renewal::Gone && self.knows(id) {
             return Err(Refusal::NoLeader);
         }

@@ -6,6 +6,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{StreamExt as _, stream};
@@ -15,6 +16,7 @@ use keystead_proto::etcdserverpb::{
     LeaseTimeToLiveResponse,
 };
 use keystead_proto::internal::{Record, RecordKind};
+use keystead_raft::Urgency;
 use keystead_state::{Auth, Refusal, check};
 use prost::Message;
 use tokio::time::Instant;
@@ -41,6 +43,9 @@ const MAX_UNSENT_RESPONSES: usize = 1024;
 
 /// The renewals of one stream that run concurrently. Each may wait for the leader, or for a log entry that clears a checkpoint.
 const CONCURRENT_RENEWALS: usize = 32;
+
+/// A client that pauses this long between renewals sends them by a timer, long before the deadline.
+const ROUTINE_PAUSE: Duration = Duration::from_millis(100);
 
 /// The Lease service of one shard.
 #[derive(Clone)]
@@ -242,9 +247,16 @@ impl Lease {
         renewed: &RenewedLeases,
     ) -> Result<bool, GrpcStatus> {
         let mut ids = Vec::new();
+        let idle_since = Instant::now();
         let more = read_pending(incoming, &mut ids).await;
         let (began, count) = (Instant::now(), ids.len());
-        let renewals = stream::iter(ids).map(|id| self.renew(metadata, id));
+
+        // A client that has just opened its stream, or calls in a loop, waits for the response.
+        let urgency = match began - idle_since >= ROUTINE_PAUSE && count <= CONCURRENT_RENEWALS {
+            true => Urgency::Batched,
+            false => Urgency::Immediate,
+        };
+        let renewals = stream::iter(ids).map(|id| self.renew(metadata, id, urgency));
         let mut responses = renewals.buffered(CONCURRENT_RENEWALS);
         while let Some(response) = responses.next().await {
             let response =
@@ -261,7 +273,12 @@ impl Lease {
         more
     }
 
-    async fn renew(&self, metadata: &Metadata, id: i64) -> Result<LeaseKeepAliveResponse, Refusal> {
+    async fn renew(
+        &self,
+        metadata: &Metadata,
+        id: i64,
+        urgency: Urgency,
+    ) -> Result<LeaseKeepAliveResponse, Refusal> {
         // As in etcd, the header is older than the renewal. A client may conclude that the lease
         // was alive at this revision, so it must not be one at which the lease was already revoked.
         let header = Some(self.member.header());
@@ -273,7 +290,7 @@ impl Lease {
         if reader.lease_is_ending(id) {
             return Ok(LeaseKeepAliveResponse { header, id, ttl: 0 });
         }
-        let ttl = match self.renewals.renew(id).await? {
+        let ttl = match self.renewals.renew(id, urgency).await? {
             Renewal::Alive { ttl_secs } => ttl_secs,
             _ => 0,
         };

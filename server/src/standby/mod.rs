@@ -33,6 +33,7 @@ use keystead_proto::internal::{
     RoleStep, Stage, Timeline,
 };
 use keystead_proto::replication::Batch;
+use keystead_raft::Urgency;
 use keystead_state::{Format, Reader, Refusal, keep_known_fields, timeline};
 use tokio::sync::mpsc;
 
@@ -346,7 +347,8 @@ impl Standby {
             self.lessor.clone(),
             member.config.request_timeout(),
         );
-        matches!(renewals.renew(lease).await, Ok(Renewal::Alive { .. }))
+        let renewal = renewals.renew(lease, Urgency::Immediate).await;
+        matches!(renewal, Ok(Renewal::Alive { .. }))
     }
 
     fn member(&self) -> Result<Arc<LocalMember>, Refusal> {

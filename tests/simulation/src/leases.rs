@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::LeaseGrantRequest;
 use keystead_proto::internal::RecordKind;
-use keystead_raft::Consensus;
+use keystead_raft::{Consensus, Urgency};
 use keystead_server::Renewals;
 use keystead_server::lease::{Clock, Renewal};
 use keystead_state::{LeaseChange, Reply};
@@ -231,7 +231,7 @@ pub async fn grant(world: &World, id: i64, ttl: i64, consensus: &Consensus) -> b
 /// Renews a lease. Returns false if it does not exist any more.
 async fn renew(world: &World, id: i64, renewals: &Renewals) -> bool {
     let sent = world.lock().now_ms;
-    let renewed = renewals.renew(id).await;
+    let renewed = renewals.renew(id, Urgency::Batched).await;
     let mut facts = world.lock();
     facts.note(|| format!("lease {id}: {renewed:?}"));
     match renewed {

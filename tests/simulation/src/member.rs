@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use keystead_raft::simulation::{Environment, Inspector};
-use keystead_raft::{Consensus, Observer, ResponseFuture};
+use keystead_raft::{Consensus, Observer, ResponseFuture, Urgency};
 use keystead_server::lease::{self, Checkpoints, Lessor, Renewal, Revocations, RunningClock};
 use keystead_server::{Renewals, respond_about_leases};
 use keystead_state::{Applied, Reader, Refusal};
@@ -147,7 +147,7 @@ async fn run_command(
         }
         Command::RenewLease(id) => {
             leases::grant(&world, *id, leases::MAX_TTL_SECS, &consensus).await;
-            match renewals.renew(*id).await {
+            match renewals.renew(*id, Urgency::Immediate).await {
                 Ok(Renewal::Gone) => Err(Refusal::LeaseNotFound),
                 renewal => renewal.map(drop),
             }

@@ -2,6 +2,7 @@
 
 mod connectivity;
 mod hashes;
+mod leader_calls;
 mod retention;
 mod start;
 pub(crate) mod tail;
@@ -11,10 +12,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use bytes::Bytes;
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::internal::Record;
-use keystead_proto::peer::{peer_request, peer_response};
 use keystead_state::{Outcome, Refusal};
 use keystead_storage::blocking::Worker;
 use keystead_storage::data_dir::{DataDir, Identity};
@@ -23,11 +22,12 @@ use keystead_storage::wal::{LogDurations, Wal};
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{Instant as _, LogIdOptionExt as _, RaftMetrics, ServerState};
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 
 use crate::cadence::Cadence;
 use crate::callbacks::ReplySink;
 use crate::disks::{Disk, DiskProblem, Disks};
+use crate::leading::leadership::Leadership;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
 use crate::member_state::faults::DiskFault;
@@ -51,6 +51,7 @@ pub(crate) struct Inner {
     queue: Arc<ProposalQueue>,
     member_state: Arc<MemberState>,
     pub(crate) raft: Raft,
+    leading: watch::Receiver<Leadership>,
     pub(crate) reads: Reads,
     flusher: flusher::Handle,
     pub(crate) wal: Arc<Wal>,
@@ -270,38 +271,6 @@ impl Consensus {
             reads, raft, peers, ..
         } = &*self.0;
         reads.confirm_leadership(raft, &peers.shared).await
-    }
-
-    /// Sends a request to the leader's observer ([`Observer::respond_to_request`]) and waits up to `max_wait` for the
-    /// response.
-    ///
-    /// # Errors
-    /// [`Refusal::NoLeader`]: no other member leads, or the leader did not respond or was replaced. It may have received the request.
-    pub async fn call_leader(&self, request: Bytes, max_wait: Duration) -> Result<Bytes, Refusal> {
-        let leader = self.0.raft.metrics().borrow_watched().current_leader;
-        let leader = leader.filter(|leader| *leader != self.0.identity.member_id);
-        let leader = leader.ok_or(Refusal::NoLeader)?;
-        let connections = self.0.peers.connections(leader);
-        let call = connections
-            .calls
-            .call(peer_request::Body::LeaderRequest(request));
-        let mut metrics = self.0.raft.server_metrics();
-        let replaced = async {
-            while metrics.changed().await.is_ok() {
-                let current = metrics.borrow_watched().current_leader;
-                if current.is_some_and(|current| current != leader) {
-                    break;
-                }
-            }
-        };
-        tokio::select! {
-            biased;
-            response = tokio::time::timeout(max_wait, call) => match response {
-                Ok(Ok(peer_response::Body::LeaderResponse(response))) => Ok(response),
-                _ => Err(Refusal::NoLeader),
-            },
-            () = replaced => Err(Refusal::NoLeader),
-        }
     }
 
     /// Waits until the store has removed all rows that a compaction at `revision` superseded.

@@ -7,6 +7,7 @@ use keystead_storage::blocking::drive;
 use keystead_storage::data_dir::{Ballast, Marker};
 use keystead_storage::flusher;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::connectivity::Connectivity;
 use super::{Consensus, Inner};
@@ -17,6 +18,7 @@ use crate::checks::initial;
 use crate::config::Config;
 use crate::disks::Disks;
 use crate::flushing::host::FlusherHost;
+use crate::leading::leadership::Leadership;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::{LogReader, LogStorage};
 use crate::member_state::MemberState;
@@ -131,6 +133,7 @@ impl Consensus {
         );
         let disks = Disks::new(wal.clone(), store.clone(), member_state.clone(), &config);
         let disks = Arc::new(disks);
+        let (leadership, leading) = watch::channel(Leadership::default());
         let (reads, rounds) = reads::channel();
         let unflushed_limit_bytes = config.unflushed_limit_bytes;
         let (leader_lost, election_timeout) =
@@ -147,6 +150,7 @@ impl Consensus {
             machine,
             queue: queue.clone(),
             rounds,
+            leadership,
             member_state: member_state.clone(),
             observer,
             flusher_thread,
@@ -167,6 +171,7 @@ impl Consensus {
             queue,
             member_state,
             raft,
+            leading,
             reads,
             flusher,
             wal,

@@ -23,6 +23,7 @@ use tokio::io::{AsyncWriteExt as _, WriteHalf};
 use tokio::sync::{Notify, OwnedMutexGuard, mpsc, oneshot};
 use tokio::time::Instant;
 
+use super::batching::{self, Urgency};
 use super::connect::connect;
 use super::handshake::{HandshakeError, OTHER_CLUSTER};
 use super::outbox::Outbox;
@@ -30,6 +31,7 @@ use super::socket::{OpenConnection, Socket};
 use super::translate;
 use super::{Purpose, Shared};
 use crate::metrics::{InProgress, PeerMetrics};
+use crate::task::spawn;
 use crate::types::type_config::TypeConfig;
 
 /// Requests that may wait for the connection. A log session has at most a quarter as many unanswered.
@@ -77,6 +79,8 @@ enum Command {
 #[derive(Clone)]
 pub(crate) struct PeerConnection {
     commands: mpsc::Sender<Command>,
+    /// The calls that wait for the next batch.
+    batched: mpsc::Sender<Command>,
     last_id: Arc<AtomicU64>,
     turn: Arc<tokio::sync::Mutex<()>>,
     /// When the connection was opened; `None` while there is none.
@@ -95,6 +99,8 @@ impl PeerConnection {
         calls_stalled: Arc<Notify>,
     ) -> (Self, impl Future<Output = ()> + Send) {
         let (commands, queued) = mpsc::channel(WAITING_COMMANDS);
+        let (batched, waiting) = mpsc::channel(WAITING_COMMANDS);
+        let batching = batching::run(waiting, commands.clone());
         let last_id = Arc::new(AtomicU64::new(0));
         let (opened, lags) = (Arc::default(), Arc::default());
         let metrics = shared.member_state.metrics.peer(target);
@@ -113,12 +119,16 @@ impl PeerConnection {
         };
         let connection = Self {
             commands,
+            batched,
             last_id,
             turn: Arc::default(),
             opened,
             lags,
         };
-        (connection, task.run())
+        (connection, async {
+            spawn(batching);
+            task.run().await;
+        })
     }
 
     /// How long the connection has been open; `None` if it is not.
@@ -132,7 +142,16 @@ impl PeerConnection {
         &self,
         body: peer_request::Body,
     ) -> Result<peer_response::Body, ConnectionError> {
-        self.call_with(body, None).await
+        self.call_as(Urgency::Immediate, body).await
+    }
+
+    /// Like [`call`](Self::call), for a request that may not be urgent.
+    pub(crate) async fn call_as(
+        &self,
+        urgency: Urgency,
+        body: peer_request::Body,
+    ) -> Result<peer_response::Body, ConnectionError> {
+        self.call_with(urgency, body, None).await
     }
 
     /// Like [`call`](Self::call), but first waits for the response to the previous call of this kind, even if its caller has
@@ -142,16 +161,22 @@ impl PeerConnection {
         body: peer_request::Body,
     ) -> Result<peer_response::Body, ConnectionError> {
         let turn = self.turn.clone().lock_owned().await;
-        self.call_with(body, Some(turn)).await
+        self.call_with(Urgency::Immediate, body, Some(turn)).await
     }
 
     async fn call_with(
         &self,
+        urgency: Urgency,
         body: peer_request::Body,
         _turn: Option<OwnedMutexGuard<()>>,
     ) -> Result<peer_response::Body, ConnectionError> {
         let (response, responded) = oneshot::channel();
-        self.queue(Command::Call(body, Caller { response, _turn }))?;
+        let call = Command::Call(body, Caller { response, _turn });
+        match urgency {
+            Urgency::Immediate => self.queue(call)?,
+            // A failure drops the call, which ends the wait below.
+            Urgency::Batched => drop(self.batched.send(call).await),
+        }
         responded
             .await
             .unwrap_or_else(|_| Err(ConnectionError::Lost("the member is stopping".into())))

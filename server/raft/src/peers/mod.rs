@@ -14,6 +14,7 @@
 //! thread. For a single write those wake-ups were most of a cluster's cost.
 
 pub(crate) mod agreement;
+pub(crate) mod batching;
 pub(crate) mod clone_check;
 pub(crate) mod connect;
 mod connection;

@@ -71,6 +71,7 @@ pub(crate) struct Core {
     pub(crate) machine: Machine,
     pub(crate) queue: Arc<ProposalQueue>,
     pub(crate) rounds: ReadRounds,
+    pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) member_state: Arc<MemberState>,
     pub(crate) observer: Arc<dyn Observer>,
     pub(crate) flusher_thread: FlusherThread,
@@ -157,13 +158,13 @@ impl Core {
             Ok(raft) => raft,
             Err(error) => return drop(started.send(Err(StartError::Core(error.to_string())))),
         };
-        let (leading_sender, leading) = watch::channel(Leadership::default());
+        let leading = self.leadership.subscribe();
         spawn(leadership::follow(
             raft.clone(),
             id,
             self.member_state.clone(),
             self.observer,
-            leading_sender,
+            self.leadership,
         ));
         let votes = self.member_state.vote.subscribe();
         spawn(election_backoff::run(

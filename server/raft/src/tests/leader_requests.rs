@@ -7,6 +7,7 @@ use prost::Message as _;
 
 use super::cluster::Cluster;
 use super::{TIMEOUT, eventually};
+use crate::Urgency;
 
 #[test]
 fn a_leader_without_recent_acknowledgements_accepts_a_change_but_no_renewal() {
@@ -26,7 +27,9 @@ fn a_leader_without_recent_acknowledgements_accepts_a_change_but_no_renewal() {
     });
     let call = |body| {
         let request = Bytes::from(LeaderRequest { body: Some(body) }.encode_to_vec());
-        let response = cluster.member(follower).call_leader(request, TIMEOUT);
+        let response = cluster
+            .member(follower)
+            .call_leader(request, Urgency::Immediate, TIMEOUT);
         runtime.block_on(response).map(drop)
     };
     assert_eq!(call(Body::Renew(7)), Err(Refusal::NoLeader));
