@@ -12,6 +12,10 @@ use crate::mutex::Mutex;
 pub(super) struct Activity {
     /// The number of reads from the socket that returned data.
     reads: AtomicU64,
+    /// The number of those reads that were the first after a write.
+    round_trips: AtomicU64,
+    /// Nothing was read since the last write.
+    wrote_last: AtomicBool,
     partial_frame: Mutex<Option<Instant>>,
     /// Running calls and streams.
     active: AtomicU32,
@@ -24,7 +28,25 @@ impl Activity {
     /// Records that data was read from the socket.
     pub(super) fn record_read(&self, ends_inside_frame: bool) {
         self.reads.fetch_add(1, Ordering::Relaxed);
+        if self.wrote_last.swap(false, Ordering::Relaxed) {
+            self.round_trips.fetch_add(1, Ordering::Relaxed);
+        }
         *self.partial_frame.lock() = ends_inside_frame.then(Instant::now);
+    }
+
+    /// Records that data was written to the socket.
+    pub(super) fn record_write(&self) {
+        self.wrote_last.store(true, Ordering::Relaxed);
+    }
+
+    /// A number that changes whenever data arrives after a write.
+    pub(super) fn round_trips(&self) -> u64 {
+        self.round_trips.load(Ordering::Relaxed)
+    }
+
+    /// Whether the server may owe a response.
+    pub(super) fn awaits_response(&self) -> bool {
+        self.wrote_last.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
     }
 
     /// When data last arrived, if its frame is still incomplete.

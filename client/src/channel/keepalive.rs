@@ -2,6 +2,9 @@
 //!
 //! A silent connection with running calls gets a ping. If no data arrives afterwards, the connection is closed and its
 //! calls fail. Idle connections are not pinged, because etcd closes connections that ping without running calls.
+//!
+//! Any round trip proves as much as a ping, so a connection that carries regular renewals is pinged
+//! only when one of them gets no response.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -134,6 +137,8 @@ impl Driver {
             };
             let observation = Observation {
                 reads: self.activity.reads(),
+                round_trips: self.activity.round_trips(),
+                awaits_response: self.activity.awaits_response(),
                 in_use: self.activity.is_in_use(),
                 ponged: self.liveness.is_pinged() && pings.poll_pong(context).is_ready(),
             };
@@ -199,6 +204,8 @@ impl Drop for Driver {
 /// The state of the connection at a check.
 struct Observation {
     reads: u64,
+    round_trips: u64,
+    awaits_response: bool,
     in_use: bool,
     ponged: bool,
 }
@@ -217,7 +224,10 @@ enum Next {
 struct Liveness {
     last_check: Instant,
     reads: u64,
+    round_trips: u64,
     silent_since: Instant,
+    /// The silence began with a response, and not with a stream that stopped delivering.
+    follows_response: bool,
     /// When the unanswered ping was sent.
     pinged: Option<Instant>,
     last_ping: Option<Instant>,
@@ -228,7 +238,9 @@ impl Liveness {
         Liveness {
             last_check: now,
             reads: 0,
+            round_trips: 0,
             silent_since: now,
+            follows_response: false,
             pinged: None,
             last_ping: None,
         }
@@ -246,7 +258,8 @@ impl Liveness {
 
     fn check(&mut self, now: Instant, observation: Observation, keepalive: Keepalive) -> Next {
         if observation.reads != self.reads || now - self.last_check > PAUSE {
-            self.reads = observation.reads;
+            self.follows_response = observation.round_trips != self.round_trips;
+            (self.reads, self.round_trips) = (observation.reads, observation.round_trips);
             self.silent_since = now;
         }
         self.last_check = now;
@@ -267,7 +280,11 @@ impl Liveness {
         let due = self
             .last_ping
             .is_none_or(|last| now - last >= keepalive.interval);
-        if due && now - self.silent_since >= SILENCE.min(keepalive.interval) {
+        let allowed = match self.follows_response && !observation.awaits_response {
+            true => keepalive.interval,
+            false => SILENCE.min(keepalive.interval),
+        };
+        if due && now - self.silent_since >= allowed {
             self.pinged = Some(now);
             self.last_ping = Some(now);
             return Next::Ping;
@@ -312,6 +329,8 @@ mod tests {
     fn silent() -> Observation {
         Observation {
             reads: 0,
+            round_trips: 0,
+            awaits_response: false,
             in_use: true,
             ponged: false,
         }
@@ -329,8 +348,9 @@ mod tests {
                 reads += u64::from(alive);
                 Observation {
                     reads,
-                    in_use: true,
+                    round_trips: reads,
                     ponged: alive,
+                    ..silent()
                 }
             });
             let found = results.iter().find(|(_, next)| *next == Next::GiveUp);
@@ -360,6 +380,22 @@ mod tests {
                 "{results:?}"
             );
         }
+    }
+
+    #[test]
+    fn renewals_replace_pings_until_one_gets_no_response() {
+        let (begin, secs) = (Instant::now(), Duration::from_secs);
+        // A renewal leaves every 3 s. The server dies after the one at 27 s.
+        let results = run(&mut Liveness::new(begin), begin, secs(33), |at| {
+            let responses = 1 + at.as_secs().min(27) / 3;
+            Observation {
+                reads: responses,
+                round_trips: responses,
+                awaits_response: at >= secs(30),
+                ..silent()
+            }
+        });
+        assert_eq!(results, [(secs(30), Next::Ping), (secs(33), Next::GiveUp)]);
     }
 
     #[test]

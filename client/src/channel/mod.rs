@@ -69,6 +69,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use http::HeaderValue;
 use prost::Message;
+use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
@@ -112,6 +113,7 @@ pub(crate) struct Channel {
     relayed_token: Option<HeaderValue>,
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
+    probes: Arc<Notify>,
     sink: Sink,
 }
 
@@ -179,6 +181,7 @@ impl Channel {
             auth: auth.map(Arc::new),
             relayed_token: None,
             member_sync: member_sync.map(Arc::new),
+            probes: Arc::default(),
             sink: options.telemetry.clone(),
         })
     }
@@ -208,6 +211,11 @@ impl Channel {
             true => DrivenBy::WaitingThread,
             false => DrivenBy::current_runtime(),
         }
+    }
+
+    /// Notified just before a silent stream is probed, so that renewals can leave in the same write.
+    pub(crate) fn probes(&self) -> &Notify {
+        &self.probes
     }
 
     /// The client's background tasks.

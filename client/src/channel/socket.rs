@@ -93,6 +93,7 @@ impl AsyncWrite for BufferedSocket {
             ready!(self.poll_drain(context))?;
         }
         let taken = &bytes[..bytes.len().min(MAX_BUFFERED_BYTES)];
+        self.activity.record_write();
         self.buffered.extend_from_slice(taken);
         Poll::Ready(Ok(taken.len()))
     }

@@ -93,7 +93,9 @@ impl KeepaliveStreams {
             leases: HashMap::new(),
             link: Link::new(self.channel.clone(), self.options),
         };
-        self.channel.tasks().spawn(task.run(receiver));
+        self.channel
+            .tasks()
+            .spawn(task.run(self.channel.clone(), receiver));
         Stream { orders, leases: 0 }
     }
 }
@@ -132,7 +134,7 @@ impl Drop for LeaseEntry {
 }
 
 impl Task {
-    async fn run(mut self, mut orders: UnboundedReceiver<Order>) {
+    async fn run(mut self, channel: Channel, mut orders: UnboundedReceiver<Order>) {
         let mut wake = BootInstant::now();
         loop {
             let now = BootInstant::now();
@@ -148,6 +150,7 @@ impl Task {
                     None => return,
                 },
                 event = self.link.event() => wake = wake.min(self.handle_event(event)),
+                () = channel.probes().notified() => wake = self.renew_early(),
                 () = sleep(now.until(wake)) => {}
             }
         }
@@ -162,6 +165,18 @@ impl Task {
                 self.leases.remove(&lease);
             }
         }
+    }
+
+    /// Sends the renewals that are due soon, because another message wakes the server anyway.
+    /// Returns when to check again.
+    fn renew_early(&mut self) -> BootInstant {
+        let now = BootInstant::now();
+        for entry in self.leases.values_mut() {
+            if now.until(entry.next) < entry.validity.ttl() / 10 {
+                entry.next = now;
+            }
+        }
+        self.check(now)
     }
 
     /// Publishes losses, opens the stream and sends renewals that are due. Returns when to check again.

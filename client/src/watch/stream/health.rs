@@ -117,6 +117,7 @@ impl WatchStream {
             if now < due {
                 return Ok(due);
             }
+            self.handle.channel.probes().notify_waiters();
             stream.ask_progress();
             return Ok(now + timeouts.progress);
         };
