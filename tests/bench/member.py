@@ -122,6 +122,14 @@ class Member:
                 used[(thread / "comm").read_text().rstrip("\n-0123456789")] += cpu_secs(thread)
         return used
 
+    def wake_ups(self) -> int:
+        """How often its running threads have gone to sleep."""
+        count = 0
+        for status in Path(f"/proc/{self.pid}/task").glob("*/status"):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                count += int(status.read_text().split("\nvoluntary_ctxt_switches:")[1].split()[0])
+        return count
+
     def memory_bytes(self, kind: str) -> int:
         """The resident memory: `RssAnon` for anonymous pages, `RssFile` for mapped files."""
         return int(Path(f"/proc/{self.pid}/status").read_text().split(f"{kind}:")[1].split()[0]) * 1024

@@ -3,8 +3,10 @@
 
 mod admin;
 mod caller;
+mod holders;
 mod kubernetes;
 mod load;
+mod lone;
 mod pages;
 mod report;
 mod schedule;
@@ -50,6 +52,10 @@ enum Command {
     Run(Run),
     /// Make the calls of a Kubernetes cluster.
     Kubernetes(kubernetes::Plan),
+    /// Make single requests at a low rate with Keystead's client.
+    Lone(lone::Plan),
+    /// Hold a lock in each of many Keystead clients.
+    Hold(holders::Plan),
     /// Make and time one administrative call.
     Do { action: Action },
 }
@@ -94,6 +100,8 @@ fn main() -> Result<()> {
         Command::Kubernetes(plan) => {
             on_one_thread(kubernetes::run(plan, &options.endpoint, &options.pid))?
         }
+        Command::Lone(plan) => on_one_thread(lone::run(plan))?,
+        Command::Hold(plan) => return on_one_thread(holders::run(plan)),
         Command::Do { action } => on_one_thread(admin::run(options.endpoint[0], *action))?,
     };
     println!("{report}");

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"io"
 	"os"
@@ -11,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
@@ -19,22 +19,20 @@ import (
 // The default of Keystead's clients.
 const relockTTLSecs = 10
 
-// relock is the counterpart of tests/holders/programs/relocker.rs, with the same arguments and output.
+// relock is the counterpart of `keystead-bench hold`, with the same arguments and output.
 func relock(clients int, profile string) error {
 	endpoints, err := os.ReadFile(filepath.Join(profile, "endpoints"))
 	if err != nil {
 		return err
 	}
-	ca, err := os.ReadFile(filepath.Join(profile, "ca.crt"))
+	encryption, err := tlsOfProfile(profile)
 	if err != nil {
 		return err
 	}
-	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(ca)
 	restarted := make(chan struct{})
 	for number := range clients {
 		client, err := clientv3.New(clientv3.Config{
-			Endpoints: strings.Fields(string(endpoints)), TLS: &tls.Config{RootCAs: roots}, Logger: zap.NewNop(),
+			Endpoints: strings.Fields(string(endpoints)), TLS: encryption, Logger: zap.NewNop(),
 		})
 		if err != nil {
 			return err
@@ -53,6 +51,24 @@ func relock(clients int, profile string) error {
 	select {}
 }
 
+// tlsOfProfile uses the certificates that the profile has. Without a CA it returns nil.
+func tlsOfProfile(profile string) (*tls.Config, error) {
+	existing := func(name string) string {
+		file := filepath.Join(profile, name)
+		if _, err := os.Stat(file); err != nil {
+			return ""
+		}
+		return file
+	}
+	files := transport.TLSInfo{
+		TrustedCAFile: existing("ca.crt"), CertFile: existing("client.crt"), KeyFile: existing("client.key"),
+	}
+	if files.TrustedCAFile == "" {
+		return nil, nil
+	}
+	return files.ClientConfig()
+}
+
 func holdUntilLost(client *clientv3.Client, number int, restarted <-chan struct{}) error {
 	session, err := concurrency.NewSession(client, concurrency.WithTTL(relockTTLSecs))
 	if err != nil {
@@ -64,14 +80,14 @@ func holdUntilLost(client *clientv3.Client, number int, restarted <-chan struct{
 		<-session.Done()
 		cancel()
 	}()
-	if err := concurrency.NewMutex(session, fmt.Sprintf("locks/%d", number)).Lock(held); err != nil {
+	if err := concurrency.NewMutex(session, fmt.Sprintf("app/%d-%d", os.Getpid(), number)).Lock(held); err != nil {
 		return err
 	}
 	fmt.Println(number, "holds")
 	select {
 	case <-held.Done():
 	case <-restarted:
-		if retry(held, func() error { _, err := client.Get(held, "key"); return err }) == nil {
+		if retry(held, func() error { _, err := client.Get(held, "app/key"); return err }) == nil {
 			fmt.Println(number, "back")
 		}
 	}
