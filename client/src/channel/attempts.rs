@@ -34,8 +34,9 @@ pub(super) struct Attempt {
 }
 
 impl Attempt {
-    /// Why a member last refused a login that is still being tried, such as for the lack of a leader. A failure that
-    /// leaves an outcome open is not passed on, because the call behind the login was never sent.
+    /// Why a member last refused a login that is still being tried, such as for the lack of a
+    /// leader. A failure that leaves an outcome open is not passed on, because the call behind the
+    /// login was never sent.
     pub(super) fn refusal(&mut self) -> Option<Failure> {
         self.failure.take_if(|failure| {
             Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
@@ -65,12 +66,14 @@ impl Channel {
             last.reads_before = connection.reads();
             last.connection = Some(connection.clone());
             last.number += 1;
+
             let begin = self.sink.as_ref().map(|_| Instant::now());
             let ended = connection
                 .unary(head, message.clone(), &mut last.sent, last.progress.clone())
                 .await
                 .map_err(|failure| self.balancer.routes.interpret(head.path, failure))
                 .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
+
             if let (Some(sink), Some(begin)) = (&self.sink, begin) {
                 sink.get().attempt(&telemetry::Attempt {
                     rpc: head.path,
@@ -84,6 +87,7 @@ impl Channel {
                     }),
                 });
             }
+
             let failure = match ended {
                 Ok(response) => {
                     self.balancer.record_response(&connection, head.path);
@@ -91,6 +95,9 @@ impl Channel {
                 }
                 Err(failure) => failure,
             };
+
+            // The endpoint is judged even if this call cannot be retried, so that the next call
+            // avoids a faulty one.
             let mut classification = Classification::of(&failure, effect);
             if self.may_have_moved(&failure, last) {
                 classification.retryable = true;
@@ -109,11 +116,13 @@ impl Channel {
             if !classification.retryable {
                 return Err(failure);
             }
+
             // A response that always breaks off must not extend the deadline for ever.
             last.progress.take_if(|it| it.has_received());
             last.sent = false;
             last.failures += 1;
             last.failure = Some(failure);
+
             // After an ejection, the balancer decides how long to wait.
             if !classification.endpoint_at_fault {
                 sleep(ATTEMPTS.after(last.failures)).await;
@@ -121,8 +130,9 @@ impl Channel {
         }
     }
 
-    /// Whether the call was not applied, and another cluster among the endpoints may serve it now or soon. After the alarm
-    /// CORRUPT, the call tries each endpoint once, and goes on only if it has met a standby.
+    /// Whether the call was not applied, and another cluster among the endpoints may serve it now
+    /// or soon. After the alarm CORRUPT, the call tries each endpoint once, and goes on only if it
+    /// has met a standby.
     fn may_have_moved(&self, failure: &Failure, last: &mut Attempt) -> bool {
         if failure.is_refused_by_role() {
             last.met_standby = true;
@@ -133,7 +143,8 @@ impl Channel {
                 || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
     }
 
-    /// The failure of a call whose deadline passed during an attempt. Ejects an endpoint that has sent nothing since.
+    /// The failure of a call whose deadline passed during an attempt. Ejects an endpoint that has
+    /// sent nothing since.
     pub(super) fn deadline_passed(&self, last: &mut Attempt) -> Failure {
         if !last.sent {
             return last
@@ -141,6 +152,7 @@ impl Channel {
                 .take()
                 .unwrap_or_else(|| self.timeout_failure());
         }
+
         if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
             auth.timed_out(connection);
         }
@@ -148,8 +160,8 @@ impl Channel {
             && connection.reads() == last.reads_before
             && self.balancer.endpoints() > 1
         {
-            // No data has arrived since the attempt began. Keepalive may need longer to be certain, but the next call
-            // should already use another endpoint.
+            // No data has arrived since the attempt began. Keepalive may need longer to be certain,
+            // but the next call should already use another endpoint.
             self.balancer.eject(connection, Fault::Silent);
         }
         Failure::TimedOut { sent: true }

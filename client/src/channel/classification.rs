@@ -1,6 +1,6 @@
-//! Classifies failed calls: what kind of error it is, whether the call may have been applied, and whether to retry it.
-//! A write is retried only if it certainly was not applied. `Error` and the channel's retry loop both use this table,
-//! and nothing else decides.
+//! Classifies failed calls: what kind of error it is, whether the call may have been applied, and
+//! whether to retry it. A write is retried only if it certainly was not applied. `Error` and the
+//! channel's retry loop both use this table, and nothing else decides.
 
 use tonic::Code;
 
@@ -22,13 +22,13 @@ pub(crate) struct Classification {
     pub stale_token: bool,
 }
 
-/// What a server's status means for a write: its code, a part of its message, and the classification. The first
-/// matching row decides. Some [`Effect`]s make the outcome less certain.
+/// What a server's status means for a write: its code, a part of its message, and the
+/// classification. The first matching row decides. Some [`Effect`]s make the outcome less certain.
 ///
-/// `NotApplied` is used where etcd refuses a request before it is proposed, or where applying it fails. Errors after
-/// the proposal (leader changed, request timed out, server stopped) leave the outcome open: the entry may still be
-/// committed. The write that exceeds the quota is applied, although etcd returns "database space exceeded" and raises
-/// the alarm.
+/// `NotApplied` is used where etcd refuses a request before it is proposed, or where applying it
+/// fails. Errors after the proposal (leader changed, request timed out, server stopped) leave the
+/// outcome open: the entry may still be committed. The write that exceeds the quota is applied,
+/// although etcd returns "database space exceeded" and raises the alarm.
 #[rustfmt::skip]
 const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::Unavailable,        "etcdserver: no leader",            row(Kind::Unavailable, NotApplied).retryable().endpoint_at_fault()),
@@ -46,7 +46,8 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::ResourceExhausted,  "too many requests",                row(Kind::TooManyRequests, NotApplied).retryable()),
     (Code::ResourceExhausted,  "database space exceeded",          row(Kind::NoSpace, Unknown)),
     (Code::ResourceExhausted,  "the answer would be",              row(Kind::TooLarge, NotApplied)),
-    // A proxy also says this of a response, after the write was applied. See `Failure::RequestTooLarge`.
+    // A proxy also says this of a response, after the write was applied. See
+    // `Failure::RequestTooLarge`.
     (Code::ResourceExhausted,  "message larger than max",          row(Kind::TooLarge, Unknown)),
     (Code::ResourceExhausted,  "",                                 row(Kind::TooManyRequests, Unknown)),
     (Code::InvalidArgument,    "request is too large",             row(Kind::TooLarge, NotApplied)),
@@ -67,7 +68,8 @@ const STATUSES: &[(Code, &str, Classification)] = &[
     (Code::FailedPrecondition, "not capable",                      row(Kind::Unimplemented, NotApplied)),
     (Code::FailedPrecondition, "user name not found",              row(Kind::NotFound, NotApplied)),
     (Code::FailedPrecondition, "role name not found",              row(Kind::NotFound, NotApplied)),
-    // In etcd 3.6, members with a higher `--max-learners` than the responding one still add the learner.
+    // In etcd 3.6, members with a higher `--max-learners` than the responding one still add the
+    // learner.
     (Code::FailedPrecondition, "too many learner members",         row(Kind::FailedPrecondition, Unknown)),
     (Code::FailedPrecondition, "",                                 row(Kind::FailedPrecondition, NotApplied)),
     (Code::AlreadyExists,      "",                                 row(Kind::FailedPrecondition, NotApplied)),

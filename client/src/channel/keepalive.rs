@@ -1,7 +1,8 @@
 //! Drives an HTTP/2 connection and detects a server that disappeared without closing it.
 //!
-//! A silent connection with running calls gets a ping. If no data arrives afterwards, the connection is closed and its
-//! calls fail. Idle connections are not pinged, because etcd closes connections that ping without running calls.
+//! A silent connection with running calls gets a ping. If no data arrives afterwards, the
+//! connection is closed and its calls fail. Idle connections are not pinged, because etcd closes
+//! connections that ping without running calls.
 //!
 //! Any round trip proves as much as a ping, so a connection that carries regular renewals is pinged
 //! only when one of them gets no response.
@@ -22,9 +23,11 @@ use crate::telemetry::{self, ConnectionEvent, Sink, TelemetrySink};
 
 /// How often a connection in use is checked.
 const TICK: Duration = Duration::from_millis(250);
-/// A connection is pinged only after this much silence, so calls with quick responses cause no pings.
+/// A connection is pinged only after this much silence, so calls with quick responses cause no
+/// pings.
 const SILENCE: Duration = Duration::from_secs(1);
-/// A check that is this late means that the process itself was paused, so the silence does not count.
+/// A check that is this late means that the process itself was paused, so the silence does not
+/// count.
 const PAUSE: Duration = Duration::from_secs(2);
 
 /// See `ConnectOptions`.
@@ -34,8 +37,8 @@ pub(super) struct Keepalive {
     pub timeout: Duration,
 }
 
-/// Increases the time between pings. A server that closes a connection with `too_many_pings` allows fewer of them. As
-/// in grpc-go, each such close doubles the interval for all later connections.
+/// Increases the time between pings. A server that closes a connection with `too_many_pings` allows
+/// fewer of them. As in grpc-go, each such close doubles the interval for all later connections.
 #[derive(Clone, Default)]
 pub(super) struct PingBackoff(Arc<AtomicU32>);
 
@@ -60,7 +63,8 @@ fn asks_for_fewer_pings(error: &h2::Error) -> bool {
     error.is_go_away() && error.to_string().contains("too_many_pings")
 }
 
-/// Drives one connection. It ends when the connection fails, or when the connection is unused and has no open streams.
+/// Drives one connection. It ends when the connection fails, or when the connection is unused and
+/// has no open streams.
 pub(super) struct Driver {
     connection: h2::client::Connection<BufferedSocket, Bytes>,
     pings: Option<PingPong>,
@@ -132,6 +136,7 @@ impl Driver {
                 }
             };
             ready!(timer.as_mut().poll(context));
+
             let Some(pings) = &mut self.pings else {
                 return Poll::Pending;
             };
@@ -142,6 +147,7 @@ impl Driver {
                 in_use: self.activity.is_in_use(),
                 ponged: self.liveness.is_pinged() && pings.poll_pong(context).is_ready(),
             };
+
             match self
                 .liveness
                 .check(Instant::now(), observation, self.keepalive)
@@ -166,7 +172,8 @@ impl Future for Driver {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let driver = &mut *self;
         if !driver.yielded && !driver.activity.is_lone() {
-            // Other tasks may have requests to send as well. Yield once, so that all of them leave in one write.
+            // Other tasks may have requests to send as well. Yield once, so that all of them leave
+            // in one write.
             driver.yielded = true;
             context.waker().wake_by_ref();
             return Poll::Pending;
@@ -263,6 +270,7 @@ impl Liveness {
             self.silent_since = now;
         }
         self.last_check = now;
+
         if observation.ponged {
             self.pinged = None;
         }
@@ -277,6 +285,7 @@ impl Liveness {
         if !observation.in_use {
             return Next::Rest;
         }
+
         let due = self
             .last_ping
             .is_none_or(|last| now - last >= keepalive.interval);
@@ -443,7 +452,8 @@ mod tests {
         assert_eq!(results, [(Duration::from_secs(1), Next::Ping)]);
     }
 
-    /// Accepts a connection with one call, and ends it at the first ping like a gRPC server that got too many.
+    /// Accepts a connection with one call, and ends it at the first ping like a gRPC server that
+    /// got too many.
     async fn refuse_ping(mut socket: DuplexStream) -> io::Result<()> {
         const PREFACE_BYTES: usize = 24;
         const PING: u8 = 6;

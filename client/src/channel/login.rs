@@ -1,4 +1,5 @@
-//! Gives each call the user's token: logs in when there is none, and again when a server rejects it.
+//! Gives each call the user's token: logs in when there is none, and again when a server rejects
+//! it.
 
 use std::sync::Arc;
 
@@ -15,8 +16,8 @@ use super::classification::Classification;
 use super::connection::Head;
 use super::{Channel, DrivenBy, Effect, Failure, frame, rpc};
 
-/// How often a call requests a new token before it returns the server's refusal. Every change to users or roles
-/// invalidates all tokens at once.
+/// How often a call requests a new token before it returns the server's refusal. Every change to
+/// users or roles invalidates all tokens at once.
 pub(crate) const RENEWALS: u32 = 4;
 
 impl Channel {
@@ -37,6 +38,7 @@ impl Channel {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
+
             match token {
                 Some((auth, token))
                     if renewals < RENEWALS && Classification::of(&failure, effect).stale_token =>
@@ -55,8 +57,8 @@ impl Channel {
             .clone()
     }
 
-    /// The token to send, if the client has a user. The first call that needs a token requests it. While that lasts,
-    /// `login` has its attempts.
+    /// The token to send, if the client has a user. The first call that needs a token requests it.
+    /// While that lasts, `login` has its attempts.
     pub(super) async fn token(
         &self,
         path: &str,
@@ -73,7 +75,9 @@ impl Channel {
         if let Some(token) = known {
             return Ok(with(token));
         }
-        // A waiting thread does not take this lock, because it may be held up in the middle of a call.
+
+        // A waiting thread does not take this lock, because it may be held up in the middle of a
+        // call.
         let _renewal = match self.driven_by() {
             it if Some(it) == self.balancer.background() => {
                 Some(auth.background_renewal.lock().await)
@@ -81,9 +85,12 @@ impl Channel {
             DrivenBy::Runtime(_) => Some(auth.renewal.lock().await),
             DrivenBy::WaitingThread => None,
         };
+
+        // Another call may have logged in while this one waited for the lock.
         if let Some(token) = auth.token() {
             return Ok(with(token));
         }
+
         let header = self.authenticate(auth, login).await?;
         *login = Attempt::default();
         Ok(with(auth.store(header)))
@@ -106,6 +113,7 @@ impl Channel {
         };
         let message = frame::encode(&request)?;
         let effect = rpc::AUTHENTICATE.effect;
+
         let response = tokio::select! {
             response = self.attempts(&head, effect, &message, last) => response,
             response = Box::pin(self.hedge_login(&head, &message)) => response,
@@ -126,11 +134,13 @@ impl Channel {
             }
             Err(failure) => return Err(failure),
         };
+
         if let Some(connection) = &last.connection {
             auth.logged_in(connection);
         }
         let response: AuthenticateResponse = frame::decode(response)?;
-        // The header is not marked as sensitive, so that HPACK sends its value only once per connection.
+        // The header is not marked as sensitive, so that HPACK sends its value only once per
+        // connection.
         HeaderValue::from_str(&response.token)
             .map(Some)
             .map_err(|_| {
@@ -140,7 +150,8 @@ impl Channel {
             })
     }
 
-    /// Repeats a slow login while a lease waits for it, because a gRPC proxy may have given it to a silent member.
+    /// Repeats a slow login while a lease waits for it, because a gRPC proxy may have given it to a
+    /// silent member.
     async fn hedge_login(&self, head: &Head, message: &Bytes) -> Result<Bytes, Failure> {
         sleep(self.balancer.login_budget().unwrap_or(HEDGE_DELAY)).await;
         loop {

@@ -1,20 +1,28 @@
-//! Makes calls to a cluster whose members fail, restart and move, without ever applying a write twice. Callers specify an
-//! [`Rpc`] and pass a message; they never see a connection. Streams are opened here and stay on their connection.
+//! Makes calls to a cluster whose members fail, restart and move, without ever applying a write
+//! twice. Callers specify an [`Rpc`] and pass a message; they never see a connection. Streams are
+//! opened here and stay on their connection.
 //!
 //! # Terms
 //!
-//! - An *endpoint* is an address from the options, DNS (`srv`) or the member list (`sync`). It may lead to several members.
-//! - A *call* has one deadline, and consists of *attempts*. Its *outcome* says whether a failed call changed data.
-//! - A *fault* is a failure that counts against the endpoint. It *ejects* the endpoint: later attempts dial again.
+//! - An *endpoint* is an address from the options, DNS (`srv`) or the member list (`sync`). It may
+//!   lead to several members.
+//! - A *call* has one deadline, and consists of *attempts*. Its *outcome* says whether a failed
+//!   call changed data.
+//! - A *fault* is a failure that counts against the endpoint. It *ejects* the endpoint: later
+//!   attempts dial again.
 //!
 //! # The path of a call
 //!
-//! 1. A method (`kv/`, `txn/`) builds etcd's message and adds the namespace. `rpc` defines which RPCs write.
-//! 2. The channel encodes the message once, and gets a connection from `balancer`. One task dials while calls wait.
+//! 1. A method (`kv/`, `txn/`) builds etcd's message and adds the namespace. `rpc` defines which
+//!    RPCs write.
+//! 2. The channel encodes the message once, and gets a connection from `balancer`. One task dials
+//!    while calls wait.
 //! 3. `login` adds the token. If the server rejects it, one call renews it for all.
-//! 4. `attempts` sends the request over h2. Concurrent calls share one write (`socket`), which saves more than half of
-//!    their cost. `keepalive` drives the connection, and pings it only while it is in use and silent.
-//! 5. After a [`Failure`], `classification` determines its kind, its outcome, and whether to eject and to retry.
+//! 4. `attempts` sends the request over h2. Concurrent calls share one write (`socket`), which
+//!    saves more than half of their cost. `keepalive` drives the connection, and pings it only
+//!    while it is in use and silent.
+//! 5. After a [`Failure`], `classification` determines its kind, its outcome, and whether to eject
+//!    and to retry.
 //!
 //! # Reconnection
 //!
@@ -31,10 +39,11 @@
 //! # Invariants
 //!
 //! - A call is retried only if it cannot have run, or is safe to repeat.
-//! - Only `classification` interprets a failure, and only `balancer` decides where and when to dial.
+//! - Only `classification` interprets a failure, and only `balancer` decides where and when to
+//!   dial.
 //!
-//! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore a boxed future, and
-//! only converting messages is generic.
+//! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore
+//! a boxed future, and only converting messages is generic.
 
 mod activity;
 mod address;
@@ -145,6 +154,7 @@ impl Channel {
             dial_timeout: deadline::capped(options.dial_timeout),
             dial_limit: deadline::capped(options.dial_limit()),
         };
+
         for name in &options.endpoints {
             match Srv::parse(name)? {
                 Some(service) => configured.services.push(service),
@@ -159,6 +169,7 @@ impl Channel {
             .iter()
             .try_for_each(Address::check_supported)?;
         warn_of_plain_text(options, pem);
+
         let keepalive = Keepalive {
             interval: options.keepalive_interval,
             timeout: options.keepalive_timeout,
@@ -171,6 +182,7 @@ impl Channel {
             user_agent: connection::user_agent(&options.program),
         };
         let balancer = Balancer::new(configured, dialler, tasks);
+
         let auth = options.credentials.clone().map(Auth::new);
         let member_sync = options.sync_interval;
         let member_sync = member_sync.map(|interval| MemberSync::new(interval, options.call));
@@ -213,7 +225,8 @@ impl Channel {
         }
     }
 
-    /// Notified just before a silent stream is probed, so that renewals can leave in the same write.
+    /// Notified just before a silent stream is probed, so that renewals can leave in the same
+    /// write.
     pub(crate) fn probes(&self) -> &Notify {
         &self.probes
     }
@@ -284,8 +297,8 @@ impl Channel {
         Err(Error::new(failure, Effect::Read, ""))
     }
 
-    /// Makes a unary call within the deadline. An attempt that certainly was not applied is repeated, on another
-    /// endpoint if the first one is at fault.
+    /// Makes a unary call within the deadline. An attempt that certainly was not applied is
+    /// repeated, on another endpoint if the first one is at fault.
     ///
     /// # Errors
     /// The failure of the last attempt, with the outcome according to `classification.rs`.
@@ -379,6 +392,7 @@ impl Channel {
             requires_leader: exchange.options.requires_leader,
             token: None,
         };
+
         let mut login = Attempt::default();
         let progress = self.times_silence.then(Progress::default);
         last.progress.clone_from(&progress);
@@ -389,6 +403,7 @@ impl Channel {
                 None => timeout_at(deadline, attempts).await.ok(),
             }
         };
+
         let failure = match responded {
             Some(Ok(response)) => match accept(response) {
                 Ok(()) => return Ok(()),
@@ -402,7 +417,8 @@ impl Channel {
         Err(Error::new(failure, effect, last.endpoint()))
     }
 
-    /// Opens a stream. The deadline covers only the wait for a connection; the stream itself has no time limit.
+    /// Opens a stream. The deadline covers only the wait for a connection; the stream itself has no
+    /// time limit.
     ///
     /// # Errors
     /// No connection could be established in time.
@@ -437,6 +453,7 @@ impl Channel {
         let deadline = deadline::after(options.deadline);
         let mut login = Attempt::default();
         let progress = Progress::default();
+
         let opened = timeout_at(deadline, async {
             let token = self.token(path, &mut login).await?;
             let head = Head {
@@ -444,13 +461,14 @@ impl Channel {
                 requires_leader: options.requires_leader,
                 token: self.token_header(token.as_ref()),
             };
+
             let is_keepalive = path == rpc::LEASE_KEEP_ALIVE.path;
             loop {
                 let slot = self.balancer.stream_slot(is_keepalive).await?;
                 match slot.connection.open(&head, Some(progress.clone())).await {
                     Ok(stream) => return Ok((stream, slot, token)),
-                    // The connection has just closed and nothing was sent, so use another one. The balancer applies the
-                    // backoff.
+                    // The connection has just closed and nothing was sent, so use another one. The
+                    // balancer applies the backoff.
                     Err(_) => self.balancer.drop_connection(&slot.connection),
                 }
             }
@@ -458,6 +476,7 @@ impl Channel {
         let opened = opened.await;
         let (stream, slot, token) = opened
             .unwrap_or_else(|_| Err(login.refusal().unwrap_or_else(|| self.timeout_failure())))?;
+
         let origin = Origin {
             balancer: self.balancer.clone(),
             slot,
@@ -468,7 +487,8 @@ impl Channel {
         Ok((stream, origin))
     }
 
-    /// Waits until every endpoint has failed, and returns why. The caller's own requests must cause the attempts.
+    /// Waits until every endpoint has failed, and returns why. The caller's own requests must cause
+    /// the attempts.
     pub(crate) async fn outage(&self) -> Error {
         Error::new(self.balancer.outage().await, Effect::Read, "")
     }
@@ -502,7 +522,8 @@ impl Channel {
         self.balancer.is_closed()
     }
 
-    /// The failure of a call whose deadline passed before it was sent: the latest connection failure, if there is one.
+    /// The failure of a call whose deadline passed before it was sent: the latest connection
+    /// failure, if there is one.
     pub(crate) fn timeout_failure(&self) -> Failure {
         let unreachable = self.balancer.last_failure();
         unreachable.unwrap_or(Failure::TimedOut { sent: false })
@@ -514,7 +535,8 @@ pub(crate) fn closed() -> Error {
     Error::new(Failure::Closed, Effect::Read, "")
 }
 
-/// Warns of an endpoint without a scheme in options with TLS files. It means `http://`, so the files are not used.
+/// Warns of an endpoint without a scheme in options with TLS files. It means `http://`, so the
+/// files are not used.
 fn warn_of_plain_text(options: &ConnectOptions, pem: &Pem) {
     let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some() || !pem.is_empty();
     let is_bare = |it: &&String| !it.contains("://") && !it.starts_with("unix:");

@@ -1,4 +1,5 @@
-//! All RPCs that the client uses: path, message types, and whether they change anything. Retries depend on the latter.
+//! All RPCs that the client uses: path, message types, and whether they change anything. Retries
+//! depend on the latter.
 
 use std::marker::PhantomData;
 
@@ -12,11 +13,12 @@ pub(crate) enum Effect {
     Read,
     /// The call may change something, so it is repeated only if it certainly was not applied.
     Write,
-    /// A transaction that writes, and has a read that the server may refuse. Up to etcd 3.6 only the responding member
-    /// runs such reads. If it refuses one, the other members still apply the writes.
+    /// A transaction that writes, and has a read that the server may refuse. Up to etcd 3.6 only
+    /// the responding member runs such reads. If it refuses one, the other members still apply the
+    /// writes.
     WriteWithReads,
-    /// The promotion of a learner. A follower of etcd forwards it again if the leader's response is lost, and returns
-    /// the last refusal.
+    /// The promotion of a learner. A follower of etcd forwards it again if the leader's response is
+    /// lost, and returns the last refusal.
     Promotion,
 }
 

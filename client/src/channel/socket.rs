@@ -1,6 +1,7 @@
-//! The socket of a connection. It counts received data and buffers writes until h2 flushes. Without this buffer, h2
-//! writes every message above 256 bytes separately from its header. With a socket that does not support vectored writes
-//! that limit is 1 KiB, and here header and payload leave in one write.
+//! The socket of a connection. It counts received data and buffers writes until h2 flushes. Without
+//! this buffer, h2 writes every message above 256 bytes separately from its header. With a socket
+//! that does not support vectored writes that limit is 1 KiB, and here header and payload leave in
+//! one write.
 
 use std::io;
 use std::pin::Pin;
@@ -25,7 +26,8 @@ const IDLE_CAPACITY_BYTES: usize = 16 << 10;
 
 /// The socket that h2 reads and writes.
 pub(super) struct BufferedSocket {
-    /// Dropped before the socket, because the descriptor's number may be reused as soon as the socket is closed.
+    /// Dropped before the socket, because the descriptor's number may be reused as soon as the
+    /// socket is closed.
     _registered: RegisteredDescriptor,
     socket: Box<dyn Socket>,
     activity: Arc<Activity>,

@@ -1,4 +1,5 @@
-//! The clock for session deadlines. It continues while the machine is suspended, and it cannot be set.
+//! The clock for session deadlines. It continues while the machine is suspended, and it cannot be
+//! set.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};

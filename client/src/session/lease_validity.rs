@@ -1,13 +1,14 @@
-//! Decides how long a lease is certainly valid, from the times of its renewals and the current time. The renewing task
-//! writes here, and guards and sessions read. This file does no I/O and has no task.
+//! Decides how long a lease is certainly valid, from the times of its renewals and the current
+//! time. The renewing task writes here, and guards and sessions read. This file does no I/O and has
+//! no task.
 //!
 //! ```text
 //!   sent         sent + ttl/2         sent + ttl - margin   sent + ttl
 //!    ├── Active ──────┼────── Suspect ─────┼─── Lost ───────────┼──►  the server may expire the lease
 //! ```
 //!
-//! A renewal counts from the time it was sent. The server renews the lease some time later, so it always expires the
-//! lease after the client considers it lost.
+//! A renewal counts from the time it was sent. The server renews the lease some time later, so it
+//! always expires the lease after the client considers it lost.
 
 use std::time::Duration;
 
@@ -68,8 +69,8 @@ impl RenewalState {
     }
 }
 
-/// The part of the TTL that is not used. It allows for clocks that run at different speeds, and for the time between a
-/// check and the action that depends on it.
+/// The part of the TTL that is not used. It allows for clocks that run at different speeds, and for
+/// the time between a check and the action that depends on it.
 fn margin(ttl: Duration) -> Duration {
     (ttl / 10).min(Duration::from_secs(1))
 }
@@ -133,7 +134,8 @@ impl LeaseValidity {
         }
     }
 
-    /// How long after `now` the server keeps the lease without another renewal. Unlike the validity, it has no margin.
+    /// How long after `now` the server keeps the lease without another renewal. Unlike the
+    /// validity, it has no margin.
     pub(crate) fn until_expiry(&self, now: BootInstant) -> Duration {
         let renewal = self.renewal.lock();
         match self.update(&renewal, now) {
@@ -159,7 +161,8 @@ impl LeaseValidity {
         }
     }
 
-    /// Records a confirmed renewal that was sent at `sent`. It has no effect after a loss was published.
+    /// Records a confirmed renewal that was sent at `sent`. It has no effect after a loss was
+    /// published.
     pub(crate) fn renewed(
         &self,
         sent: BootInstant,
@@ -200,8 +203,9 @@ impl LeaseValidity {
         if self.update(&renewal, now).loss().is_some() {
             return;
         }
-        // A wiped server may have the same cluster id and term as before, but its revision is lower. The same holds for
-        // a member that lags, so a client that switches to one just when the lease is revoked gets the wrong reason.
+        // A wiped server may have the same cluster id and term as before, but its revision is
+        // lower. The same holds for a member that lags, so a client that switches to one just when
+        // the lease is revoked gets the wrong reason.
         let lost_data = header.cluster_id != renewal.cluster_id
             || header.raft_term < renewal.raft_term
             || header.revision < revision;
@@ -224,8 +228,8 @@ impl LeaseValidity {
         self.publish(SessionState::Lost(Loss::Revoked));
     }
 
-    /// Nothing renews the lease any more, or would publish its loss in time. Telemetry is not notified, because its
-    /// panic may be the cause.
+    /// Nothing renews the lease any more, or would publish its loss in time. Telemetry is not
+    /// notified, because its panic may be the cause.
     pub(crate) fn abandoned(&self) {
         self.states.send_if_modified(|state| {
             let was_valid = state.loss().is_none();
@@ -257,7 +261,8 @@ impl LeaseValidity {
         self.publish_observed(renewal.evaluate(now))
     }
 
-    /// Publishes a state that the application did not ask for. A loss ends the renewals, so it is logged.
+    /// Publishes a state that the application did not ask for. A loss ends the renewals, so it is
+    /// logged.
     fn publish_observed(&self, state: SessionState) -> SessionState {
         let was_valid = self.states.borrow().loss().is_none();
         if let Some(loss) = state.loss().filter(|_| was_valid) {
@@ -267,8 +272,8 @@ impl LeaseValidity {
         self.publish(state)
     }
 
-    /// Publishes a state, unless a loss was published before. The caller holds the lock on `renewal`, so that states are
-    /// published in order.
+    /// Publishes a state, unless a loss was published before. The caller holds the lock on
+    /// `renewal`, so that states are published in order.
     fn publish(&self, state: SessionState) -> SessionState {
         let changed = self.states.send_if_modified(|current| {
             let changes = current.loss().is_none() && *current != state;

@@ -1,5 +1,6 @@
-//! What a client must finish before it stops: queue items to settle, and leases to revoke. The ledger outlives the
-//! client while such work remains, because `main` drops its guards and clients just before the process exits.
+//! What a client must finish before it stops: queue items to settle, and leases to revoke. The
+//! ledger outlives the client while such work remains, because `main` drops its guards and clients
+//! just before the process exits.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Once, Weak};
@@ -23,7 +24,8 @@ const REACHABILITY_CHECK: Duration = Duration::from_millis(20);
 pub(crate) struct Ledger {
     channel: Channel,
     options: CallOptions,
-    /// Dropped sessions are removed when another one is added. `None` once the client accepts no more.
+    /// Dropped sessions are removed when another one is added. `None` once the client accepts no
+    /// more.
     sessions: Mutex<Option<Vec<Weak<SessionHandle>>>>,
     /// How often the sessions were ended.
     epoch: AtomicU64,
@@ -89,7 +91,8 @@ impl Ledger {
         self.leaders.subscribe()
     }
 
-    /// Waits until the leaders have dropped their work. An exit skips this, because it may block their runtime.
+    /// Waits until the leaders have dropped their work. An exit skips this, because it may block
+    /// their runtime.
     pub(crate) async fn stop_leaders(&self) {
         self.leaders.send_replace(true);
         let _ = timeout(self.options.deadline, self.leaders.closed()).await;
@@ -103,7 +106,8 @@ impl Ledger {
         close_all(sessions.unwrap_or_default()).await
     }
 
-    /// Closes all sessions for good. It also waits for those that were dropped and are revoking their leases.
+    /// Closes all sessions for good. It also waits for those that were dropped and are revoking
+    /// their leases.
     pub(crate) async fn close(&self) -> Result<()> {
         let result = self.close_result.get_or_init(|| self.close_once()).await;
         result.clone()

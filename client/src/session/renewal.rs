@@ -1,6 +1,6 @@
-//! Keeps leases alive. Several sessions share a keepalive stream, and each stream has a task. The task sends renewals,
-//! and wakes often enough to publish losses in time. [`Link`] replaces a stream that fails, and [`LeaseValidity`] decides
-//! when a lease is lost.
+//! Keeps leases alive. Several sessions share a keepalive stream, and each stream has a task. The
+//! task sends renewals, and wakes often enough to publish losses in time. [`Link`] replaces a
+//! stream that fails, and [`LeaseValidity`] decides when a lease is lost.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,13 +19,14 @@ use crate::mutex::Mutex;
 use crate::options::CallOptions;
 use crate::ttl::ttl_duration;
 
-/// The most leases on one stream. A server processes the messages of a stream in sequence, so a slow one delays at most
-/// this many.
+/// The most leases on one stream. A server processes the messages of a stream in sequence, so a
+/// slow one delays at most this many.
 const LEASES_PER_STREAM: usize = 500;
-/// The longest time between two checks. The task's timers stop while the machine is suspended, so a loss is published
-/// at most this long after it wakes.
+/// The longest time between two checks. The task's timers stop while the machine is suspended, so a
+/// loss is published at most this long after it wakes.
 const MAX_SLEEP: Duration = Duration::from_secs(1);
-/// The shortest time between two checks, so that leases with similar deadlines are handled together.
+/// The shortest time between two checks, so that leases with similar deadlines are handled
+/// together.
 const MIN_SLEEP: Duration = Duration::from_millis(10);
 
 /// The keepalive streams of a client.
@@ -73,12 +74,14 @@ impl KeepaliveStreams {
             streams.push(self.start());
             streams.len() - 1
         });
+
         let stream = &mut streams[index];
         stream.leases += 1;
         let next = validity.counts_from().after(interval(validity.ttl()));
         let _ = stream
             .orders
             .send(Order::KeepAlive(LeaseEntry { validity, next }));
+
         KeepaliveGuard {
             streams: self.clone(),
             orders: stream.orders.clone(),
@@ -141,6 +144,7 @@ impl Task {
             if now >= wake {
                 wake = self.check(now);
             }
+
             tokio::select! {
                 order = orders.recv() => match order {
                     Some(order) => {
@@ -179,12 +183,16 @@ impl Task {
         self.check(now)
     }
 
-    /// Publishes losses, opens the stream and sends renewals that are due. Returns when to check again.
+    /// Publishes losses, opens the stream and sends renewals that are due. Returns when to check
+    /// again.
     fn check(&mut self, now: BootInstant) -> BootInstant {
+        // Lost leases are removed first: a renewal would prolong keys that their holders have given
+        // up.
         self.leases
             .retain(|_, entry| entry.validity.state_at(now).loss().is_none());
         let is_closed = self.link.close_with_client();
         self.link.replace_late_stream(now);
+
         let mut wake = now.after(MAX_SLEEP);
         for entry in self.leases.values() {
             wake = wake.min(entry.validity.next_change(now));
@@ -197,6 +205,7 @@ impl Task {
         if !self.leases.is_empty() && !is_closed {
             self.link.open();
         }
+
         let wake = self.link.late_from().map_or(wake, |late| late.min(wake));
         let wake = wake.max(now.after(MIN_SLEEP));
         for entry in self.leases.values() {
@@ -216,7 +225,8 @@ impl Task {
                     tracing::debug!(%error, "a keepalive stream ended");
                 }
                 for entry in self.leases.values_mut() {
-                    // Only a renewal shows whether the next stream works, so send it while most time is left.
+                    // Only a renewal shows whether the next stream works, so send it while most
+                    // time is left.
                     entry.next = now;
                     if error
                         .as_ref()
@@ -240,6 +250,7 @@ impl Task {
         let Some(entry) = self.leases.get_mut(&response.id) else {
             return never;
         };
+
         let PendingRenewal { sent, revision, .. } = renewal;
         let ttl = ttl_duration(response.ttl);
         if ttl.is_zero() {
@@ -258,8 +269,8 @@ impl Task {
     }
 }
 
-/// The time between two renewals: a third of the TTL, minus a random part of up to a tenth. The random part spreads the
-/// renewals of clients that started together.
+/// The time between two renewals: a third of the TTL, minus a random part of up to a tenth. The
+/// random part spreads the renewals of clients that started together.
 fn interval(ttl: Duration) -> Duration {
     (ttl / 3).mul_f64(0.9 + fastrand::f64() / 10.0)
 }

@@ -1,9 +1,12 @@
-//! Carries renewals to the cluster. It replaces a keepalive stream that has ended, and hedges one that is late.
+//! Carries renewals to the cluster. It replaces a keepalive stream that has ended, and hedges one
+//! that is late.
 //!
-//! A late response may mean a dead member or only a slow one. So the late stream stays open while its renewals are sent
-//! again on a new connection, and the first stream that confirms all of its renewals is kept.
+//! A late response may mean a dead member or only a slow one. So the late stream stays open while
+//! its renewals are sent again on a new connection, and the first stream that confirms all of its
+//! renewals is kept.
 //!
-//! A hedge costs a busy member a handshake, which makes more renewals late. So "late" adapts to the last response time.
+//! A hedge costs a busy member a handshake, which makes more renewals late. So "late" adapts to the
+//! last response time.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -20,8 +23,8 @@ use crate::channel::{Boxed, Channel, Pacer, Receiver, Sender, attempt_budget, rp
 use crate::error::{Error, Result};
 use crate::options::CallOptions;
 
-/// The most late streams that stay open, each with its connection. The oldest are kept, because a slow cluster responds
-/// to those first.
+/// The most late streams that stay open, each with its connection. The oldest are kept, because a
+/// slow cluster responds to those first.
 const MAX_LATE_STREAMS: usize = 3;
 
 /// The keepalive stream of a group of leases, and its late predecessors.
@@ -97,7 +100,8 @@ impl Link {
         }));
     }
 
-    /// Drops the streams if the client was closed, so that its leases expire. Returns whether it was.
+    /// Drops the streams if the client was closed, so that its leases expire. Returns whether it
+    /// was.
     pub(super) fn close_with_client(&mut self) -> bool {
         let is_closed = self.channel.is_closed();
         if is_closed {
@@ -106,8 +110,8 @@ impl Link {
         is_closed
     }
 
-    /// Sends a renewal, unless the stream has one for this lease. Without a stream, it tells the balancer how long the
-    /// lease can wait.
+    /// Sends a renewal, unless the stream has one for this lease. Without a stream, it tells the
+    /// balancer how long the lease can wait.
     pub(super) fn renew(&mut self, lease: &LeaseValidity, now: BootInstant) {
         let (id, remaining) = (lease.lease(), lease.remaining_at(now));
         let Current::Open(stream) = &mut self.current else {

@@ -1,5 +1,5 @@
-//! The sessions of a client: one for each TTL, shared by locks, elections and registrations, and the streams that keep
-//! them all alive.
+//! The sessions of a client: one for each TTL, shared by locks, elections and registrations, and
+//! the streams that keep them all alive.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -21,12 +21,13 @@ use crate::mutex::Mutex;
 use crate::options::CallOptions;
 use crate::ttl::{ttl_duration, ttl_secs};
 
-/// How often a new session asks for a lease. The first request may have waited for a connection, the second for an
-/// election; a third late response means that the TTL is too short for this cluster.
+/// How often a new session asks for a lease. The first request may have waited for a connection,
+/// the second for an election; a third late response means that the TTL is too short for this
+/// cluster.
 const GRANT_ATTEMPTS: u32 = 3;
 
-/// The sessions shared by all clones of a client. It holds no reference to a client, so it is dropped with the last
-/// clone.
+/// The sessions shared by all clones of a client. It holds no reference to a client, so it is
+/// dropped with the last clone.
 pub(crate) struct Sessions {
     streams: Arc<KeepaliveStreams>,
     /// The options for calls that sessions make by themselves.
@@ -49,7 +50,8 @@ impl Sessions {
         }
     }
 
-    /// Grants a lease and keeps it alive. If the caller drops the future, the lease is revoked once it is granted.
+    /// Grants a lease and keeps it alive. If the caller drops the future, the lease is revoked once
+    /// it is granted.
     pub(crate) fn start<'a>(
         &'a self,
         channel: &'a Channel,
@@ -71,6 +73,7 @@ impl Sessions {
         let (tasks, ledger) = (channel.tasks(), self.ledger.clone());
         let (channel, streams, options) = (channel.clone(), self.streams.clone(), self.options);
         let client = Arc::downgrade(&self.alive);
+
         let started = tasks.spawn(async move {
             let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
             let sink = channel.sink().clone();
@@ -82,6 +85,7 @@ impl Sessions {
                 sink,
             );
             let validity = Arc::new(validity);
+
             let keepalive = streams.keep(validity.clone());
             let handle = SessionHandle::new(
                 validity,
@@ -101,7 +105,8 @@ impl Sessions {
         &self.ledger
     }
 
-    /// Stops sharing a session. It then ends with its last user, and so do the keys that could not be deleted.
+    /// Stops sharing a session. It then ends with its last user, and so do the keys that could not
+    /// be deleted.
     pub(crate) fn retire(&self, session: &Arc<SessionHandle>) {
         let is_other = |cell: &OnceCell<_>| cell.get().is_none_or(|it| !Arc::ptr_eq(it, session));
         self.shared.lock().retain(|_, cell| is_other(cell));
@@ -122,7 +127,8 @@ impl Sessions {
         if let Some(session) = current.filter(|it| it.usable().is_ok()) {
             return Ok(session);
         }
-        // Other users wait for this start, so it must not depend on the caller's runtime. Dropping the set cancels it.
+        // Other users wait for this start, so it must not depend on the caller's runtime. Dropping
+        // the set cancels it.
         let (mut task, runtime) = (JoinSet::new(), channel.tasks().executor().runtime());
         let (this, channel) = (self.clone(), channel.clone());
         task.spawn_on(
@@ -162,7 +168,8 @@ impl Sessions {
         }
     }
 
-    /// A lease can outlive its session, because an outage extends it. Once it is not shared, its last user revokes it.
+    /// A lease can outlive its session, because an outage extends it. Once it is not shared, its
+    /// last user revokes it.
     fn retire_when_lost(self: &Arc<Self>, session: &Arc<SessionHandle>) {
         let (sessions, lost) = (Arc::downgrade(self), Arc::downgrade(session));
         let mut states = session.validity().watch();
@@ -175,9 +182,9 @@ impl Sessions {
     }
 }
 
-/// Grants a lease, and returns it with the time from which it counts. That is the time of the request, so a late
-/// response would leave the session suspect or lost from its start. Such a lease has no keys and is left to expire,
-/// as is one whose response was lost.
+/// Grants a lease, and returns it with the time from which it counts. That is the time of the
+/// request, so a late response would leave the session suspect or lost from its start. Such a lease
+/// has no keys and is left to expire, as is one whose response was lost.
 async fn fresh_lease(
     channel: &Channel,
     call: CallOptions,
@@ -198,10 +205,12 @@ async fn fresh_lease(
             }
             granted => granted?,
         };
+
         if sent.until(BootInstant::now()) < ttl_duration(granted.ttl) / 2 {
             return Ok((granted, sent));
         }
     }
+
     let message = format!(
         "granting a lease took more than half of its TTL of {ttl:?}, {GRANT_ATTEMPTS} times in a row; use a longer TTL"
     );

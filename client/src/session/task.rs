@@ -1,5 +1,5 @@
-//! The shared state and the task of a session. Guards, jobs and users hold references to it. When the last reference is
-//! dropped, the task revokes the lease.
+//! The shared state and the task of a session. Guards, jobs and users hold references to it. When
+//! the last reference is dropped, the task revokes the lease.
 
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,7 +33,8 @@ pub(crate) type Obligation = Box<dyn Send + Sync>;
 pub(crate) struct SessionHandle {
     validity: Arc<LeaseValidity>,
     names: Names,
-    /// Sends orders to the task. There is at most one for each acquisition and each guard, which bounds the queue.
+    /// Sends orders to the task. There is at most one for each acquisition and each guard, which
+    /// bounds the queue.
     orders: UnboundedSender<Order>,
     /// The session was closed by this process.
     closed: AtomicBool,
@@ -71,10 +72,12 @@ impl SessionHandle {
             released: released.clone(),
             client: Some(client),
         };
+
         channel.tasks().spawn(async move {
             task.run(receiver).await;
             drop(keepalive);
         });
+
         Arc::new(SessionHandle {
             validity,
             names: Names::default(),
@@ -95,9 +98,9 @@ impl SessionHandle {
         &self.names
     }
 
-    /// Runs `job` in the background until it completes, even if its caller has gone. The job must hold a reference to
-    /// the session for as long as it needs it. Never blocks. After a shutdown the job does not run, and the lease's
-    /// end deletes the keys instead.
+    /// Runs `job` in the background until it completes, even if its caller has gone. The job must
+    /// hold a reference to the session for as long as it needs it. Never blocks. After a shutdown
+    /// the job does not run, and the lease's end deletes the keys instead.
     pub(crate) fn run(&self, job: impl Future<Output = ()> + Send + 'static) {
         let _ = self
             .orders
@@ -175,8 +178,8 @@ struct Task {
 }
 
 impl Task {
-    /// Runs until the last reference to the session is dropped. No jobs are running then, because each holds a
-    /// reference.
+    /// Runs until the last reference to the session is dropped. No jobs are running then, because
+    /// each holds a reference.
     async fn run(mut self, mut orders: UnboundedReceiver<Order>) {
         let mut jobs = JoinSet::new();
         loop {
@@ -195,13 +198,15 @@ impl Task {
                 Some(_) = jobs.join_next() => {}
             }
         }
+
         if let Err(error) = self.revoke().await {
             tracing::debug!(%error, "could not revoke a session's lease yet");
         }
     }
 
-    /// Revokes the lease, unless the server does not have it any more. If the cluster is unreachable, that continues in
-    /// the background: an outage extends leases, so the keys would block others for another TTL afterwards.
+    /// Revokes the lease, unless the server does not have it any more. If the cluster is
+    /// unreachable, that continues in the background: an outage extends leases, so the keys would
+    /// block others for another TTL afterwards.
     async fn revoke(&mut self) -> Result<()> {
         let _unrevoked = self.unrevoked.take();
         let gone = matches!(
@@ -211,10 +216,13 @@ impl Task {
         if gone && !self.revoke_failed {
             return Ok(());
         }
+
+        // Guards must see the loss before the server deletes their keys and others take the locks.
         self.validity.revoked();
         let lease = self.validity.lease();
         let revoked = revoke(&self.channel, self.options, lease).await;
         self.revoke_failed = revoked.is_err();
+
         if revoked.as_ref().is_err_and(is_transient)
             && !failpoint!(KeepLostKey)
             && let Some(client) = self.client.take()
@@ -238,7 +246,8 @@ impl Task {
     }
 }
 
-/// Revokes a lease if it exists. That is safe to repeat, so it is also retried after a broken connection.
+/// Revokes a lease if it exists. That is safe to repeat, so it is also retried after a broken
+/// connection.
 async fn revoke(channel: &Channel, mut options: CallOptions, id: i64) -> Result<()> {
     let deadline = deadline::after(options.deadline);
     let request = LeaseRevokeRequest { id };
@@ -247,6 +256,7 @@ async fn revoke(channel: &Channel, mut options: CallOptions, id: i64) -> Result<
             Err(error) if error.kind != Kind::LeaseNotFound => error,
             _ => return Ok(()),
         };
+
         let is_broken = (error.kind, error.outcome) == (Kind::Unavailable, Outcome::Unknown);
         let retry_at = Instant::now() + ATTEMPTS.after(1);
         if !is_broken || retry_at >= deadline {

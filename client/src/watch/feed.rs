@@ -1,5 +1,6 @@
-//! The buffer and state of one watch. The stream task puts notices in and never waits; the watcher takes them out. When
-//! the buffer is full the watch leaves its stream. It resumes from its cursor once the watcher has emptied the buffer.
+//! The buffer and state of one watch. The stream task puts notices in and never waits; the watcher
+//! takes them out. When the buffer is full the watch leaves its stream. It resumes from its cursor
+//! once the watcher has emptied the buffer.
 //!
 //! ```text
 //!               created                  buffer full
@@ -46,7 +47,8 @@ pub(crate) struct Settings {
     pub progress: bool,
     /// End the watch at a gap instead of reading the state.
     pub fail_on_gap: bool,
-    /// Once the watch has delivered a state or started offline, a refusal interrupts it instead of ending it.
+    /// Once the watch has delivered a state or started offline, a refusal interrupts it instead of
+    /// ending it.
     pub survives_refusals: bool,
 }
 
@@ -54,10 +56,11 @@ struct FeedState {
     phase: Phase,
     notices: VecDeque<Notice>,
     bytes: usize,
-    /// Everything up to this revision is in `notices` or was taken. `None` until a server has created a watch that
-    /// starts "now".
+    /// Everything up to this revision is in `notices` or was taken. `None` until a server has
+    /// created a watch that starts "now".
     cursor: Option<i64>,
-    /// The highest cursor confirmed by a server. A server at a lower revision lags behind or was restored.
+    /// The highest cursor confirmed by a server. A server at a lower revision lags behind or was
+    /// restored.
     confirmed: i64,
     /// The events received of the revision after `cursor`.
     partial: PartialRevision,
@@ -71,7 +74,8 @@ struct FeedState {
     started_offline: bool,
     /// `Disconnected` was delivered or is queued, and no later notice has ended that interruption.
     interruption_reported: bool,
-    /// The watcher has just read the current state, so the stream task may reconnect without its backoff.
+    /// The watcher has just read the current state, so the stream task may reconnect without its
+    /// backoff.
     gap_closed: bool,
     /// The latest error that kept the watch off a stream.
     failure: Option<Error>,
@@ -181,7 +185,8 @@ impl Feed {
         self.state.lock().next_revision()
     }
 
-    /// The revision for which the watch awaits a progress response. `None` while it is not on a stream.
+    /// The revision for which the watch awaits a progress response. `None` while it is not on a
+    /// stream.
     pub(super) fn awaited_progress(&self) -> Option<i64> {
         self.state.lock().awaited_progress()
     }
@@ -206,12 +211,14 @@ impl Feed {
         if !matches!(state.phase, Phase::Pending) {
             return;
         }
+
         state.phase = Phase::Active;
         state.started = true;
         state.refusals = None;
         state.failure = None;
-        // The header's revision is a resume point only for a watch that starts "now". A watch with a start revision has
-        // not received the history up to it yet.
+
+        // The header's revision is a resume point only for a watch that starts "now". A watch with
+        // a start revision has not received the history up to it yet.
         if failpoint!(ResumeFromCreated) {
             state.cursor = None;
         }
@@ -223,22 +230,25 @@ impl Feed {
         if cursor == revision {
             state.confirm_current(Instant::now());
         }
+
         if std::mem::take(&mut state.interruption_reported) {
             let summary = matches!(state.notices.back(), Some(Notice::Disconnected { .. }));
             if summary {
-                // The watcher has not read the interruption yet, so drop it instead of reporting both.
+                // The watcher has not read the interruption yet, so drop it instead of reporting
+                // both.
                 state.pop_back();
             } else {
                 state.push(Notice::Resumed { revision: cursor });
             }
         }
+
         state.report_requested_progress();
         drop(state);
         self.changed.notify_waiters();
     }
 
-    /// Buffers the received events. Returns false when the watch must leave its stream; the remaining chunks are
-    /// dropped then.
+    /// Buffers the received events. Returns false when the watch must leave its stream; the
+    /// remaining chunks are dropped then.
     pub(super) fn accept(&self, chunks: Vec<Chunk>) -> bool {
         let mut state = self.state.lock();
         let mut on = true;
@@ -274,7 +284,8 @@ impl Feed {
         self.changed.notify_waiters();
     }
 
-    /// The store was at `revision` at the time `current_at`. A watch that has reached it was up to date then.
+    /// The store was at `revision` at the time `current_at`. A watch that has reached it was up to
+    /// date then.
     pub(super) fn confirm_current(&self, revision: i64, current_at: Instant) {
         let mut state = self.state.lock();
         if state.cursor.is_some_and(|cursor| cursor >= revision) {
@@ -282,8 +293,8 @@ impl Feed {
         }
     }
 
-    /// The watch's stream ended, or could not be opened. `error` is `None` for interruptions that the watcher need not
-    /// see.
+    /// The watch's stream ended, or could not be opened. `error` is `None` for interruptions that
+    /// the watcher need not see.
     pub(super) fn off_stream(&self, error: Option<&Error>) {
         let mut state = self.state.lock();
         if let Some(error) = error {
@@ -412,8 +423,8 @@ impl Feed {
         self.changed.notified()
     }
 
-    /// Takes the oldest notice. The flag is true when the stream task must be notified because the full buffer is empty
-    /// again.
+    /// Takes the oldest notice. The flag is true when the stream task must be notified because the
+    /// full buffer is empty again.
     pub(crate) fn take(&self) -> Option<(Notice, bool)> {
         let mut state = self.state.lock();
         let notice = state.pop_front()?;
@@ -445,8 +456,8 @@ impl Feed {
         }
     }
 
-    /// The watcher has read a page of the state, which ends an interruption. After the last page, the watch continues
-    /// from the revision `closed_at`.
+    /// The watcher has read a page of the state, which ends an interruption. After the last page,
+    /// the watch continues from the revision `closed_at`.
     pub(crate) fn page_read(&self, closed_at: Option<i64>) {
         let mut state = self.state.lock();
         state.interruption_reported = false;
@@ -490,8 +501,8 @@ impl Feed {
         }
     }
 
-    /// Marks the feed as changed. Returns true when it was not marked before: it must then be queued for the stream
-    /// task.
+    /// Marks the feed as changed. Returns true when it was not marked before: it must then be
+    /// queued for the stream task.
     pub(super) fn mark_queued(&self) -> bool {
         !self.queued.swap(true, Ordering::AcqRel)
     }
@@ -509,6 +520,7 @@ impl FeedState {
         if !matches!(self.phase, Phase::Active) {
             return false;
         }
+
         let Chunk {
             revision,
             events,
@@ -520,16 +532,19 @@ impl FeedState {
             events,
             last,
         };
+
         // A revision larger than the whole buffer is accepted when the buffer is empty.
         if !self.notices.is_empty() && self.bytes + notice.size_bytes() > limit_bytes {
             self.phase = Phase::Full;
             return false;
         }
+
         let now = Instant::now();
         if self.waiting_since.is_none() {
             self.waiting_since = Some(now);
             self.delivered = self.cursor.unwrap_or(0);
         }
+
         if last {
             self.cursor = Some(revision);
             self.confirmed = self.confirmed.max(revision);
@@ -545,6 +560,7 @@ impl FeedState {
                 events: before + count,
             };
         }
+
         self.confirm_current(now);
         self.push(notice);
         true

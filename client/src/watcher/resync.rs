@@ -1,5 +1,6 @@
-//! Closes a gap in a watch's history. It reads the current state in pages at one revision, each page only when the
-//! watcher asks for it, and returns the pages or their differences from what the watcher already received.
+//! Closes a gap in a watch's history. It reads the current state in pages at one revision, each
+//! page only when the watcher asks for it, and returns the pages or their differences from what the
+//! watcher already received.
 
 use std::ops::Bound;
 
@@ -22,7 +23,8 @@ pub(super) struct Resync {
     delay: Delay,
     /// The next page was requested before, without success.
     pub is_repeating: bool,
-    /// How far the comparison with the known keys has come; `None` when the pages are returned as they are.
+    /// How far the comparison with the known keys has come; `None` when the pages are returned as
+    /// they are.
     position: Option<Bound<Bytes>>,
 }
 
@@ -34,7 +36,8 @@ pub(super) struct Page {
 }
 
 impl Resync {
-    /// Reads nothing yet. `known` means that all delivered keys are known, so that differences can be reported.
+    /// Reads nothing yet. `known` means that all delivered keys are known, so that differences can
+    /// be reported.
     pub(super) fn new(client: &Client, keys: KeyRange, cause: ResetCause, known: bool) -> Resync {
         Resync {
             cause,
@@ -49,13 +52,16 @@ impl Resync {
     /// Returns the next page. It is safe to drop the future: the same page is read again.
     ///
     /// # Errors
-    /// `Compacted`: the revision is gone, so begin a new `Resync`. After any other error, call again for the same page.
+    /// `Compacted`: the revision is gone, so begin a new `Resync`. After any other error, call
+    /// again for the same page.
     pub(super) async fn next(&mut self, known_keys: Option<&Mutex<KnownKeys>>) -> Result<Page> {
         self.is_repeating = true;
         let kvs = self.scan.next_batch().await;
         let kvs = kvs.inspect_err(|error| self.delay.continues(error))?;
         let kvs = kvs.unwrap_or_default();
         self.is_repeating = false;
+
+        // Nothing awaits from here on, so a dropped future cannot lose a page that was read.
         let (cause, revision) = (self.cause, self.scan.revision());
         let last = self.scan.is_done();
         let mut known_keys = known_keys.map(Mutex::lock);
@@ -84,6 +90,7 @@ impl Resync {
                 notice
             }
         };
+
         self.page += 1;
         Ok(Page {
             notice,

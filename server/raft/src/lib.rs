@@ -1,5 +1,5 @@
-//! Consensus: openraft behind a small interface. The server only uses [`Consensus`], and no other crate refers to
-//! openraft.
+//! Consensus: openraft behind a small interface. The server only uses [`Consensus`], and no other
+//! crate refers to openraft.
 //!
 //! A write passes through these modules in turn:
 //!
@@ -11,9 +11,9 @@
 //! | `applying` | The committed entry changes the state, and the client gets its response. |
 //! | `flushing` | Later, the store gets the change and the log is purged. |
 //!
-//! `reading`, `leading`, `membership`, `checks`, `disks` and `alarms` work alongside this path, and `starting` puts
-//! everything together. Imports run one way:
-//! `types < log_storage < applying, disks < peers < leading, checks < proposing, reading < serving, alarms < starting`.
+//! `reading`, `leading`, `membership`, `checks`, `disks` and `alarms` work alongside this path, and
+//! `starting` puts everything together. Imports run one way: `types < log_storage < applying, disks
+//! < peers < leading, checks < proposing, reading < serving, alarms < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 

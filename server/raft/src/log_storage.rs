@@ -1,8 +1,9 @@
 //! openraft's log storage on top of the write-ahead log.
 //!
-//! It only translates. Votes, entries, truncations and purges go into the log's single queue in the order in which openraft
-//! sends them. `append` returns as soon as the entries can be read; the log's thread notifies openraft when they are
-//! durable. The commit index is stored with the next batch and causes no sync of its own.
+//! It only translates. Votes, entries, truncations and purges go into the log's single queue in the
+//! order in which openraft sends them. `append` returns as soon as the entries can be read; the
+//! log's thread notifies openraft when they are durable. The commit index is stored with the next
+//! batch and causes no sync of its own.
 
 use std::fmt::Debug;
 use std::io;
@@ -22,8 +23,8 @@ use crate::member_state::{MemberState, VoteState};
 use crate::types::encoding;
 use crate::types::type_config::{Entry, LogId, Payload, TypeConfig, Vote};
 
-/// Payload bytes in one message to a follower, or in one step of applying. A follower acknowledges only whole messages, so on a
-/// slow link a larger one would delay the commit of its first entries.
+/// Payload bytes in one message to a follower, or in one step of applying. A follower acknowledges
+/// only whole messages, so on a slow link a larger one would delay the commit of its first entries.
 const READ_BYTES: usize = ENTRY_BYTES;
 
 /// The log for openraft's core, which is its only writer.
@@ -141,8 +142,8 @@ impl LogReader {
         *self.vote.lock()
     }
 
-    /// Reads the first entries of `range`, up to [`READ_BYTES`]. Entries that are no longer in memory are read on a blocking
-    /// thread.
+    /// Reads the first entries of `range`, up to [`READ_BYTES`]. Entries that are no longer in
+    /// memory are read on a blocking thread.
     async fn read(&self, range: Range<u64>) -> io::Result<Vec<Entry>> {
         let entries = match self.wal.read_recent(range.clone(), READ_BYTES) {
             Some(entries) => entries,
@@ -241,9 +242,11 @@ impl RaftLogStorage<TypeConfig> for LogStorage {
                 payload: encoding::payload(&entry.payload),
             });
         }
+
         let done = move |result| {
             callback.io_completed(result);
-            // The permits are dropped last, so that openraft learns of this entry before the next one is proposed.
+            // The permits are dropped last, so that openraft learns of this entry before the next
+            // one is proposed.
             drop(permits);
         };
         if failpoint!(AcknowledgeEarly) {

@@ -6,7 +6,8 @@ use parking_lot::Mutex;
 
 /// How often a [`RunningClock`] is read at least.
 pub(super) const TICK: Duration = Duration::from_millis(250);
-/// If there was no reading for longer than this, the process did not run. The shortest TTL is well above it.
+/// If there was no reading for longer than this, the process did not run. The shortest TTL is well
+/// above it.
 const LONGEST_GAP: Duration = Duration::from_millis(750);
 
 /// A monotonic clock.
@@ -25,8 +26,8 @@ impl Clock for BootClock {
     }
 }
 
-/// The time in which this process ran. A member that is frozen cannot receive renewals, so that time
-/// must not count for leases. [`monitor_leader`](super::monitor_leader) must run concurrently.
+/// The time in which this process ran. A member that is frozen cannot receive renewals, so that
+/// time must not count for leases. [`monitor_leader`](super::monitor_leader) must run concurrently.
 pub struct RunningClock<C> {
     clock: C,
     /// The last reading of `clock`, and this clock's time then.

@@ -4,8 +4,8 @@
 //! the lease's deadline. The queue keeps the older, earlier deadline, and looks up the new one when
 //! that time comes. Renewing therefore costs one lookup, however many leases there are.
 //!
-//! A checkpoint records, for a future leader, how much time a lease has left. After a renewal that would be
-//! too little, so a renewal waits until the lease's checkpoint is cleared.
+//! A checkpoint records, for a future leader, how much time a lease has left. After a renewal that
+//! would be too little, so a renewal waits until the lease's checkpoint is cleared.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeSet, BinaryHeap, HashMap};
@@ -21,14 +21,14 @@ use super::leader_time::LeaderTime;
 ///
 /// Invariants: `queue` has exactly one entry with the number of each lease that is not being
 /// revoked, at or before its deadline. Entries with other numbers belong to leases that no longer
-/// exist. `checkpoint_schedule` contains each existing lease at most once, at the time of its field `next_checkpoint_at`.
-/// `to_clear` contains only existing leases.
+/// exist. `checkpoint_schedule` contains each existing lease at most once, at the time of its field
+/// `next_checkpoint_at`. `to_clear` contains only existing leases.
 pub(super) struct Deadlines {
     leases: HashMap<i64, Lease>,
     queue: BinaryHeap<Reverse<Entry>>,
     last_number: u64,
-    /// The time between two periodic checkpoints of a lease. Leases with less time left get none. None turns
-    /// periodic checkpoints off.
+    /// The time between two periodic checkpoints of a lease. Leases with less time left get none.
+    /// None turns periodic checkpoints off.
     checkpoint_interval: Option<Duration>,
     leader_time: LeaderTime,
     /// When this member was last elected.
@@ -46,7 +46,8 @@ type Entry = (Duration, u64, i64);
 /// Otherwise a revoked lease with a TTL of years would keep its entry for years.
 const STALE_ENTRIES: usize = 1024;
 
-/// The shortest time between two checkpoints of a lease that may be abandoned. Checkpoints have whole seconds.
+/// The shortest time between two checkpoints of a lease that may be abandoned. Checkpoints have
+/// whole seconds.
 const SHORTEST_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A checkpoint that is in the log and has not been cleared.
@@ -66,7 +67,8 @@ struct Lease {
     /// The reaper has taken this lease to revoke it, and the outcome is not known yet.
     is_revoking: bool,
     checkpoint: Option<Checkpoint>,
-    /// The lease may be abandoned: an election has extended it before, and this leader has seen no renewal.
+    /// The lease may be abandoned: an election has extended it before, and this leader has seen no
+    /// renewal.
     may_be_abandoned: bool,
     /// A checkpoint was proposed and its outcome is not known.
     is_checkpoint_pending: bool,
@@ -142,8 +144,11 @@ impl Deadlines {
                 waiting: Vec::new(),
             },
         );
+
         self.queue.push(Reverse((deadline, number, id)));
         self.schedule(id, ttl, now);
+
+        // Removed leases leave their entries in the heap, so it is swept when most are stale.
         if self.queue.len() > 2 * self.leases.len() + STALE_ENTRIES {
             let leases = &self.leases;
             self.queue.retain(|Reverse((_, number, id))| {
@@ -184,7 +189,8 @@ impl Deadlines {
             lease.waiting.push(gone);
             return Renewed::Expired(wait);
         }
-        // The deadline may be later already, to cover renewals that the previous leader can still acknowledge.
+        // The deadline may be later already, to cover renewals that the previous leader can still
+        // acknowledge.
         lease.deadline = lease.deadline.max(now.saturating_add(lease.ttl));
         let (ttl, mut renewed) = (lease.ttl, Renewed::Alive(lease.ttl));
         let has_checkpoint = lease.checkpoint.is_some() || lease.is_checkpoint_pending;
@@ -224,6 +230,7 @@ impl Deadlines {
             if remaining.is_zero() {
                 continue;
             }
+
             let remaining_ttl = secs_rounded_up(remaining);
             let is_useful = match lease.checkpoint {
                 Some(stored) => duration(remaining_ttl) < stored.remaining,
@@ -249,8 +256,8 @@ impl Deadlines {
         .collect()
     }
 
-    /// Notes that a checkpoint of a lease was applied. `remaining_secs` is None if it cleared an earlier
-    /// one.
+    /// Notes that a checkpoint of a lease was applied. `remaining_secs` is None if it cleared an
+    /// earlier one.
     pub(super) fn checkpointed(&mut self, id: i64, remaining_secs: Option<i64>, now: Duration) {
         let mut checkpoint = remaining_secs.map(|it| self.checkpoint_of(it, now));
         let Some(lease) = self.leases.get_mut(&id) else {
@@ -287,8 +294,8 @@ impl Deadlines {
         Checkpoint { remaining, expiry }
     }
 
-    /// Schedules the next checkpoint of a lease that expires after `remaining`, unless one is scheduled already or the
-    /// lease expires before it.
+    /// Schedules the next checkpoint of a lease that expires after `remaining`, unless one is
+    /// scheduled already or the lease expires before it.
     fn schedule(&mut self, id: i64, remaining: Duration, now: Duration) {
         let Some(lease) = self
             .leases
@@ -297,7 +304,8 @@ impl Deadlines {
         else {
             return;
         };
-        // A restarted member knows only the last checkpoint. Doubling the interval keeps that at most half a term old.
+        // A restarted member knows only the last checkpoint. Doubling the interval keeps that at
+        // most half a term old.
         let doubling = now.saturating_sub(self.elected).max(SHORTEST_INTERVAL);
         let intervals = lease.may_be_abandoned.then_some(doubling).into_iter();
         if let Some(interval) = intervals.chain(self.checkpoint_interval).min()
@@ -340,8 +348,8 @@ impl Deadlines {
         expired
     }
 
-    /// Schedules another revocation at `retry`, after one has failed. Renewals that wait for its end keep waiting and
-    /// cannot save it.
+    /// Schedules another revocation at `retry`, after one has failed. Renewals that wait for its
+    /// end keep waiting and cannot save it.
     pub(super) fn retry_revocation(&mut self, id: i64, retry: Duration) {
         if let Some(lease) = self.leases.get_mut(&id)
             && lease.is_revoking
@@ -351,13 +359,15 @@ impl Deadlines {
         }
     }
 
-    /// Sets all deadlines after this member's election. A lease with a checkpoint continues its countdown, which already
-    /// covers all acknowledged renewals. Any other gets its whole TTL plus `grace`.
+    /// Sets all deadlines after this member's election. A lease with a checkpoint continues its
+    /// countdown, which already covers all acknowledged renewals. Any other gets its whole TTL plus
+    /// `grace`.
     pub(super) fn restart(&mut self, term: u64, now: Duration, grace: Duration) {
         self.queue.clear();
         self.checkpoint_schedule.clear();
         self.to_clear.clear();
         self.elected = now;
+
         let previous_term = self.leader_time.elected(term, now);
         let leader_time = self.leader_time.at(now);
         let mut remaining_by_lease = Vec::with_capacity(self.leases.len());
@@ -368,11 +378,14 @@ impl Deadlines {
                 .map(|it| it.expiry.saturating_sub(leader_time));
             let remaining = counted_down.unwrap_or(ttl_with_grace);
             lease.deadline = now.saturating_add(remaining);
-            // After a long term, leases that were abandoned before it have expired, so no checkpoints are needed. The
-            // factor allows for the time in which members have not yet noticed a leader's failure.
+
+            // After a long term, leases that were abandoned before it have expired, so no
+            // checkpoints are needed. The factor allows for the time in which members have not yet
+            // noticed a leader's failure.
             lease.may_be_abandoned = (counted_down.is_some()
                 || previous_term < ttl_with_grace.saturating_mul(2))
                 && !failpoint!(RestartEveryLease);
+
             lease.is_revoking = false;
             lease.is_checkpoint_pending = false;
             lease.next_checkpoint_at = lease.may_be_abandoned.then_some(now);
@@ -383,6 +396,7 @@ impl Deadlines {
                 .push(Reverse((lease.deadline, lease.number, *id)));
             remaining_by_lease.push((*id, remaining));
         }
+
         for (id, remaining) in remaining_by_lease {
             self.schedule(id, remaining, now);
         }

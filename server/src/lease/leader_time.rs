@@ -1,5 +1,6 @@
-//! Measures the time during which this member has had a working leader, itself or another member. Clients can renew
-//! leases only during that time. A plain value without a clock: callers pass the time.
+//! Measures the time during which this member has had a working leader, itself or another member.
+//! Clients can renew leases only during that time. A plain value without a clock: callers pass the
+//! time.
 
 use std::time::Duration;
 

@@ -22,11 +22,13 @@ use super::metrics::LeaseMetrics;
 pub struct Lessor {
     clock: Arc<dyn Clock>,
     /// The time that a new leader adds to each lease, because clients could not renew while there
-    /// was no leader, and because the old leader may respond to renewals for that long after the election.
+    /// was no leader, and because the old leader may respond to renewals for that long after the
+    /// election.
     grace: Duration,
     /// The term in which this member leads; 0 while it does not, or while the lessor is paused.
     active_term: AtomicU64,
-    /// The term in which this member leads, also during a pause. Both change under the lock of `deadlines`.
+    /// The term in which this member leads, also during a pause. Both change under the lock of
+    /// `deadlines`.
     elected_term: AtomicU64,
     paused: AtomicBool,
     deadlines: Mutex<Deadlines>,
@@ -103,12 +105,14 @@ impl Lessor {
         }
     }
 
-    /// Notes the lease changes of an applied entry. Must be called before the proposers get their responses, so that a
-    /// client that asks about a lease it has just granted or revoked gets the correct result.
+    /// Notes the lease changes of an applied entry. Must be called before the proposers get their
+    /// responses, so that a client that asks about a lease it has just granted or revoked gets the
+    /// correct result.
     pub fn applied(&self, changes: &[LeaseChange]) {
         if changes.is_empty() {
             return;
         }
+
         let now = self.clock.now();
         let mut deadlines = self.deadlines.lock();
         for change in changes {
@@ -139,14 +143,15 @@ impl Lessor {
         self.update_leading(&mut deadlines);
     }
 
-    /// Notes the term of the cluster's working leader, if it has one. Only then does the time of checkpoints run down.
+    /// Notes the term of the cluster's working leader, if it has one. Only then does the time of
+    /// checkpoints run down.
     pub(super) fn observe_leader(&self, term: Option<u64>) {
         let term = term.filter(|_| !self.paused.load(Ordering::Relaxed));
         self.deadlines.lock().observe_leader(term, self.clock.now());
     }
 
-    /// While the lessor is paused, it neither renews nor expires leases, as if this member did not lead. A cluster that
-    /// is not a primary pauses it. The end of a pause counts as an election.
+    /// While the lessor is paused, it neither renews nor expires leases, as if this member did not
+    /// lead. A cluster that is not a primary pauses it. The end of a pause counts as an election.
     pub fn set_paused(&self, paused: bool) {
         let mut deadlines = self.deadlines.lock();
         if self.paused.swap(paused, Ordering::Relaxed) != paused {
@@ -184,6 +189,9 @@ impl Lessor {
         loop {
             let waiting = {
                 let mut deadlines = self.deadlines.lock();
+
+                // Checked under the lock, so that a change of leader cannot be noted between the
+                // check and the renewal.
                 if !self.is_leading() {
                     return Renewal::NotLeading;
                 }
@@ -202,6 +210,7 @@ impl Lessor {
                     }
                 }
             };
+
             // Both a success and a closed channel mean that the state has changed, so try again.
             waiting.await.ok();
         }

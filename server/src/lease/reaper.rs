@@ -8,8 +8,8 @@ use keystead_raft::Cadence;
 
 use super::lessor::Lessor;
 
-/// How often to look for expired leases, as in etcd. A lease is revoked at most this long, plus the time of a write,
-/// after its TTL.
+/// How often to look for expired leases, as in etcd. A lease is revoked at most this long, plus the
+/// time of a write, after its TTL.
 const SCAN_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How many revocations to propose together. They share one log entry and its sync.
@@ -40,6 +40,7 @@ async fn reap_expired(lessor: &Lessor, revoke: &impl Revoke) {
         if expired.is_empty() {
             break;
         }
+
         let remaining = revoke.revoke(term, expired.clone()).await;
         let ended = expired.len() - remaining.len();
         lessor.metrics().expired.add(ended as u64);
@@ -49,6 +50,9 @@ async fn reap_expired(lessor: &Lessor, revoke: &impl Revoke) {
             .for_each(|id| lessor.forget(id));
         unrevoked.extend(remaining);
     }
+
+    // Failed leases are put back only now. Otherwise the loop would take them again without a
+    // pause.
     unrevoked
         .into_iter()
         .for_each(|id| lessor.retry_revocation(id));

@@ -1,6 +1,6 @@
 //! Passes the events of consensus to the other parts of the member: applied entries to watches,
-//! leases and tokens, and changes of leadership and role to the lessor. It must not block, because consensus
-//! waits for it.
+//! leases and tokens, and changes of leadership and role to the lessor. It must not block, because
+//! consensus waits for it.
 
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};

@@ -82,6 +82,7 @@ impl Proposals {
             slots: RefCell::default(),
             replies: Arc::default(),
         });
+
         spawn_local(proposals.clone().propose_batches());
         spawn_local(proposals.clone().dispatch());
         proposals
@@ -96,6 +97,7 @@ impl Proposals {
         });
         let pending = self.slots.borrow().len();
         self.metrics.pending_proposals.set(pending as u64);
+
         let mut queue = self.queue.borrow_mut();
         queue.push((token as u64, record));
         if queue.len() == 1 {
@@ -144,6 +146,7 @@ impl Proposals {
                 respond(&self.member.headers, responder, outcome);
             }
         }
+
         let pending = self.slots.borrow().len();
         self.metrics.pending_proposals.set(pending as u64);
     }

@@ -1,6 +1,6 @@
-//! A call from a client, and the single response that it gets. The connection creates a [`Call`] and
-//! passes it to the [`Handler`](super::Handler). This file checks gRPC's rules for requests before
-//! any service sees the call.
+//! A call from a client, and the single response that it gets. The connection creates a [`Call`]
+//! and passes it to the [`Handler`](super::Handler). This file checks gRPC's rules for requests
+//! before any service sees the call.
 
 use std::rc::Rc;
 use std::str;
@@ -27,7 +27,8 @@ use crate::top::ConnectionLoad;
 /// What an unsent response costs in addition to its bytes, for its stream, headers and task.
 const RESPONSE_OVERHEAD_BYTES: usize = 1 << 10;
 
-/// How often a response is in memory on its way to JSON. The decoded form of a short key takes most of that.
+/// How often a response is in memory on its way to JSON. The decoded form of a short key takes most
+/// of that.
 const JSON_COPIES: usize = 8;
 
 /// A call that has no response yet.
@@ -221,8 +222,8 @@ impl Responder {
         self.memory.extend(memory);
     }
 
-    /// Counts a large request as a waiting call from now on, so that others can be let in. Call it before a wait that the
-    /// member cannot end by itself.
+    /// Counts a large request as a waiting call from now on, so that others can be let in. Call it
+    /// before a wait that the member cannot end by itself.
     ///
     /// # Errors
     /// [`Refusal::TooManyRequests`].
@@ -250,24 +251,28 @@ impl Responder {
     pub fn respond(mut self, framed: Bytes) {
         self.meter.sent(&framed);
         self.meter.end(Code::Ok, &framed[PREFIX_BYTES..]);
+
         let (pool, bytes) = (
             &self.backlog.budget.responses,
             framed.len() + RESPONSE_OVERHEAD_BYTES,
         );
         let is_small = framed.len() <= SMALL_RESPONSE_BYTES;
-        // The reserved share is reused, because the pool must know whether it has overtaken another call.
+        // The reserved share is reused, because the pool must know whether it has overtaken another
+        // call.
         let reserved = self.memory.pop_if(|share| share.is_of(pool));
         let framed = match reserved {
             _ if is_small => framed,
             Some(share) => share.attach(framed),
             None => pool.count(framed),
         };
+
         let Some(mut outgoing) = grpc::send_response(&mut self.respond, framed) else {
             if is_small {
                 self.backlog.count_if_blocked(bytes);
             }
             return;
         };
+
         outgoing.holds_memory_of(pool);
         let held = (
             is_small.then(|| pool.charge(bytes)),
@@ -361,6 +366,7 @@ fn read_head(
             GrpcStatus::new(Code::Internal, text),
         ));
     }
+
     let mut is_grpc = false;
     let mut metadata = Metadata::default();
     let mut encoding = Encoding::Identity;
@@ -394,6 +400,7 @@ fn read_head(
         }
     }
     metadata.token = metadata.token.or(authorization);
+
     if is_grpc {
         meter.count_version(version);
         Ok((metadata, encoding))

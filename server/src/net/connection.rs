@@ -2,8 +2,9 @@
 //! with `h2`: in each round, the task collects the calls that have arrived, passes them to the
 //! handler, and then writes everything in one go, so that one write carries many responses.
 //!
-//! A connection is closed when the client disconnects or stops responding to pings, when an operator
-//! disconnects it or revokes its certificate, or some time after the member begins to stop.
+//! A connection is closed when the client disconnects or stops responding to pings, when an
+//! operator disconnects it or revokes its certificate, or some time after the member begins to
+//! stop.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -42,7 +43,8 @@ use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::threads::task::spawn_local;
 
-/// The full flow-control window of a stream. A request of the default maximum size fits without waiting.
+/// The full flow-control window of a stream. A request of the default maximum size fits without
+/// waiting.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 /// The flow-control window of a connection. It has room for several such requests.
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
@@ -80,6 +82,7 @@ pub(super) async fn serve(
         encrypted: accepted.session.is_some(),
         is_gateway: false,
     };
+
     let socket: ClientSocket = match (accepted.session, accepted.socket) {
         (None, Socket::Tcp(socket)) => Box::new(TcpStream::from_std(socket)?),
         (None, Socket::Unix(socket)) => Box::new(UnixStream::from_std(socket)?),
@@ -94,6 +97,7 @@ pub(super) async fn serve(
         client.address,
         limits.budget.clone(),
     ));
+
     let meter = handler.connected(client.address);
     let (remote, revoked) = (
         client.address,
@@ -129,7 +133,9 @@ async fn detect_and_serve(
         Ok(Err(_)) => return,
         Err(_) => return rejection::connection(remote, &NO_HANDSHAKE),
     };
-    // As in etcd, the common name in a client's certificate does not identify a user at the gateway.
+
+    // As in etcd, the common name in a client's certificate does not identify a user at the
+    // gateway.
     let caller = Client {
         address: remote,
         holder: client.holder.clone(),
@@ -145,6 +151,7 @@ async fn detect_and_serve(
             stopping.clone(),
         )
     };
+
     match (protocol, traffic) {
         (Protocol::Http1, Traffic::All | Traffic::Http | Traffic::Metrics) => {
             if let Err(error) =
@@ -238,6 +245,7 @@ async fn serve_http2(
         Ok(Err(error)) => return log_if_refused(client.address, &error),
         Err(_) => return rejection::connection(client.address, &NO_HANDSHAKE),
     };
+
     let mut connection = Served::new(
         http,
         write_buffer,
@@ -248,6 +256,7 @@ async fn serve_http2(
         handler,
     );
     connection.plain_http = plain_http;
+
     tokio::select! {
         () = poll_fn(|cx| connection.poll(cx)) => return,
         _ = stopping.wait_for(|stop| *stop) => connection.http.graceful_shutdown(),
@@ -449,6 +458,7 @@ impl<H: Handler> Served<H> {
                 plain.start(&*self.handler, self.windows.clone(), (request, respond));
                 continue;
             }
+
             let meter = self
                 .meter
                 .begin(request.uri().path(), request.headers(), now);
@@ -460,6 +470,7 @@ impl<H: Handler> Served<H> {
                 self.backlog.clone(),
                 meter,
             );
+
             match call {
                 Ok(mut call) => {
                     call.metadata.address = self.client.address;

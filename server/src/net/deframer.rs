@@ -1,8 +1,8 @@
 //! Splits a request body into gRPC messages (`flag:1 length:4 payload`), without I/O or HTTP.
 //!
 //! A message that lies within one DATA frame is returned as a slice, without copying. A message
-//! that spans several frames is copied into a buffer of its exact size, once the caller has memory for it. A message above the
-//! size limit is refused as soon as its length is known.
+//! that spans several frames is copied into a buffer of its exact size, once the caller has memory
+//! for it. A message above the size limit is refused as soon as its length is known.
 
 use bytes::{Buf, Bytes, BytesMut};
 
@@ -62,7 +62,8 @@ impl Deframer {
         }
     }
 
-    /// The size of the incomplete message with its prefix, once that is known. Call [`Self::next`] first until it returns None.
+    /// The size of the incomplete message with its prefix, once that is known. Call [`Self::next`]
+    /// first until it returns None.
     pub(super) fn incomplete_bytes(&self) -> Option<usize> {
         let prefix = self.gathered.get(..PREFIX_BYTES)?;
         Some(PREFIX_BYTES + self.length_of(prefix).ok()?)

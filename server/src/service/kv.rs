@@ -2,8 +2,8 @@
 //! passes them on; the replicated state executes them.
 //!
 //! The frequent calls are served on the shard's own thread. A read is served immediately if this
-//! member already knows that its data is current and the read needs no disk. A write returns when its log entry is
-//! applied. RangeStream is in `range_stream.rs`.
+//! member already knows that its data is current and the read needs no disk. A write returns when
+//! its log entry is applied. RangeStream is in `range_stream.rs`.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -154,11 +154,12 @@ impl Kv {
         );
     }
 
-    /// Proposes a record for the caller. Permissions are checked when the record is applied. A write whose response
-    /// may be large first waits for the memory, or is refused.
+    /// Proposes a record for the caller. Permissions are checked when the record is applied. A
+    /// write whose response may be large first waits for the memory, or is refused.
     fn submit(&self, (mut record, request): Write, metadata: Metadata, responder: Responder) {
         let timeout = metadata.timeout;
         record.author = Some(history::from_address(metadata.address));
+
         identify(
             self,
             &self.member,
@@ -169,6 +170,7 @@ impl Kv {
                 let Some(request) = request.filter(dry_run::is_needed) else {
                     return kv.proposals.submit(record, responder, timeout);
                 };
+
                 let proposals = kv.proposals.clone();
                 kv.store_reads.read(
                     responder,
@@ -181,7 +183,8 @@ impl Kv {
         );
     }
 
-    /// Calls `then` when the applied state is current, at once if that is already known. Only a primary's can be.
+    /// Calls `then` when the applied state is current, at once if that is already known. Refuses
+    /// the call unless the cluster is a primary.
     fn when_current(
         &self,
         metadata: Metadata,
@@ -193,6 +196,7 @@ impl Kv {
                 .role_refusals
                 .refuse_request(&metadata, responder, refusal.into());
         }
+
         match self.member.consensus.try_read_barrier() {
             Some(Ok(())) => then(self, metadata, responder),
             Some(Err(refusal)) => responder.refuse(&refusal.into()),
@@ -211,6 +215,7 @@ impl Kv {
         {
             return Err(refusal.into());
         }
+
         self.member.admit_cost(quota::txn_cost(&request))?;
         check::txn(&request, self.member.config.max_txn_ops)?;
         Ok(request)
@@ -275,8 +280,8 @@ fn as_txn(request: DeleteRangeRequest) -> TxnRequest {
     }
 }
 
-/// Adds the size of a write's response to `response_budget`. The size is not revealed to a caller without permission,
-/// whose write is refused when it is applied.
+/// Adds the size of a write's response to `response_budget`. The size is not revealed to a caller
+/// without permission, whose write is refused when it is applied.
 fn measure_response(
     member: &LocalMember,
     request: &TxnRequest,
@@ -299,6 +304,7 @@ fn read_for(
 ) -> Result<TxnResponse, Refusal> {
     let reader = &member.reader;
     caller.permit(reader, |_, caller| reader.permit_txn(caller, request))?;
+
     let unused = *response_budget;
     let response = loop {
         let view = reader.store().view();
@@ -310,6 +316,8 @@ fn read_for(
             response => break response?,
         }
     };
+
+    // Permissions and the cluster's role may have changed during the read.
     caller.still_permitted(reader)?;
     member.require_role(Needs::Data)?;
     Ok(response)
@@ -322,6 +330,7 @@ async fn compact(
 ) -> Result<Bytes, GrpcStatus> {
     let request: CompactionRequest = decode(&message)?;
     let caller = member.require_root(metadata).await?;
+
     match member
         .propose_for(&caller, RecordKind::Compaction, message)
         .await?

@@ -23,12 +23,14 @@ pub(super) struct Route {
     pub(super) priority: Option<Priority>,
     /// Whether a learner serves the method, as in etcd.
     pub(super) on_learners: bool,
-    /// Whether a member serves the method before it has confirmed its users and roles. Such a method shows no data and
-    /// changes nothing; operators need it to diagnose a cluster without a quorum.
+    /// Whether a member serves the method before it has confirmed its users and roles. Such a
+    /// method shows no data and changes nothing; operators need it to diagnose a cluster without a
+    /// quorum.
     pub(super) while_unconfirmed: bool,
     /// Whether a member that is out of service because of its disk serves the method.
     pub(super) while_withdrawn: bool,
-    /// Decides in which roles the cluster serves the method. Some requests of the method may need more.
+    /// Decides in which roles the cluster serves the method. Some requests of the method may need
+    /// more.
     pub(super) needs: Needs,
 }
 

@@ -112,10 +112,12 @@ impl Session {
                 }
                 Step::HalfClosed => self.half_closed = true,
                 Step::Send(messages) => {
-                    // The messages may come from a history that is being loaded, or under other permissions.
+                    // The messages may come from a history that is being loaded, or under other
+                    // permissions.
                     if let Err(refusal) = self.role.check() {
                         return GrpcStatus::reopen(refusal);
                     }
+
                     let large = messages.size_bytes() >= YIELD_BYTES;
                     for (own, shared) in messages.into_chunks(&self.member.budget.events) {
                         self.outgoing.try_send_split(own, shared);
@@ -131,8 +133,8 @@ impl Session {
         }
     }
 
-    /// Requests come first, but are read only while there is room for their responses. A client that
-    /// does not read its responses cannot send more requests.
+    /// Requests come first, but are read only while there is room for their responses. A client
+    /// that does not read its responses cannot send more requests.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> Poll<Step> {
         if self.half_closed {
             if self.outgoing.poll_closed(cx).is_ready() {

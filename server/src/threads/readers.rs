@@ -1,7 +1,8 @@
-//! The reader threads: they run the reads of the store that are large or may wait for the disk, so that the shards go on.
+//! The reader threads: they run the reads of the store that are large or may wait for the disk, so
+//! that the shards go on.
 //!
-//! A shard first tries a read itself, within [`without_waiting`]. If the store refuses, the read waits for a permit
-//! here and runs again from its start.
+//! A shard first tries a read itself, within [`without_waiting`]. If the store refuses, the read
+//! waits for a permit here and runs again from its start.
 
 use std::sync::Arc;
 
@@ -9,10 +10,12 @@ use keystead_mvcc::without_waiting;
 use keystead_state::Refusal;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// The most reads that run at once. They keep a disk's queue busy, and take few of LMDB's 512 places for readers.
+/// The most reads that run at once. They keep a disk's queue busy, and take few of LMDB's 512
+/// places for readers.
 const THREADS: usize = 32;
 
-/// The reader threads of a member. Cheap to clone. The threads are those of the calling runtime's blocking pool.
+/// The reader threads of a member. Cheap to clone. The threads are those of the calling runtime's
+/// blocking pool.
 #[derive(Clone)]
 pub(crate) struct Readers(Arc<Semaphore>);
 
@@ -46,8 +49,8 @@ impl Readers {
 }
 
 impl ReaderPermit {
-    /// Runs `read` on a reader thread. The permit is released when the caller has the result, so results cannot pile up
-    /// before a busy shard.
+    /// Runs `read` on a reader thread. The permit is released when the caller has the result, so
+    /// results cannot pile up before a busy shard.
     ///
     /// # Errors
     /// [`Refusal::Stopped`]: the runtime drops blocking tasks only when the member stops.

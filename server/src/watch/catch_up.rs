@@ -5,8 +5,9 @@
 //! yields between them, so a watcher that is a million revisions behind does not delay other
 //! streams. A round that needs the disk is read on a reader thread, one at a time for each stream.
 //!
-//! A round has little memory by itself. A watcher whose next revision needs more is stuck: its stream waits for the budget,
-//! and then reads that revision alone, unless another stream has encoded it meanwhile.
+//! A round has little memory by itself. A watcher whose next revision needs more is stuck: its
+//! stream waits for the budget, and then reads that revision alone, unless another stream has
+//! encoded it meanwhile.
 
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -28,12 +29,14 @@ const ROUND_REVISIONS: i64 = 1000;
 /// The most watchers that a round serves.
 const ROUND_WATCHERS: usize = 1024;
 
-/// What a round may read outside the budget.
+/// What an ordinary round may read. It is *unpaid*: it takes nothing from the memory budget.
 const UNPAID_BYTES: usize = 512 << 10;
 /// What the first round for a stuck watcher may read: a request of the default size.
 const FIRST_PAID_BYTES: usize = 2 << 20;
 
-/// In the form of etcd's refusals. Clients take any other reason for an interruption, and would open their whole stream again.
+/// The reason for cancelling a watcher that needs too much memory. It has the form of etcd's
+/// refusals, because clients treat any other reason as an interruption and reopen their whole
+/// stream.
 const TOO_LARGE: &str = "rpc error: code = InvalidArgument desc = etcdserver: the previous values of one revision do not fit \
     in the member's memory; read the keys again and watch from there, or watch without previous values, or raise \
     --memory-budget-bytes";
@@ -49,6 +52,7 @@ impl<H: History> Core<H> {
                 None => self.begin_round(stream),
             }
         }
+
         let state = &mut self.streams[stream as usize];
         if let Some(reading) = &mut state.reading {
             let round = ready!(Pin::new(reading).poll(cx));
@@ -57,11 +61,13 @@ impl<H: History> Core<H> {
                 self.end_round(stream, round, round_memory);
             }
         }
+
         self.send_owed_progress(stream);
         Poll::Ready(())
     }
 
-    /// Returns the revision of the stuck watcher, and the memory for it. None if an ordinary round comes next.
+    /// Returns the revision of the stuck watcher, and the memory for it. None if an ordinary round
+    /// comes next.
     fn poll_round_memory(
         &mut self,
         stream: u32,
@@ -72,10 +78,12 @@ impl<H: History> Core<H> {
         let Some(mut stuck) = state.stuck.take().filter(is_still_stuck) else {
             return Poll::Ready(None);
         };
+
         let Poll::Ready(memory) = stuck.memory.poll_unpin(cx) else {
             state.stuck = Some(stuck);
             return Poll::Pending;
         };
+
         Poll::Ready(memory.map(|_memory| {
             let (slot, allowed_bytes) = (stuck.slot, stuck.allowed_bytes);
             (
@@ -94,7 +102,9 @@ impl<H: History> Core<H> {
         if self.watchers[round_memory.slot as usize].prev_kv {
             with_previous.insert(self.registry.range(round_memory.slot), 0);
         }
-        // The last attempt reads rows of any size. The member has held them before, when it applied them.
+
+        // The last attempt reads rows of any size. The member has held them before, when it applied
+        // them.
         let is_last = round_memory.allowed_bytes == self.limits.previous_bytes;
         let read = RoundRead {
             from: revision,
@@ -116,12 +126,14 @@ impl<H: History> Core<H> {
             return;
         };
         let upto = self.published.min(from + ROUND_REVISIONS - 1);
+
         let mut with_previous = Registry::new();
         let slots = self.taking_part(stream, from, upto);
         let slots = slots.filter(|slot| self.watchers[*slot as usize].prev_kv);
         for (position, slot) in slots.enumerate() {
             with_previous.insert(self.registry.range(slot), position as u32);
         }
+
         let read = RoundRead {
             from,
             upto,
@@ -137,6 +149,7 @@ impl<H: History> Core<H> {
         if let Some(round) = self.history.now(|history| read.run(history)) {
             return self.end_round(stream, round, round_memory);
         }
+
         let (sender, reading) = oneshot::channel();
         self.streams[stream as usize].reading = Some(reading);
         self.history.later(Box::new(move |history| {
@@ -159,6 +172,7 @@ impl<H: History> Core<H> {
         let Some(slot) = stuck else {
             return;
         };
+
         let tried = round_memory.filter(|round_memory| round_memory.slot == slot);
         let tried_bytes = tried.map_or(0, |round_memory| round_memory.allowed_bytes);
         if tried_bytes == self.limits.previous_bytes {
@@ -169,6 +183,7 @@ impl<H: History> Core<H> {
             );
             return self.cancel_for(stream, slot, TOO_LARGE);
         }
+
         let estimated_bytes = round.missing_bytes.saturating_add(round.missing_bytes / 8);
         let wanted_bytes = estimated_bytes.max(2 * tried_bytes).max(FIRST_PAID_BYTES);
         let allowed_bytes = wanted_bytes.min(self.limits.previous_bytes);
@@ -211,6 +226,7 @@ impl<H: History> Core<H> {
         let covered = rows.last().map_or(round.upto, |row| row.revision.main);
         // Watchers at `covered + 1` after this round wait until the others have had their turn.
         self.streams[stream as usize].turn = covered + 2;
+
         let mut slots: Vec<u32> = self.taking_part(stream, round.from, covered).collect();
         slots.sort_unstable();
         let mut ranges = Registry::new();
@@ -218,6 +234,7 @@ impl<H: History> Core<H> {
             ranges.insert(self.registry.range(*slot), position);
         }
         let matches = sorted_matches(&ranges, rows);
+
         self.start_messages(rows.len());
         let source = RowBatch {
             rows,
@@ -236,6 +253,7 @@ impl<H: History> Core<H> {
                 stuck = stuck.or(Some(slot));
             }
         }
+
         self.events.end();
         stuck
     }

@@ -84,7 +84,10 @@ impl<H: History> Core<H> {
             return Err(Refusal::NegativeStart);
         }
         let range = KeyRange::parse(create.key, create.range_end)?;
+
+        // The id is chosen after the other checks, so that a refused request does not use one up.
         let id = self.choose_id(stream, create.watch_id)?;
+
         let cursor = if start == 0 {
             self.published + 1
         } else if failpoint!(RepeatOnResume) {
@@ -93,6 +96,7 @@ impl<H: History> Core<H> {
             start
         };
         let behind = cursor <= self.published;
+
         let slot = self.watchers.insert(Watcher {
             stream,
             id,
@@ -108,6 +112,7 @@ impl<H: History> Core<H> {
         }) as u32;
         self.metrics.watchers.set(self.watchers.len() as u64);
         self.metrics.note_behind(false, behind);
+
         self.registry.insert(&range, slot);
         let state = &mut self.streams[stream as usize];
         state.watchers.insert(id, slot);
@@ -130,6 +135,7 @@ impl<H: History> Core<H> {
                 Err(Refusal::DuplicateId)
             };
         }
+
         while state.watchers.contains_key(&state.next_id) {
             state.next_id += 1;
         }

@@ -28,7 +28,8 @@ pub(super) struct Events {
 /// If a large batch made the buffer grow beyond this, it shrinks again.
 const ARENA_KEPT_BYTES: usize = 1 << 20;
 const KEPT_ROWS: usize = 4096;
-/// The previous versions that one batch reads on the shard's thread, outside the budget. A round reads the others.
+/// The previous versions that one batch reads on the shard's thread, outside the budget. A round
+/// reads the others.
 const READ_BYTES: usize = 2 << 20;
 
 impl Events {
@@ -51,8 +52,8 @@ impl Events {
         self.read_bytes = 0;
     }
 
-    /// Returns the encoded size of row `index`. None if its previous version is not among `versions`, and would have to
-    /// come from the disk or is one too many.
+    /// Returns the encoded size of row `index`. None if its previous version is not among
+    /// `versions`, and would have to come from the disk or is one too many.
     pub(super) fn measure(
         &mut self,
         history: &impl History,
@@ -65,6 +66,7 @@ impl Events {
         if let Some(chunk) = &self.chunks(with_previous)[at] {
             return Some(chunk.len());
         }
+
         if with_previous {
             self.previous.resize(rows.len(), None);
         }
@@ -79,11 +81,13 @@ impl Events {
                 }
             });
         }
+
         let (_, len) = lengths(row, self.previous_of(index, with_previous));
         Some(field_len(len))
     }
 
-    /// Returns a row that [`Events::measure`] has measured in this form. It is encoded only the first time.
+    /// Returns a row that [`Events::measure`] has measured in this form. It is encoded only the
+    /// first time.
     pub(super) fn chunk(&mut self, rows: &[Row], index: u32, with_previous: bool) -> &[u8] {
         let chunk = self.chunks(with_previous)[index as usize].clone();
         let chunk = chunk.unwrap_or_else(|| {

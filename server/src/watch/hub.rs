@@ -13,9 +13,10 @@
 //! * A watcher is **behind** if its cursor is <= P. It gets no live events. Only catch-up moves its
 //!   cursor, by reading history up to P.
 //! * Otherwise it is **live** and needs nothing from history. Its cursor counts as P + 1 if the
-//!   stored one is lower. When `dispatch` moves P past a revision, it sends that revision's events to
-//!   every live watcher whose cursor is not above it. If the send buffer is full, a previous
-//!   version must come from the disk, or the budget has no memory for a large revision, the watcher falls behind at that revision.
+//!   stored one is lower. When `dispatch` moves P past a revision, it sends that revision's events
+//!   to every live watcher whose cursor is not above it. If the send buffer is full, a previous
+//!   version must come from the disk, or the budget has no memory for a large revision, the watcher
+//!   falls behind at that revision.
 //!
 //! P moves only in `dispatch` and in `skip`, which never await. A watcher that has read history up
 //! to P is therefore live at once, and gets each revision either live or from history, never both.
@@ -100,6 +101,7 @@ impl<H: History> Hub<H> {
                 core.waits
                     .catch_up(&core.history, core.published, &self.queue)
             };
+
             if more {
                 tokio::task::yield_now().await;
             } else {
@@ -121,6 +123,7 @@ impl<H: History> Hub<H> {
         if batches.is_empty() && wait_requests.is_empty() && !paused && !gap {
             return;
         }
+
         let mut core = self.core.borrow_mut();
         if paused || gap {
             core.skip_to_newest();
@@ -132,6 +135,7 @@ impl<H: History> Hub<H> {
             let published = core.published;
             core.waits.handle_request(request, published);
         }
+
         drop(core);
         self.advanced.notify_waiters();
     }
@@ -150,8 +154,8 @@ impl<H: History> Hub<H> {
         }
     }
 
-    /// Returns when this hub has dispatched everything that readers of the store can see now. Later responses then
-    /// never carry an older revision than the client has already seen.
+    /// Returns when this hub has dispatched everything that readers of the store can see now. Later
+    /// responses then never carry an older revision than the client has already seen.
     pub async fn wait_until_current(&self) {
         let target = self.core.borrow().history.revision();
         loop {

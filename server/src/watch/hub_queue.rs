@@ -71,8 +71,8 @@ pub(super) struct Pending {
     pub(super) batches: VecDeque<Batch>,
     bytes: usize,
     pub(super) wait_requests: Vec<WaitRequest>,
-    /// The hub is paused and this queue drops new batches. After its next [`HubQueue::take`], the hub
-    /// reads the current revision from history and so misses none.
+    /// The hub is paused and this queue drops new batches. After its next [`HubQueue::take`], the
+    /// hub reads the current revision from history and so misses none.
     pub(super) paused: bool,
     /// The history has revisions that were not sent as batches.
     pub(super) gap: bool,

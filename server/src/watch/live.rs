@@ -1,4 +1,5 @@
-//! Sends the events of new revisions to the watchers that are current, and removes watchers and streams.
+//! Sends the events of new revisions to the watchers that are current, and removes watchers and
+//! streams.
 
 use keystead_mvcc::Row;
 
@@ -7,8 +8,9 @@ use super::history::{History, PreviousVersions};
 use super::hub_state::{Core, Match, Watcher, wake};
 use super::send_buffer::{HeaderRevision, RowBatch};
 
-/// A dispatch is delivered in parts of about this many events for all watchers together, cut between revisions. This limits
-/// the memory of the matches, and how far one part can overfill the send buffers.
+/// A dispatch is delivered in parts of about this many events for all watchers together, cut
+/// between revisions. This limits the memory of the matches, and how far one part can overfill the
+/// send buffers.
 const SLICE_EVENTS: usize = 64 << 10;
 
 impl<H: History> Core<H> {
@@ -18,9 +20,13 @@ impl<H: History> Core<H> {
         let Some(first) = rows.first() else {
             return;
         };
+
+        // Watchers must not get these rows before the revisions in the gap, so they fall behind
+        // first.
         if first.revision.main > self.published + 1 {
             self.skip(first.revision.main - 1);
         }
+
         while !rows.is_empty() {
             let (slice, rest) = rows.split_at(self.match_live(rows));
             self.deliver_live(slice);
@@ -28,7 +34,8 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Collects the matches of the next whole revisions, up to [`SLICE_EVENTS`], and returns their row count.
+    /// Collects the matches of the next whole revisions, up to [`SLICE_EVENTS`], and returns their
+    /// row count.
     fn match_live(&mut self, rows: &[Row]) -> usize {
         self.matches.clear();
         let (mut revision, mut events) = (0, 0);
@@ -39,6 +46,7 @@ impl<H: History> Core<H> {
                 }
                 revision = row.revision.main;
             }
+
             let key = key_of(row);
             self.registry.stab_groups(key, &mut |group| {
                 let slots = self.registry.slots(group);
@@ -56,6 +64,8 @@ impl<H: History> Core<H> {
 
     fn deliver_live(&mut self, rows: &[Row]) {
         let mut matches = std::mem::take(&mut self.matches);
+
+        // Sorting brings each group's matches together, in revision order.
         matches.sort_unstable();
         self.start_messages(rows.len());
         let source = RowBatch {
@@ -64,6 +74,7 @@ impl<H: History> Core<H> {
             header_revision: HeaderRevision::LastEvent,
             is_paid: false,
         };
+
         for of_group in matches.chunk_by(|a, b| a.group == b.group) {
             let group = of_group[0].group;
             for position in 0..self.registry.slots(group).len() {
@@ -75,6 +86,7 @@ impl<H: History> Core<H> {
                 }
             }
         }
+
         self.matches = matches;
         self.events.end();
         if let Some(last) = rows.last() {
@@ -98,6 +110,7 @@ impl<H: History> Core<H> {
             let cursor = self.watchers[slot as usize].cursor.max(next);
             self.leave_behind(slot, cursor);
         }
+
         self.waits.skip(self.published, missed);
         self.published = missed;
     }
@@ -116,6 +129,7 @@ impl<H: History> Core<H> {
         watcher.cursor = cursor;
         self.metrics.note_behind(watcher.behind, true);
         watcher.behind = true;
+
         let stream = &mut self.streams[watcher.stream as usize];
         stream.behind.insert((cursor, slot));
         wake(stream);
@@ -126,6 +140,7 @@ impl<H: History> Core<H> {
         self.metrics.watchers.set(self.watchers.len() as u64);
         self.metrics.note_behind(watcher.behind, false);
         self.registry.remove(slot);
+
         let stream = &mut self.streams[watcher.stream as usize];
         stream.watchers.remove(&watcher.id);
         stream.behind.remove(&(watcher.cursor, slot));
@@ -143,6 +158,7 @@ impl<H: History> Core<H> {
         for slot in slots {
             self.remove_watcher(slot);
         }
+
         self.take(stream);
         self.streams.remove(stream as usize);
         self.metrics.streams.set(self.streams.len() as u64);

@@ -10,8 +10,8 @@ use super::hub_state::Core;
 use super::message::Head;
 
 impl<H: History> Core<H> {
-    /// Responds to a progress request with one message for the whole stream. It is sent only if every
-    /// watcher has all events up to the published revision and no watcher starts later.
+    /// Responds to a progress request with one message for the whole stream. It is sent only if
+    /// every watcher has all events up to the published revision and no watcher starts later.
     pub(super) fn progress(&mut self, stream: u32) {
         let published = self.published;
         let state = &mut self.streams[stream as usize];
@@ -24,15 +24,18 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Responds to the requests that came while the stream waited for the disk, once all watchers have
-    /// reached a request's revision. Under steady writes they may never reach the published one.
+    /// Responds to the requests that came while the stream waited for the disk, once all watchers
+    /// have reached a request's revision. Under steady writes they may never reach the published
+    /// one.
     pub(super) fn send_owed_progress(&mut self, stream: u32) {
         let published = self.published;
         let state = &mut self.streams[stream as usize];
         let slowest = state.behind.first().map(|(cursor, _)| *cursor);
         state.waits_for_disk &= slowest.is_some();
         let reached = slowest.map_or(published, |cursor| cursor - 1);
-        // Clients resume after the revision of a progress message, so it must not lie before an event that they have.
+
+        // Clients resume after the revision of a progress message, so it must not lie before an
+        // event that they have.
         if let Some((oldest, newest)) = state.owed_progress
             && reached >= oldest.max(state.newest_sent)
         {
@@ -53,7 +56,7 @@ impl<H: History> Core<H> {
         }
     }
 
-    /// Sends progress to each watcher that specs for it and got no event since the last tick.
+    /// Sends progress to each watcher that asked for it and got no event since the last tick.
     /// Called once per progress interval.
     pub(super) fn tick(&mut self, stream: u32) {
         let slots: Vec<u32> = self.streams[stream as usize]
@@ -65,6 +68,7 @@ impl<H: History> Core<H> {
             if !self.has_room(stream) {
                 return;
             }
+
             let watcher = &mut self.watchers[slot as usize];
             let quiet = std::mem::replace(&mut watcher.quiet, true);
             let due = watcher.progress_notify

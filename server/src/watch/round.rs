@@ -1,4 +1,5 @@
-//! The read of one round of catch-up: consecutive revisions, and the previous versions that watchers need of them.
+//! The read of one round of catch-up: consecutive revisions, and the previous versions that
+//! watchers need of them.
 //!
 //! The read needs nothing of the hub, so it can run on a reader thread.
 
@@ -28,7 +29,7 @@ pub(super) struct RoundRead {
     pub(super) send_buffer_bytes: usize,
     /// The rows never take more than this, even within a revision.
     pub(super) rows_bytes: usize,
-    /// The same for the previous versions, but for the last one.
+    /// The memory limit for previous versions. The last one that is read may exceed it.
     pub(super) previous_bytes: usize,
 }
 
@@ -39,7 +40,8 @@ pub(super) struct Round {
     /// Whole revisions. They may end before `upto`. None if the first one takes too much memory.
     pub(super) rows: Result<Option<Vec<Row>>, ReadError>,
     pub(super) previous: PreviousVersions,
-    /// If the first revision lacks previous versions because they take too much memory: about how much they all take.
+    /// If the first revision lacks previous versions because they take too much memory: about how
+    /// much they all take.
     pub(super) missing_bytes: usize,
 }
 
@@ -67,6 +69,7 @@ impl RoundRead {
             }
             _ => (PreviousVersions::new(), 0),
         };
+
         Round {
             from: self.from,
             upto: self.upto,
@@ -76,8 +79,8 @@ impl RoundRead {
         }
     }
 
-    /// Reads the previous versions, and drops the revisions of `rows` for which there is no room. Also returns
-    /// [`Round::missing_bytes`].
+    /// Reads the previous versions, and drops the revisions of `rows` for which there is no room.
+    /// Also returns [`Round::missing_bytes`].
     fn previous_versions(
         &self,
         history: &dyn History,
@@ -90,12 +93,16 @@ impl RoundRead {
             is_watched
         };
         let needing: Vec<&Row> = rows.iter().filter(needs_previous).collect();
+
         let (mut versions, mut bytes) = (PreviousVersions::new(), 0);
         let (mut last, mut previous_bytes, mut missing_bytes) = (i64::MAX, 0, 0);
         for (at, row) in needing.iter().enumerate() {
             if row.revision.main > last {
                 break;
             }
+
+            // A revision is sent whole, so an incomplete one is left to the next round. If it is
+            // the first, this round estimates the memory that it needs.
             if previous_bytes > self.previous_bytes {
                 last = row.revision.main;
                 if rows[0].revision.main < last {
@@ -106,6 +113,7 @@ impl RoundRead {
                 }
                 break;
             }
+
             if at % PREVIOUS_AHEAD == 0 {
                 let next = needing[at..].iter().take(PREVIOUS_AHEAD);
                 history.read_ahead(&next.filter_map(|row| row.previous).collect::<Vec<_>>());
@@ -119,6 +127,7 @@ impl RoundRead {
                 last = row.revision.main;
             }
         }
+
         rows.retain(|row| row.revision.main <= last);
         (versions, missing_bytes)
     }

@@ -1,4 +1,5 @@
-//! The events of large revisions, encoded once for all watchers of the member that get the same ones.
+//! The events of large revisions, encoded once for all watchers of the member that get the same
+//! ones.
 //!
 //! A block lives as long as a stream has not sent it, and counts once in the budget.
 
@@ -88,8 +89,8 @@ impl SharedEvents {
         block
     }
 
-    /// Waits for `bytes` in which to read `revision`. Gives up with None when another stream adds a block of that revision,
-    /// which may be the one that is needed.
+    /// Waits for `bytes` in which to read `revision`. Gives up with None when another stream adds a
+    /// block of that revision, which may be the one that is needed.
     pub(super) fn memory_for(
         &self,
         revision: i64,

@@ -1,5 +1,5 @@
-//! Checks of the watch stream's health: a silent stream, a member that is behind revisions seen earlier, and a member
-//! of another cluster.
+//! Checks of the watch stream's health: a silent stream, a member that is behind revisions seen
+//! earlier, and a member of another cluster.
 
 use std::sync::Arc;
 
@@ -17,7 +17,8 @@ use crate::watch::delay::Delay;
 use crate::watch::notice::ResetCause;
 
 impl WatchStream {
-    /// A member was behind a revision seen earlier. A linearizable read tells a lagging member from a restored cluster.
+    /// A member was behind a revision seen earlier. A linearizable read tells a lagging member from
+    /// a restored cluster.
     pub(super) async fn verify(&mut self) {
         let confirmed = self.slots.values().map(|slot| slot.feed.confirmed()).max();
         let Some(key) = self.slots.values().next().map(|slot| slot.feed.key()) else {
@@ -31,7 +32,8 @@ impl WatchStream {
                 if header.revision < confirmed.unwrap_or(0) {
                     self.restored(header);
                 } else if header.raft_term < self.term {
-                    // A standby has its source's cluster id and revisions, but members and terms of its own.
+                    // A standby has its source's cluster id and revisions, but members and terms of
+                    // its own.
                     if lacks_member(self.handle.clone(), self.term_member).await {
                         (self.term, self.term_member) = (header.raft_term, header.member_id);
                     } else {
@@ -63,8 +65,9 @@ impl WatchStream {
         }
     }
 
-    /// Leaves a member of another cluster. When every endpoint reports the same other cluster id, the cluster was
-    /// restored under a new id and the watches continue there. The endpoints of a demoted cluster have no say.
+    /// Leaves a member of another cluster. When every endpoint reports the same other cluster id,
+    /// the cluster was restored under a new id and the watches continue there. The endpoints of a
+    /// demoted cluster have no say.
     pub(super) fn met_other_cluster(&mut self, stream: &OpenStream, cluster: u64) {
         let endpoint = stream.responses.endpoint();
         let before = self
@@ -99,6 +102,7 @@ impl WatchStream {
         if silent_since > stream.last_received {
             self.delay.continues("a large message is arriving slowly");
         }
+
         if stream.check.is_some() {
             return Ok(now + timeouts.silence);
         }
@@ -112,6 +116,7 @@ impl WatchStream {
         if stream.ids.is_empty() {
             return Ok(now + timeouts.silence);
         }
+
         let Some(asked) = stream.progress_asked else {
             let due = silent_since + timeouts.silence;
             if now < due {
@@ -125,8 +130,10 @@ impl WatchStream {
         if now < due {
             return Ok(due);
         }
-        // A missing response is normal when a watch begins above the store's revision, as every watch of an idle store
-        // does after it has resumed. A read of the store's revision tells that case from a hung stream.
+
+        // A missing response is normal when a watch begins above the store's revision, as every
+        // watch of an idle store does after it has resumed. A read of the store's revision tells
+        // that case from a hung stream.
         if let Some(slot) = self.slots.values().find(|slot| slot.active.is_some()) {
             let read = read(self.handle.clone(), slot.feed.key().clone());
             stream.check = Some(Check {
@@ -149,21 +156,25 @@ impl WatchStream {
         let header = match checked {
             Ok(header) => header,
             Err(error) => {
-                // A read needs a leader, so its failure says nothing about a stream that needs none.
+                // A read needs a leader, so its failure says nothing about a stream that needs
+                // none.
                 let is_down = matches!(error.kind, Kind::DeadlineExceeded | Kind::Unavailable);
                 let hangs = silent && is_down && self.handle.call.requires_leader;
                 return hangs.then(|| hung(stream));
             }
         };
+
         if !silent || header.cluster_id != self.cluster {
             return None;
         }
+
         let mut idle = false;
         for slot in self.slots.values().filter(|slot| slot.active.is_some()) {
             slot.feed.confirm_current(header.revision, sent);
             let next = slot.feed.next_revision();
             idle |= next.is_none_or(|next| next > header.revision);
         }
+
         stream.last_received = Instant::now();
         if !idle {
             return Some(hung(stream));
@@ -199,7 +210,8 @@ async fn lacks_member(handle: Arc<StreamHandle>, id: u64) -> bool {
     listed.is_ok_and(|listed| listed.members.iter().all(|member| member.id != id))
 }
 
-/// Reads the cluster's revision and term with a linearizable read of a watched key, which the user is allowed to read.
+/// Reads the cluster's revision and term with a linearizable read of a watched key, which the user
+/// is allowed to read.
 async fn read(handle: Arc<StreamHandle>, key: Bytes) -> Result<Header> {
     let request = RangeRequest {
         // A watch may begin at the empty key; a range may not.

@@ -1,9 +1,12 @@
-//! The gRPC stream that all watches of a client share, and the handle through which watchers reach its task. The task
-//! (`watch_stream.rs`, with its health checks in `health.rs`) never waits for a slow watcher.
+//! The gRPC stream that all watches of a client share, and the handle through which watchers reach
+//! its task. The task (`watch_stream.rs`, with its health checks in `health.rs`) never waits for a
+//! slow watcher.
 //!
-//! A cache needs progress without delay, so its watch gets a dedicated stream (`StreamHandles::dedicated`).
+//! A cache needs progress without delay, so its watch gets a dedicated stream
+//! (`StreamHandles::dedicated`).
 //!
-//! The task runs while there are watches. Watchers notify it by queueing their feeds, each at most once.
+//! The task runs while there are watches. Watchers notify it by queueing their feeds, each at most
+//! once.
 
 mod health;
 mod open_stream;
@@ -31,16 +34,18 @@ use crate::options::{CallOptions, ConnectOptions};
 pub(super) struct HealthTimeouts {
     /// After this long without any data the client asks the server for progress.
     pub silence: Duration,
-    /// How long the progress request may go unanswered before a linearizable read checks whether the stream hangs.
+    /// How long the progress request may go unanswered before a linearizable read checks whether
+    /// the stream hangs.
     pub progress: Duration,
 }
 
-/// The watch streams of a client: one that requires a leader and one that does not, because that choice holds for a
-/// whole stream, and the dedicated streams.
+/// The watch streams of a client: one that requires a leader and one that does not, because that
+/// choice holds for a whole stream, and the dedicated streams.
 pub(crate) struct StreamHandles {
     leader_required: Arc<StreamHandle>,
     leader_optional: Arc<StreamHandle>,
-    /// For the keys of lock holders, whose events must not wait behind the application's own watches or fail with them.
+    /// For the keys of lock holders, whose events must not wait behind the application's own
+    /// watches or fail with them.
     holders: Arc<StreamHandle>,
     dedicated: Mutex<Vec<Weak<StreamHandle>>>,
 }
@@ -112,8 +117,8 @@ pub(crate) struct StreamHandle {
     channel: Channel,
     call: CallOptions,
     timeouts: HealthTimeouts,
-    /// The stream has a single watch and never gets another, so a progress response cannot belong to a request from
-    /// before the watch began.
+    /// The stream has a single watch and never gets another, so a progress response cannot belong
+    /// to a request from before the watch began.
     dedicated: bool,
     registry: Mutex<Registry>,
     changed: Notify,
@@ -175,8 +180,8 @@ impl StreamHandle {
         Ok(feed)
     }
 
-    /// Tells the task that the watcher changed `feed`. Never waits. Starts the task if the feed needs one: a refused
-    /// login ends the task, but not the watch of a cache.
+    /// Tells the task that the watcher changed `feed`. Never waits. Starts the task if the feed
+    /// needs one: a refused login ends the task, but not the watch of a cache.
     pub(crate) fn notify(self: &Arc<Self>, feed: &Arc<Feed>) {
         if !feed.mark_queued() {
             return;
@@ -195,8 +200,8 @@ impl StreamHandle {
         self.changed.notify_one();
     }
 
-    /// Asks the server for progress, once the watch of a dedicated stream is created. Has no effect on a shared stream.
-    /// Never waits.
+    /// Asks the server for progress, once the watch of a dedicated stream is created. Has no effect
+    /// on a shared stream. Never waits.
     pub(crate) fn request_progress(&self) {
         if self.dedicated {
             self.progress_requested.notify_one();

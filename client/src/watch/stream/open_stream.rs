@@ -1,5 +1,5 @@
-//! The state of one open watch stream: the watches on it by id, the requests that are not completed yet, and when the
-//! last message arrived. Only the stream task uses it.
+//! The state of one open watch stream: the watches on it by id, the requests that are not completed
+//! yet, and when the last message arrived. Only the stream task uses it.
 
 use std::collections::{HashMap, VecDeque};
 use std::future::{Future, pending};
@@ -24,7 +24,8 @@ pub(super) struct OpenStream {
     pub(super) newest_id: i64,
     /// Ids of creation requests that are not completed yet, oldest first.
     pub(super) unanswered: VecDeque<i64>,
-    /// Watches that left because their buffer is full and whose cancellation is not acknowledged yet, by id.
+    /// Watches that left because their buffer is full and whose cancellation is not acknowledged
+    /// yet, by id.
     pub(super) leaving: HashMap<i64, u64>,
     pub(super) opened: Instant,
     /// When the last message arrived.
@@ -33,21 +34,23 @@ pub(super) struct OpenStream {
     pub(super) awaiting_since: Instant,
     /// When the client asked for progress, if no message has arrived since.
     pub(super) progress_asked: Option<Instant>,
-    /// The newest watch id when the unanswered progress request was sent. The response does not cover later watches,
-    /// which may still have to receive their history.
+    /// The newest watch id when the unanswered progress request was sent. The response does not
+    /// cover later watches, which may still have to receive their history.
     pub(super) progress_newest_id: Option<i64>,
     /// The number of progress requests sent. The server may have ignored any of them.
     pub(super) progress_requests: u64,
     pub(super) progress_responses: u64,
     /// The application has requested progress, so several requests may be under way at once.
     pub(super) progress_overlaps: bool,
-    /// The attempts to get the progress that the application has requested, and when the next one is due.
+    /// The attempts to get the progress that the application has requested, and when the next one
+    /// is due.
     pub(super) progress_due: Option<(u32, Instant)>,
     /// The highest revision in any response's header.
     pub(super) revision: i64,
     /// The read that checks whether the stream hangs.
     pub(super) check: Option<Check>,
-    /// Whether progress responses follow all earlier events. `None` until the server has told its version.
+    /// Whether progress responses follow all earlier events. `None` until the server has told its
+    /// version.
     pub(super) progress_in_order: Option<bool>,
     pub(super) version: Pin<Box<dyn Future<Output = bool> + Send>>,
     /// A cache waits until the response to a progress request shows that it is up to date.

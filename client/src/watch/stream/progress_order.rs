@@ -1,5 +1,6 @@
-//! Whether a server's response to a progress request proves that all earlier events have been sent. etcd before 3.4.25
-//! and 3.5.8 sends the response ahead of waiting events, so there it only shows that the stream works.
+//! Whether a server's response to a progress request proves that all earlier events have been sent.
+//! etcd before 3.4.25 and 3.5.8 sends the response ahead of waiting events, so there it only shows
+//! that the stream works.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use super::StreamHandle;
 use crate::channel::rpc;
 use crate::options::CallOptions;
 
-/// Asks the cluster for its version. Servers that do not tell it are newer than the ones with this fault.
+/// Asks the cluster for its version. Servers that do not tell it are newer than the ones with this
+/// fault.
 pub(crate) async fn responses_follow_events(handle: Arc<StreamHandle>) -> bool {
     let options = CallOptions {
         requires_leader: false,

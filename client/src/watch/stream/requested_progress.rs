@@ -1,5 +1,6 @@
-//! Progress that the application has requested on a shared stream. A server ignores a progress request while any watch
-//! of the stream is catching up or starts above the store's revision, so the task repeats it until no feed waits.
+//! Progress that the application has requested on a shared stream. A server ignores a progress
+//! request while any watch of the stream is catching up or starts above the store's revision, so
+//! the task repeats it until no feed waits.
 
 use tokio::time::Instant;
 
@@ -8,7 +9,8 @@ use super::watch_stream::WatchStream;
 use crate::backoff::ATTEMPTS;
 
 impl WatchStream {
-    /// Sends a progress request and schedules the next one, if a watch on the stream still waits for progress.
+    /// Sends a progress request and schedules the next one, if a watch on the stream still waits
+    /// for progress.
     pub(super) fn repeat_progress_request(&mut self, stream: &mut OpenStream) {
         let Some((attempts, _)) = stream.progress_due.take() else {
             return;
@@ -24,8 +26,8 @@ impl WatchStream {
         stream.progress_due = Some((attempts, Instant::now() + ATTEMPTS.after(attempts)));
     }
 
-    /// Takes the watches that start above `revision` off the stream for one round trip, without a notice. On an idle
-    /// store they would block progress for ever.
+    /// Takes the watches that start above `revision` off the stream for one round trip, without a
+    /// notice. On an idle store they would block progress for ever.
     fn suspend_watches_above(&mut self, stream: &mut OpenStream, revision: i64) {
         for (&number, slot) in &mut self.slots {
             if let Some((id, _)) = slot.active

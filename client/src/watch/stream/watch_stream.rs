@@ -1,4 +1,5 @@
-//! The task of a watch stream: it opens the stream, creates watches on it, passes events to their feeds and reconnects.
+//! The task of a watch stream: it opens the stream, creates watches on it, passes events to their
+//! feeds and reconnects.
 
 use std::collections::{HashMap, VecDeque};
 use std::pin::pin;
@@ -22,7 +23,8 @@ use crate::watch::feed::Feed;
 use crate::watch::fragments::Reassembler;
 use crate::watch::notice::ResetCause;
 
-/// The most unanswered creation requests. It limits the memory for requests that the server has not read yet.
+/// The most unanswered creation requests. It limits the memory for requests that the server has not
+/// read yet.
 const MAX_UNANSWERED_CREATIONS: usize = 128;
 /// How often a cache may read the whole state again.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(100);
@@ -47,9 +49,11 @@ pub(super) struct WatchStream {
     pub(super) term: u64,
     /// The member that last reported that term.
     pub(super) term_member: u64,
-    /// Endpoints that reported another cluster id, with that id; `None` for those of a demoted cluster.
+    /// Endpoints that reported another cluster id, with that id; `None` for those of a demoted
+    /// cluster.
     pub(super) other_clusters: HashMap<String, Option<u64>>,
-    /// A linearizable read has just shown that the cluster lost nothing. The next member may therefore be behind.
+    /// A linearizable read has just shown that the cluster lost nothing. The next member may
+    /// therefore be behind.
     pub(super) lag_expected: bool,
     /// The task has ended normally. Another task may already run for the same handle.
     done: bool,
@@ -61,8 +65,9 @@ pub(super) struct Slot {
     pub(super) queued: bool,
     /// The watch's id on the stream, and the reassembly of its events.
     pub(super) active: Option<(i64, Reassembler)>,
-    /// The watch has left the stream, and the server has not confirmed it. etcd may send a watch's whole history before
-    /// it responds to the creation; once it confirms the cancellation, no older events follow.
+    /// The watch has left the stream, and the server has not confirmed it. etcd may send a watch's
+    /// whole history before it responds to the creation; once it confirms the cancellation, no
+    /// older events follow.
     pub(super) leaving: bool,
     /// The start revision in the latest creation request.
     pub(super) start_revision: i64,
@@ -86,8 +91,8 @@ pub(super) enum End {
     Behind,
     /// The member reports this other cluster id.
     OtherCluster(u64),
-    /// The watches need a new stream immediately: the watch of a dedicated stream must be created again, or a watch was
-    /// denied with an old token.
+    /// The watches need a new stream immediately: the watch of a dedicated stream must be created
+    /// again, or a watch was denied with an old token.
     Recreate,
 }
 
@@ -148,6 +153,7 @@ impl WatchStream {
                 }
                 continue;
             }
+
             if feed.take_gap_closed() {
                 // The cluster has just responded to a read, so the last failure is outdated.
                 self.not_before = None;
@@ -161,6 +167,7 @@ impl WatchStream {
             {
                 stream.schedule_progress_request();
             }
+
             let slot = self.slots.entry(feed.number).or_insert_with(|| Slot {
                 feed,
                 queued: false,
@@ -175,8 +182,8 @@ impl WatchStream {
         }
     }
 
-    /// Opens a stream. Returns `None` when that failed, when a watcher changed something during the backoff, or when no
-    /// stream is needed any more.
+    /// Opens a stream. Returns `None` when that failed, when a watcher changed something during the
+    /// backoff, or when no stream is needed any more.
     async fn open(&mut self) -> Option<OpenStream> {
         let handle = self.handle.clone();
         if let Some(when) = self.not_before {
@@ -185,7 +192,9 @@ impl WatchStream {
                 () = handle.changed.notified() => return None,
             }
         }
-        // Changes must not restart the attempt: it would never reach its deadline, and so never report an outage.
+
+        // Changes must not restart the attempt: it would never reach its deadline, and so never
+        // report an outage.
         let mut open = pin!(handle.channel.open(&rpc::WATCH, &handle.call));
         let opened = loop {
             tokio::select! {
@@ -196,6 +205,7 @@ impl WatchStream {
                 return None;
             }
         };
+
         match opened {
             Ok((requests, responses)) => {
                 let in_order = responses_follow_events(self.handle.clone());
@@ -216,6 +226,7 @@ impl WatchStream {
             if let Some(end) = self.create(stream) {
                 return end;
             }
+
             tokio::select! {
                 // Received messages are processed before timeouts are checked.
                 biased;
@@ -364,12 +375,15 @@ impl WatchStream {
         stream.last_received = Instant::now();
         let asked = stream.progress_asked.take();
         let header = Header::from(response.header);
+
+        // Checked first, so that a response from another cluster or an older term moves no cursor.
         if header.cluster_id != 0 && self.cluster != 0 && header.cluster_id != self.cluster {
             return Some(End::OtherCluster(header.cluster_id));
         }
         if (1..self.term).contains(&header.raft_term) && !self.lag_expected {
             return Some(End::Behind);
         }
+
         if header.cluster_id != 0 {
             self.cluster = header.cluster_id;
         }
@@ -377,6 +391,7 @@ impl WatchStream {
             (self.term, self.term_member) = (header.raft_term, header.member_id);
         }
         stream.revision = stream.revision.max(header.revision);
+
         if response.created {
             return self.created(stream, response, header);
         }
@@ -386,6 +401,7 @@ impl WatchStream {
             self.progress(stream, header.revision, when);
             return None;
         }
+
         if response.canceled
             && let Some(number) = stream.leaving.remove(&response.watch_id)
         {
@@ -396,17 +412,20 @@ impl WatchStream {
             slot.enqueue(&mut self.queue);
             return None;
         }
+
         // Ignore further events of a watch that has left the stream.
         let number = *stream.ids.get(&response.watch_id)?;
         if response.canceled {
             return self.cancelled(stream, number, response.watch_id, &response);
         }
+
         let slot = self.slots.get_mut(&number)?;
         let (id, reassembler) = slot.active.as_mut()?;
         if response.events.is_empty() && !response.fragment && reassembler.is_empty() {
             slot.feed.progress(header.revision, stream.last_received);
             return None;
         }
+
         let chunks = reassembler.push(response.events, response.fragment);
         if !slot.feed.accept(chunks) {
             let id = *id;
@@ -428,19 +447,23 @@ impl WatchStream {
             }
             return;
         }
-        // A dedicated stream may have several progress requests under way, and all concern its only watch.
+
+        // A dedicated stream may have several progress requests under way, and all concern its only
+        // watch.
         let newest = if self.handle.dedicated {
             stream.newest_id
         } else {
             newest.unwrap_or(0)
         };
+
         let mut ask_again = false;
         for (_, number) in stream.ids.iter().filter(|&(&id, _)| id <= newest) {
             let Some(slot) = self.slots.get(number) else {
                 continue;
             };
-            // The response to a creation can overtake older progress responses, which say nothing about the watch's
-            // history. Their revision is at most `history_end`, and there is at most one for each earlier request.
+            // The response to a creation can overtake older progress responses, which say nothing
+            // about the watch's history. Their revision is at most `history_end`, and there is at
+            // most one for each earlier request.
             if revision > slot.history_end
                 || stream.progress_responses > slot.earlier_progress_requests
             {
@@ -449,12 +472,14 @@ impl WatchStream {
                 ask_again |= slot.feed.awaited_progress().is_some();
             }
         }
+
         if ask_again {
             stream.schedule_progress_request();
         }
     }
 
-    /// Lets the watch of a cache read the state again, because the server cannot confirm that the cache is up to date.
+    /// Lets the watch of a cache read the state again, because the server cannot confirm that the
+    /// cache is up to date.
     fn reload(&mut self, stream: &mut OpenStream) {
         for slot in self.slots.values_mut() {
             if let Some((id, _)) = slot.active.take() {
@@ -477,10 +502,12 @@ impl WatchStream {
             self.report(WatchEvent::Resumed, "");
         }
         self.other_clusters.remove(stream.responses.endpoint());
+
         let number = *stream.ids.get(&id)?;
         if response.canceled {
             return self.cancelled(stream, number, id, &response);
         }
+
         let slot = self.slots.get_mut(&number)?;
         if response.watch_id != id {
             // A proxy between client and server may assign its own watch ids.
@@ -490,9 +517,11 @@ impl WatchStream {
                 *id = response.watch_id;
             }
         }
+
         if header.revision < slot.feed.confirmed() && !self.lag_expected {
             return Some(End::Behind);
         }
+
         slot.denied = false;
         let has_history = (1..=header.revision).contains(&slot.start_revision);
         slot.history_end = if has_history { header.revision } else { 0 };
@@ -514,8 +543,10 @@ impl WatchStream {
         stream.ids.remove(&id);
         let slot = self.slots.get_mut(&number)?;
         slot.active = None;
+
         if response.compact_revision > 0 {
-            // etcd keeps a compacted watch, and ignores the stream's progress requests until it is cancelled.
+            // etcd keeps a compacted watch, and ignores the stream's progress requests until it is
+            // cancelled.
             stream.cancel(id);
             slot.feed.gap(ResetCause::Compacted {
                 revision: response.compact_revision,
@@ -526,8 +557,9 @@ impl WatchStream {
             if is_transient(&error) {
                 return Some(End::Broken(error));
             }
-            // etcd 3.4.0 to 3.4.21 and 3.5.0 to 3.5.5 also return "permission denied" to a token that a restarted
-            // member does not know, so try once more with a new token.
+
+            // etcd 3.4.0 to 3.4.21 and 3.5.0 to 3.5.5 also return "permission denied" to a token
+            // that a restarted member does not know, so try once more with a new token.
             if error.kind == Kind::PermissionDenied
                 && !slot.denied
                 && stream.responses.forget_token()
@@ -537,6 +569,7 @@ impl WatchStream {
             }
             slot.feed.end(error);
         }
+
         if slot.feed.has_ended() {
             self.slots.remove(&number);
         }

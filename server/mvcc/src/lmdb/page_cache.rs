@@ -1,7 +1,8 @@
 //! Keeps threads that serve many clients from waiting for the disk.
 //!
-//! LMDB is read through a memory map, so a row that the system has not cached stops the reading thread. The system cannot
-//! be asked first, because finding the row already touches its pages. So the store goes by what reads have met:
+//! LMDB is read through a memory map, so a row that the system has not cached stops the reading
+//! thread. The system cannot be asked first, because finding the row already touches its pages. So
+//! the store goes by what reads have met:
 //!
 //! ```text
 //!          1,000 rows in a row without a wait, and the last wait 1 s ago
@@ -9,8 +10,8 @@
 //! (at start) ◀──────────────────────── any row waits ──────────────────────
 //! ```
 //!
-//! Within [`without_waiting`], a cold store refuses every read of LMDB and a warm one refuses large reads. The caller
-//! then repeats the read on a thread that may wait.
+//! Within [`without_waiting`], a cold store refuses every read of LMDB and a warm one refuses large
+//! reads. The caller then repeats the read on a thread that may wait.
 
 use std::cell::Cell;
 use std::io;
@@ -25,14 +26,17 @@ use crate::{ReadError, Revision, Row, StorageError};
 
 /// A cold store becomes warm after this many rows were read without a wait.
 const WARM_AFTER_ROWS: usize = 1000;
-/// It stays cold for this long after a wait. So a thread that must not wait does it at most once in this time.
-/// A longer time would let rare waits keep all reads on other threads, where they cost several times the CPU.
+/// It stays cold for this long after a wait. So a thread that must not wait does it at most once in
+/// this time. A longer time would let rare waits keep all reads on other threads, where they cost
+/// several times the CPU.
 const COLD_FOR: Duration = Duration::from_secs(1);
 /// A row that is read faster than this has not waited for any disk, so the system is not asked.
 const FASTEST_DISK: Duration = Duration::from_micros(10);
-/// One call of [`without_waiting`] reads at most this many rows from LMDB, which takes about a millisecond.
+/// One call of [`without_waiting`] reads at most this many rows from LMDB, which takes about a
+/// millisecond.
 const QUICK_ROWS: usize = 1000;
-/// A read is large if its rows have more bytes than this. Copying them takes longer than changing the thread.
+/// A read is large if its rows have more bytes than this. Copying them takes longer than changing
+/// the thread.
 const LARGE_BYTES: usize = 128 << 10;
 
 /// What reads on a thread may do.
@@ -47,8 +51,9 @@ thread_local! {
     static MODE: Cell<Mode> = const { Cell::new(Mode::MayWait) };
 }
 
-/// Runs `read` unless it is likely to wait for the disk. `None` if a store refused one of its reads for that reason: call
-/// `read` again on a thread that may wait. `read` must have no other effect than its result.
+/// Runs `read` unless it is likely to wait for the disk. `None` if a store refused one of its reads
+/// for that reason: call `read` again on a thread that may wait. `read` must have no other effect
+/// than its result.
 pub fn without_waiting<T>(read: impl FnOnce() -> T) -> Option<T> {
     let outer = MODE.replace(Mode::MustNotWait {
         rows_left: QUICK_ROWS,
@@ -89,7 +94,8 @@ struct Quiet {
 }
 
 impl PageCache {
-    /// Begins to read `rows` rows from LMDB. Call it before the transaction is opened, which touches the file too.
+    /// Begins to read `rows` rows from LMDB. Call it before the transaction is opened, which
+    /// touches the file too.
     ///
     /// # Errors
     /// The thread must not wait, and probably would.
@@ -142,7 +148,8 @@ impl PageCache {
     }
 }
 
-/// Reads scattered rows one by one. Once a row has waited for the disk, it asks for all the others at once.
+/// Reads scattered rows one by one. Once a row has waited for the disk, it asks for all the others
+/// at once.
 pub(crate) struct RowReader<'a> {
     cache: &'a PageCache,
     rows_left: usize,
@@ -173,12 +180,14 @@ impl RowReader<'_> {
         if self.waited {
             return Ok(row);
         }
+
         let now = *self.last_row.insert(Instant::now());
         self.waited = now - began >= FASTEST_DISK && has_waited();
         if !self.waited {
             self.cache.note_cached_row(now);
             return Ok(row);
         }
+
         self.cache.note_wait(now);
         if self.rows_left > 0 {
             may_wait()?;

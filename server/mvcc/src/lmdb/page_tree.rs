@@ -1,9 +1,11 @@
-//! Finds the pages of rows in LMDB's file, and asks the system to read them. Used by [`crate::lmdb::read_ahead`].
+//! Finds the pages of rows in LMDB's file, and asks the system to read them. Used by
+//! [`crate::lmdb::read_ahead`].
 //!
-//! LMDB can locate a row only by accessing one page after another. So this file reads the tree itself, level by
-//! level, and asks for all pages of a level before it waits for the first. It reads the file, not the map, and what it
-//! finds is only advice: if a page is damaged or LMDB's layout changes, reads are slower and stay correct.
-//! [`crate::lmdb::truncation`] reads the tree of free pages here too.
+//! LMDB can locate a row only by accessing one page after another. So this file reads the tree
+//! itself, level by level, and asks for all pages of a level before it waits for the first. It
+//! reads the file, not the map, and what it finds is only advice: if a page is damaged or LMDB's
+//! layout changes, reads are slower and stay correct. [`crate::lmdb::truncation`] reads the tree of
+//! free pages here too.
 //!
 //! ```text
 //! tree     unused 4 | flags 2 | depth 2 | branch pages 8 | leaf pages 8 | overflow pages 8 | entries 8 | root page 8
@@ -27,13 +29,15 @@ const NODE_HEADER_BYTES: usize = 8;
 const BRANCH_PAGE: u64 = 1;
 const LEAF_PAGE: u64 = 2;
 const OVERFLOW_NODE: u64 = 1;
-/// How many branch pages of one level are followed, beside one for each span. Each has more than a hundred children.
+/// How many branch pages of one level are followed, beside one for each span. Each has more than a
+/// hundred children.
 const SPARE_BRANCHES: usize = 8;
 
 /// Consecutive revisions.
 type Span = RangeInclusive<Revision>;
 
-/// The tree of the history, as one read transaction sees it. Its pages do not change while the transaction is open.
+/// The tree of the history, as one read transaction sees it. Its pages do not change while the
+/// transaction is open.
 pub(crate) struct PageTree<'a> {
     file: &'a File,
     page_bytes: u64,
@@ -78,7 +82,8 @@ struct Node<'a> {
 }
 
 impl<'a> PageTree<'a> {
-    /// `record` is what LMDB's unnamed database stores under the history's name. `None` if the tree is empty.
+    /// `record` is what LMDB's unnamed database stores under the history's name. `None` if the tree
+    /// is empty.
     pub(crate) fn new(file: &'a File, page_bytes: u64, record: &[u8]) -> Option<Self> {
         let tree = Self {
             file,
@@ -102,8 +107,8 @@ impl<'a> PageTree<'a> {
         (self.pages_in(bytes) / pages_per_leaf as usize).max(2)
     }
 
-    /// Asks for the pages of the wanted rows. Waits for the branch pages, and for the leaves if any row has overflow
-    /// pages. `None` if a page could not be read or understood.
+    /// Asks for the pages of the wanted rows. Waits for the branch pages, and for the leaves if any
+    /// row has overflow pages. `None` if a page could not be read or understood.
     pub(crate) fn ask(&self, wanted: &Wanted<'_>) -> Option<Asked> {
         let mut buffer = vec![0; self.page_bytes as usize];
         let mut asked = Asked { next: None };
@@ -132,7 +137,8 @@ impl<'a> PageTree<'a> {
         Some(asked)
     }
 
-    /// The children of `branches` that may hold wanted rows. Stops after the branch with which there are more than `most`.
+    /// The children of `branches` that may hold wanted rows. Stops after the branch with which
+    /// there are more than `most`.
     fn children<'s>(
         &self,
         branches: &[Visit<'s>],
@@ -148,6 +154,7 @@ impl<'a> PageTree<'a> {
                 while spans.first().is_some_and(|span| *span.end() < first) {
                     spans = &spans[1..];
                 }
+
                 let end = nodes.get(at + 1).map(|next| next.revision);
                 let begins_here = |span: &&Span| end.is_none_or(|end| *span.start() < end);
                 let within = spans.iter().take_while(begins_here).count();
@@ -159,6 +166,7 @@ impl<'a> PageTree<'a> {
                     });
                 }
             }
+
             if children.len() > most {
                 break;
             }
@@ -189,6 +197,7 @@ impl<'a> PageTree<'a> {
                     asked.next = Some(node.revision);
                     return Some(runs);
                 }
+
                 let bytes = PAGE_HEADER_BYTES as u64 + number(node.header, 0, 4)?;
                 let pages = bytes.div_ceil(self.page_bytes).min(max_pages);
                 runs.push((number(node.rest, 0, 8)?, pages));
@@ -198,7 +207,8 @@ impl<'a> PageTree<'a> {
         Some(runs)
     }
 
-    /// The pages from `end` on that the tree of free pages lists. `None` if the tree is damaged or not wholly before `end`.
+    /// The pages from `end` on that the tree of free pages lists. `None` if the tree is damaged or
+    /// not wholly before `end`.
     pub(crate) fn free_pages_from(&self, end: u64) -> Option<HashSet<u64>> {
         let mut buffer = vec![0; self.page_bytes as usize];
         let mut level = HashSet::from([self.root]);

@@ -1,15 +1,18 @@
-//! Asks the disk for the pages of rows before they are read, so that their reads are in flight together.
+//! Asks the disk for the pages of rows before they are read, so that their reads are in flight
+//! together.
 //!
-//! The system's own read-ahead is off. It fetches the neighbours of a page in the file, which for scattered rows, and in a
-//! file whose pages were reused, are not needed and push needed pages out of memory. Here the pages come from
-//! [LMDB's tree](crate::lmdb::page_tree), so nothing else is read. Reads that find their pages cached ask for nothing.
+//! The system's own read-ahead is off. It fetches the neighbours of a page in the file, which for
+//! scattered rows, and in a file whose pages were reused, are not needed and push needed pages out
+//! of memory. Here the pages come from [LMDB's tree](crate::lmdb::page_tree), so nothing else is
+//! read. Reads that find their pages cached ask for nothing.
 
 use std::cell::Cell;
 
 use super::page_tree::{Asked, PageTree, Wanted};
 use crate::Revision;
 
-/// How far a scan reads ahead. More would not make it faster, and a sync of the Raft log would queue behind it.
+/// How far a scan reads ahead. More would not make it faster, and a sync of the Raft log would
+/// queue behind it.
 const WINDOW_BYTES: u64 = 2 << 20;
 /// The most that is asked for one batch of scattered rows, for which a client waits.
 const ROWS_BYTES: u64 = 16 << 20;
@@ -36,7 +39,8 @@ pub(crate) fn rows(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
     scattered(tree, revisions, u64::MAX);
 }
 
-/// Asks for the pages that LMDB reads to remove the rows of `revisions`. Of a large row that is only the first.
+/// Asks for the pages that LMDB reads to remove the rows of `revisions`. Of a large row that is
+/// only the first.
 pub(crate) fn removals(tree: Option<PageTree<'_>>, revisions: &[Revision]) {
     scattered(tree, revisions, 1);
 }

@@ -1,8 +1,9 @@
 //! The write path to disk: [`Flusher`] makes applied entries durable.
 //!
-//! A flush takes the oldest sealed entries and writes their rows and table changes in one synced LMDB transaction,
-//! together with the `applied` bytes of the last entry. Then it publishes the durable revision, and only then old rows
-//! may leave memory. After a crash the store is in the state before or after a transaction, never between.
+//! A flush takes the oldest sealed entries and writes their rows and table changes in one synced
+//! LMDB transaction, together with the `applied` bytes of the last entry. Then it publishes the
+//! durable revision, and only then old rows may leave memory. After a crash the store is in the
+//! state before or after a transaction, never between.
 
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -53,12 +54,15 @@ pub struct Flushed {
 }
 
 impl Flusher {
-    /// Makes all sealed entries up to position `bound` durable, in as many transactions as their size needs.
+    /// Makes all sealed entries up to position `bound` durable, in as many transactions as their
+    /// size needs.
     ///
-    /// `bound` must be synced in the Raft log: after a crash the store must not be ahead of the log.
+    /// `bound` must be synced in the Raft log: after a crash the store must not be ahead of the
+    /// log.
     ///
     /// # Errors
-    /// Every kind of [`FlushError`]. Entries that earlier transactions of this call wrote are durable.
+    /// Every kind of [`FlushError`]. Entries that earlier transactions of this call wrote are
+    /// durable.
     pub fn flush(&mut self, bound: u64) -> Result<Flushed, FlushError> {
         let mut flushed = Flushed::default();
         loop {
@@ -66,14 +70,18 @@ impl Flusher {
             let Some(last) = batch.last().cloned() else {
                 break;
             };
+
             let (rows, commit) = self.retry_once(|flusher| flusher.write(&batch, &last))?;
             flushed.commits.push(commit);
             self.checkpoints.add_rows(rows);
             flushed.rows += rows;
             flushed.bytes += batch.iter().map(|entry| entry.cost() as u64).sum::<u64>();
+
+            // Readers must know that the rows are in LMDB before the rows leave memory.
             self.publish(batch.len());
             self.evict_rows();
         }
+
         self.replace_checkpoint()?;
         self.remove_retired();
         flushed.position = self.durable.position;
@@ -81,8 +89,8 @@ impl Flusher {
         Ok(flushed)
     }
 
-    /// Lets flushes use the reserved part of the map. Returns false if they could already. The reserve is closed again
-    /// by the first flush that leaves twice its size free.
+    /// Lets flushes use the reserved part of the map. Returns false if they could already. The
+    /// reserve is closed again by the first flush that leaves twice its size free.
     pub fn open_reserve(&mut self) -> bool {
         !std::mem::replace(&mut self.reserve_is_open, true)
     }
@@ -110,13 +118,14 @@ impl Flusher {
         total.saturating_sub(in_use)
     }
 
-    /// Aborts the exports and hashes that pin too much disk space, and returns their number. `disk_bytes` is the free
-    /// space of the disk. Call it after flushes and compaction steps.
+    /// Aborts the exports and hashes that pin too much disk space, and returns their number.
+    /// `disk_bytes` is the free space of the disk. Call it after flushes and compaction steps.
     ///
-    /// A read is aborted once the file has grown during the read and the read may be pinning more than half of the free
-    /// space. Files that a defragmentation has replaced may take that half too. A stalled read is aborted sooner: when
-    /// the writes since its last step exceed both the size of the store and [`Options::long_read_bytes`](crate::Options).
-    /// A slow read is not, because its retry would be just as slow.
+    /// A read is aborted once the file has grown during the read and the read may be pinning more
+    /// than half of the free space. Files that a defragmentation has replaced may take that half
+    /// too. A stalled read is aborted sooner: when the writes since its last step exceed both the
+    /// size of the store and [`Options::long_read_bytes`](crate::Options). A slow read is not,
+    /// because its retry would be just as slow.
     pub fn limit_long_reads(&self, disk_bytes: u64) -> usize {
         let (options, env) = (&self.shared.options, self.env());
         let file_bytes = self.shared.total_bytes.load(Ordering::Relaxed);
@@ -126,6 +135,7 @@ impl Flusher {
             .max(options.long_read_bytes)
             .min(room_bytes / 2);
         let replaced_bytes: u64 = self.retired.iter().map(|env| env.file_bytes()).sum();
+
         self.shared.long_reads.end_if(|age| {
             if age.env != env.number() {
                 return replaced_bytes > disk_bytes / 2 || age.idle_bytes > allowed_bytes;
@@ -142,7 +152,8 @@ impl Flusher {
         self.reserve_is_open || self.free_in_map() >= self.shared.options.reserve_bytes + bytes
     }
 
-    /// The revision up to which physical compaction has removed all superseded rows. -1 before the first.
+    /// The revision up to which physical compaction has removed all superseded rows. -1 before the
+    /// first.
     pub fn physically_compacted(&self) -> i64 {
         self.durable.physically_compacted
     }
@@ -159,12 +170,14 @@ impl Flusher {
         state.queue.iter().take_while(fits).cloned().collect()
     }
 
-    /// Runs a transaction, and runs it again after an I/O error. LMDB reports a full disk as an I/O error too, and
-    /// other files may have been deleted since. It also runs again if it lacked space that long reads have kept.
+    /// Runs a transaction, and runs it again after an I/O error. LMDB reports a full disk as an I/O
+    /// error too, and other files may have been deleted since. It also runs again if it lacked
+    /// space that long reads have kept.
     ///
-    /// After a failed sync the kernel may drop the written pages, so a second sync alone would prove nothing. The retry
-    /// does not depend on them: no meta page refers to the failed transaction, and the new one writes all its pages again
-    /// from the rows in memory. If the write of the meta page itself failed, LMDB refuses the retry.
+    /// After a failed sync the kernel may drop the written pages, so a second sync alone would
+    /// prove nothing. The retry does not depend on them: no meta page refers to the failed
+    /// transaction, and the new one writes all its pages again from the rows in memory. If the
+    /// write of the meta page itself failed, LMDB refuses the retry.
     pub(crate) fn retry_once<T>(
         &mut self,
         transaction: impl Fn(&mut Self) -> Result<T, FlushError>,
@@ -197,6 +210,7 @@ impl Flusher {
         if !self.fits_map(bytes) {
             return Err(FlushError::Full);
         }
+
         let env = self.env();
         let durable = DurableState {
             revision: last.revision,
@@ -208,14 +222,19 @@ impl Flusher {
         if failpoint!(SeparateAppliedId) {
             env.write_txn()?.commit(&durable)?;
         }
+
         let mut txn = env.write_txn()?;
         let rows = self.append_rows(&mut txn, last.revision)?;
         for table in batch.iter().flat_map(|entry| &entry.tables) {
             txn.set(&table.key, table.value.as_deref())?;
         }
+
         let began = Instant::now();
         txn.commit(&durable)?;
         let commit = began.elapsed();
+
+        // The flusher's state advances only after the commit, so that the retry of a failed commit
+        // writes the same rows.
         self.shared.long_reads.count_commit(bytes);
         self.begin_hash(batch);
         self.durable = durable;
@@ -226,8 +245,8 @@ impl Flusher {
         Ok((rows, commit))
     }
 
-    /// Writes the rows above the durable revision, up to `upto`. They stay in memory until they are durable, so the
-    /// lock can be released in between.
+    /// Writes the rows above the durable revision, up to `upto`. They stay in memory until they are
+    /// durable, so the lock can be released in between.
     fn append_rows(&self, txn: &mut WriteTxn<'_>, upto: i64) -> Result<u64, FlushError> {
         let mut next = Revision::new(self.durable.revision + 1, 0);
         let mut written = 0;
@@ -240,6 +259,7 @@ impl Flusher {
                 .cloned()
                 .collect();
             drop(state);
+
             for row in rows.iter().take_while(|row| row.revision.main <= upto) {
                 txn.append(row)?;
                 next = row.revision.next();

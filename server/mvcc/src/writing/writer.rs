@@ -1,4 +1,5 @@
-//! The write interface of the store, for the applier: log entries in order, each with any number of records.
+//! The write interface of the store, for the applier: log entries in order, each with any number of
+//! records.
 //!
 //! ```text
 //! begin .. put/delete_range .. finish    one record, at most one new revision
@@ -8,8 +9,8 @@
 //! seal                                   ends the entry: readers see it, the flusher may write it
 //! ```
 //!
-//! Each write changes the index at once, under the lock. Readers skip its revision until `seal` publishes it. There is
-//! no rollback, so a record must be checked before it writes.
+//! Each write changes the index at once, under the lock. Readers skip its revision until `seal`
+//! publishes it. There is no rollback, so a record must be checked before it writes.
 
 use std::sync::Arc;
 
@@ -21,8 +22,8 @@ use crate::reading::store::impl_read;
 use crate::shared::{SealedEntry, Shared, TableChange};
 use crate::{KeyValueRef, Meta, Page, Query, Read, ReadError, Revision, Row, Stamp, Table};
 
-/// Rows are encoded into memory blocks of this size. Rows leave memory in the same order, so a block is freed as a
-/// whole. A payload longer than half a block gets its own allocation.
+/// Rows are encoded into memory blocks of this size. Rows leave memory in the same order, so a
+/// block is freed as a whole. A payload longer than half a block gets its own allocation.
 const BLOCK_BYTES: usize = 32 << 10;
 
 /// The one writer of a store.
@@ -72,7 +73,8 @@ impl Writer {
         }
     }
 
-    /// Continues from the store that [`Flusher::install`](crate::Flusher::install) has put in place of the old one.
+    /// Continues from the store that [`Flusher::install`](crate::Flusher::install) has put in place
+    /// of the old one.
     pub fn reload(&mut self) {
         *self = Self::new(self.shared.clone());
     }
@@ -101,10 +103,12 @@ impl Writer {
         &self.stamp
     }
 
-    /// Appends a row of another store with its revisions and version, and returns the version that it replaces.
+    /// Appends a row of another store with its revisions and version, and returns the version that
+    /// it replaces.
     ///
-    /// Rows must come in order, and all rows of a revision in one entry. Revisions may be left out; the caller must then
-    /// compact past them before readers may use the store. A row without a key only moves the revision.
+    /// Rows must come in order, and all rows of a revision in one entry. Revisions may be left out;
+    /// the caller must then compact past them before readers may use the store. A row without a key
+    /// only moves the revision.
     pub fn copy(
         &mut self,
         revision: Revision,
@@ -117,6 +121,7 @@ impl Writer {
             version: kv.version,
             lease: kv.lease,
         };
+
         let mut state = self.shared.state.write();
         let previous = match (kv.key, tombstone) {
             ([], _) => None,
@@ -124,13 +129,14 @@ impl Writer {
             (key, false) => state.index.put_with(key, revision, |_| head),
         };
         drop(state);
+
         self.push(revision, previous.as_ref(), tombstone, kv);
         self.revision = revision.main;
         previous
     }
 
-    /// The number of keys in a range. `end` follows etcd's convention, as in [`Query`]. The count comes from the
-    /// index's inner nodes, without visiting the keys.
+    /// The number of keys in a range. `end` follows etcd's convention, as in [`Query`]. The count
+    /// comes from the index's inner nodes, without visiting the keys.
     pub fn count(&self, key: &[u8], end: &[u8]) -> u64 {
         let state = self.shared.state.read();
         let newest = state.index.newest();
@@ -138,7 +144,8 @@ impl Writer {
         count.expect("the newest keys are counted in the tree's nodes")
     }
 
-    /// Writes `key` of a small table, or removes it. The change becomes durable together with the entry's rows.
+    /// Writes `key` of a small table, or removes it. The change becomes durable together with the
+    /// entry's rows.
     ///
     /// # Panics
     /// When `key` is longer than [`Table::MAX_KEY_BYTES`].
@@ -150,12 +157,12 @@ impl Writer {
         self.tables.push(TableChange::new(table, key, value));
     }
 
-    /// Makes all revisions below `revision` unreadable: at once for this entry's records, for other readers when the
-    /// entry is sealed.
+    /// Makes all revisions below `revision` unreadable: at once for this entry's records, for other
+    /// readers when the entry is sealed.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] when `revision` is compacted already, [`ReadError::Future`] when it is above the
-    /// store's revision. Nothing has changed then.
+    /// [`ReadError::Compacted`] when `revision` is compacted already, [`ReadError::Future`] when it
+    /// is above the store's revision. Nothing has changed then.
     pub fn compact(&mut self, revision: i64) -> Result<(), ReadError> {
         if revision <= self.compacted {
             return Err(ReadError::Compacted);
@@ -163,15 +170,17 @@ impl Writer {
         if revision > self.revision {
             return Err(ReadError::Future);
         }
+
         self.compacted = revision;
         self.first_compaction.get_or_insert(revision);
         Ok(())
     }
 
-    /// Completes the entry at `position` of the log: publishes its revisions to readers and queues it for the flusher.
+    /// Completes the entry at `position` of the log: publishes its revisions to readers and queues
+    /// it for the flusher.
     ///
-    /// `applied` is stored with the entry. [`Store::open`](crate::Store::open) returns it if this was the last flushed
-    /// entry.
+    /// `applied` is stored with the entry. [`Store::open`](crate::Store::open) returns it if this
+    /// was the last flushed entry.
     pub fn seal(&mut self, position: u64, applied: Bytes) -> Sealed {
         let rows: Arc<[Row]> = std::mem::take(&mut self.rows).into();
         let entry = Arc::new(SealedEntry {
@@ -185,11 +194,16 @@ impl Writer {
         });
         let first = self.published + 1;
         self.published = self.revision;
-        // Readers ignore rows above the published revision, so most rows can be added before the last lock.
+
+        // Readers ignore rows above the published revision, so most rows can be added before the
+        // last lock.
         let (ahead, last) = rows.split_at(rows.len().saturating_sub(self.shared.keys_per_lock()));
         for some in ahead.chunks(self.shared.keys_per_lock()) {
             self.shared.state.write().recent_rows.append(some);
         }
+
+        // One lock covers the rest, so that readers and the flusher see all of the entry or none of
+        // it.
         let mut state = self.shared.state.write();
         state.recent_rows.append(last);
         state.published = self.revision;
@@ -198,6 +212,7 @@ impl Writer {
         state.queue.push_back(entry);
         state.index.trim(self.revision);
         drop(state);
+
         Sealed {
             first,
             last: self.revision,
@@ -237,8 +252,8 @@ impl Writer {
     }
 }
 
-/// The reads and writes of one record. Reads see the record's own writes. Dropping it keeps what was written: there is
-/// no rollback.
+/// The reads and writes of one record. Reads see the record's own writes. Dropping it keeps what
+/// was written: there is no rollback.
 pub struct Txn<'w> {
     writer: &'w mut Writer,
     main: i64,
@@ -256,6 +271,7 @@ impl Txn<'_> {
             .write()
             .index
             .put(key, revision, lease);
+
         let kv = KeyValueRef {
             key,
             create_revision: previous
@@ -270,8 +286,8 @@ impl Txn<'_> {
         previous
     }
 
-    /// Deletes the keys of a range in key order and returns their number. Calls `each` for each deleted key. `end`
-    /// follows etcd's convention, as in [`Query`].
+    /// Deletes the keys of a range in key order and returns their number. Calls `each` for each
+    /// deleted key. `end` follows etcd's convention, as in [`Query`].
     pub fn delete_range(
         &mut self,
         key: &[u8],
@@ -281,6 +297,7 @@ impl Txn<'_> {
         if end.is_empty() {
             return self.delete(key, each).into();
         }
+
         let range = KeyRange::new(key, end);
         let mut cursor = Cursor::new();
         let mut deleted = 0;
@@ -310,6 +327,7 @@ impl Txn<'_> {
         };
         self.sub += 1;
         each(key, &previous);
+
         let kv = KeyValueRef {
             key,
             ..Default::default()

@@ -1,12 +1,13 @@
-//! Writes that clients sent to this member while another member is the leader. They are forwarded to the leader's log,
-//! and the client gets its response when this member applies them.
+//! Writes that clients sent to this member while another member is the leader. They are forwarded
+//! to the leader's log, and the client gets its response when this member applies them.
 //!
-//! Every forwarded batch has a number that is stored with it in the log. This member recognises its batch by that number
-//! when it applies the entry, even if the leader fails before it responds. The results are the same on every member.
+//! Every forwarded batch has a number that is stored with it in the log. This member recognises its
+//! batch by that number when it applies the entry, even if the leader fails before it responds. The
+//! results are the same on every member.
 //!
-//! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term is applied here, a
-//! pending batch of an earlier term can no longer be committed. Its outcome is still unknown: a snapshot may have
-//! replaced the entry that contains it.
+//! A leader accepts a batch only in the term for which it was sent. Once an entry of a later term
+//! is applied here, a pending batch of an earlier term can no longer be committed. Its outcome is
+//! still unknown: a snapshot may have replaced the entry that contains it.
 
 use std::collections::BTreeMap;
 use std::collections::hash_map::RandomState;
@@ -42,7 +43,8 @@ struct Batch {
 }
 
 impl ForwardedWrites {
-    /// The sender id is random, so that batches of an earlier run of the process are not mistaken for new ones.
+    /// The sender id is random, so that batches of an earlier run of the process are not mistaken
+    /// for new ones.
     pub(crate) fn of(member_id: u64) -> Self {
         Self {
             // `RandomState` is seeded with the system's random numbers.
@@ -56,7 +58,8 @@ impl ForwardedWrites {
         self.sender
     }
 
-    /// Registers a batch. Returns its number, and a receiver that resolves once the batch needs no more responses.
+    /// Registers a batch. Returns its number, and a receiver that resolves once the batch needs no
+    /// more responses.
     pub(crate) fn begin(&self, term: u64, replies: Arc<Replies>) -> (u64, oneshot::Receiver<()>) {
         let (_under_way, finished) = oneshot::channel();
         let mut sent = self.sent.lock();
@@ -83,6 +86,7 @@ impl ForwardedWrites {
             let Some(replies) = self.take_back(origin.number) else {
                 continue;
             };
+
             let first = origin.first as usize;
             let ours = outcomes.get_mut(first..first + origin.count as usize);
             let ours = ours.unwrap_or_default().iter_mut();
@@ -105,6 +109,7 @@ impl ForwardedWrites {
             });
             late
         };
+
         for replies in late {
             replies.refuse(&Refusal::LeaderLost);
         }

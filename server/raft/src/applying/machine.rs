@@ -1,9 +1,10 @@
-//! openraft's state machine. It decodes each committed entry, applies it to the replicated state, and passes the results to
-//! the proposers.
+//! openraft's state machine. It decodes each committed entry, applies it to the replicated state,
+//! and passes the results to the proposers.
 //!
-//! It runs on the core thread, but entries that are long or may read from the disk are applied on a blocking thread. It never
-//! waits for a write: the flusher makes the applied state durable later. An entry that cannot be decoded or applied is
-//! returned to openraft as an error, which stops the member.
+//! It runs on the core thread, but entries that are long or may read from the disk are applied on a
+//! blocking thread. It never waits for a write: the flusher makes the applied state durable later.
+//! An entry that cannot be decoded or applied is returned to openraft as an error, which stops the
+//! member.
 
 use std::io;
 use std::sync::Arc;
@@ -37,13 +38,14 @@ use crate::types::type_config::{
 
 /// An entry that touches more keys takes a millisecond or more and is applied on a blocking thread.
 const KEYS_ON_CORE: u64 = 500;
-/// The most rows that an entry on the core thread reads from the file of a warm store. If the system has dropped them from
-/// its cache after all, heartbeats wait for this many reads.
+/// The most rows that an entry on the core thread reads from the file of a warm store. If the
+/// system has dropped them from its cache after all, heartbeats wait for this many reads.
 const STORED_ROWS_ON_CORE: u64 = 16;
 
-/// The state machine; see the module's documentation.
+/// Applies committed entries and snapshots to the replicated state.
 pub(crate) struct Machine {
-    /// Locked by this value or by the blocking thread that applies an entry; this value waits for that thread.
+    /// Locked by this value or by the blocking thread that applies an entry; this value waits for
+    /// that thread.
     state: Arc<Mutex<State>>,
     store: Store,
     applied_state: AppliedState,
@@ -109,13 +111,18 @@ impl Machine {
                 requests
             }
         };
+
         self.applied_state.last = Some(entry.log_id);
         let position = position_after(entry.log_id.index);
         let (applied_state, state) = (self.applied_state.encode(format), self.state.clone());
+
+        // An apply cannot be abandoned and repeated elsewhere, so its thread is chosen from an
+        // estimate.
         let keys = state.lock().estimate_keys(&requests);
         let long = keys > KEYS_ON_CORE;
         let blocks = long || self.may_wait_for_disk(&requests);
         let apply = move || state.lock().apply(position, applied_state, requests);
+
         let began = Instant::now();
         let applied = if blocks {
             let _busy = self.context.member_state.blocking_applies.begin();
@@ -125,8 +132,9 @@ impl Machine {
         };
         let applied = applied.map_err(io::Error::other)?;
         self.measure(&records, &applied, began.elapsed());
-        // The observer runs before the position is published, so that a caller that waits for the entry also finds its
-        // tokens and leases.
+
+        // The observer runs before the position is published, so that a caller that waits for the
+        // entry also finds its tokens and leases.
         self.context
             .observer
             .applied(entry_id(&entry.log_id), &applied);
@@ -134,6 +142,7 @@ impl Machine {
         member_state.tails.applied(position, applied.sealed.last);
         member_state.set_applied(&entry.log_id);
         self.tell_flusher(&applied);
+
         let Applied {
             mut outcomes,
             sealed,
@@ -159,6 +168,7 @@ impl Machine {
         let Some(first) = records.first().filter(|_| took > self.context.slow_apply) else {
             return;
         };
+
         metrics.slow_applies.add(1);
         tracing::warn!(
             ?took,
@@ -227,6 +237,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
     ) -> io::Result<()> {
         // The store must not get ahead of the log on disk.
         self.barrier().await?;
+
         let (imported, applied_state) = match data {
             SnapshotData::Received(imported, applied_state) => (*imported, applied_state),
             SnapshotData::Here(store) => {
@@ -236,6 +247,8 @@ impl RaftStateMachine<TypeConfig> for Machine {
                 (imported, applied_state)
             }
         };
+
+        // Checked before the installation, which replaces the old store for good.
         let promised = AppliedState::new(meta.last_log_id, meta.last_membership.clone());
         if applied_state != promised && !failpoint!(TakeAnySnapshot) {
             let mismatch = format!(
@@ -243,11 +256,13 @@ impl RaftStateMachine<TypeConfig> for Machine {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, mismatch));
         }
+
         let _installing = InProgress::begin(&self.context.member_state.metrics.installing);
         self.context.flusher.install(imported).await?;
         let (state, store) = (self.state.clone(), self.store.clone());
         let reloaded = run_blocking(move || state.lock().reload(&store)).await?;
         reloaded.map_err(io::Error::other)?;
+
         self.context
             .member_state
             .set_membership(applied_state.membership().membership());

@@ -1,7 +1,7 @@
 //! The proposals that wait for one log entry. Each gets exactly one response.
 //!
-//! The proposer creates a [`Replies`] for each entry. The first of these events sends the responses: the entry is
-//! applied, the proposal is refused or times out, or the value is dropped.
+//! The proposer creates a [`Replies`] for each entry. The first of these events sends the
+//! responses: the entry is applied, the proposal is refused or times out, or the value is dropped.
 
 use std::sync::Arc;
 
@@ -59,6 +59,7 @@ impl Replies {
                 None => by_sink.push((sink, replies.collect())),
             }
         }
+
         for (sink, responded) in by_sink {
             sink.deliver(responded);
         }

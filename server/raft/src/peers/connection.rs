@@ -1,9 +1,9 @@
-//! A connection to one member for one purpose. It is dialled at the first request, and again at the next request after it
-//! broke.
+//! A connection to one member for one purpose. It is dialled at the first request, and again at the
+//! next request after it broke.
 //!
-//! Any thread may queue requests on a [`PeerConnection`]. One task on the core thread writes all queued requests together
-//! and delivers the responses. No request is sent twice: if the connection breaks, its open requests fail with
-//! [`ConnectionError::Lost`].
+//! Any thread may queue requests on a [`PeerConnection`]. One task on the core thread writes all
+//! queued requests together and delivers the responses. No request is sent twice: if the connection
+//! breaks, its open requests fail with [`ConnectionError::Lost`].
 
 use std::collections::HashMap;
 use std::io;
@@ -34,11 +34,13 @@ use crate::metrics::{InProgress, PeerMetrics};
 use crate::task::spawn;
 use crate::types::type_config::TypeConfig;
 
-/// Requests that may wait for the connection. A log session has at most a quarter as many unanswered.
+/// Requests that may wait for the connection. A log session has at most a quarter as many
+/// unanswered.
 const WAITING_COMMANDS: usize = 256;
 /// While more than this waits for the socket, no further request is taken from the queue.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
-/// After a failed dial, requests fail at once for this long, or until the member connects. The time doubles with each failure, up to the longest.
+/// After a failed dial, requests fail at once for this long, or until the member connects. The time
+/// doubles with each failure, up to the longest.
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const LONGEST_BACKOFF: Duration = Duration::from_millis(250);
 
@@ -85,13 +87,14 @@ pub(crate) struct PeerConnection {
     turn: Arc<tokio::sync::Mutex<()>>,
     /// When the connection was opened; `None` while there is none.
     opened: Arc<Mutex<Option<Instant>>>,
-    /// Closes the open connection. A command would wait behind the entries that the peer does not read.
+    /// Closes the open connection. A command would wait behind the entries that the peer does not
+    /// read.
     pub(super) lags: Arc<Notify>,
 }
 
 impl PeerConnection {
-    /// Returns the handle, and the task that maintains the connection. The task must run on the core thread. The connections to
-    /// one member share `calls_stalled`.
+    /// Returns the handle, and the task that maintains the connection. The task must run on the
+    /// core thread. The connections to one member share `calls_stalled`.
     pub(super) fn new(
         target: u64,
         purpose: Purpose,
@@ -104,6 +107,7 @@ impl PeerConnection {
         let last_id = Arc::new(AtomicU64::new(0));
         let (opened, lags) = (Arc::default(), Arc::default());
         let metrics = shared.member_state.metrics.peer(target);
+
         let task = ConnectionTask {
             target,
             purpose,
@@ -117,6 +121,7 @@ impl PeerConnection {
             backoff: None,
             last_warning: None,
         };
+
         let connection = Self {
             commands,
             batched,
@@ -154,8 +159,9 @@ impl PeerConnection {
         self.call_with(urgency, body, None).await
     }
 
-    /// Like [`call`](Self::call), but first waits for the response to the previous call of this kind, even if its caller has
-    /// left. So a slow peer does not get such requests at the rate at which faster peers respond to theirs.
+    /// Like [`call`](Self::call), but first waits for the response to the previous call of this
+    /// kind, even if its caller has left. So a slow peer does not get such requests at the rate at
+    /// which faster peers respond to theirs.
     pub(crate) async fn call_in_turn(
         &self,
         body: peer_request::Body,
@@ -262,8 +268,8 @@ impl Waiter {
     }
 }
 
-/// Writes as much as the socket accepts now. TLS may accept more than its socket; `unflushed` is then true
-/// and the rest must be flushed. The future can be dropped at any time.
+/// Writes as much as the socket accepts now. TLS may accept more than its socket; `unflushed` is
+/// then true and the rest must be flushed. The future can be dropped at any time.
 async fn write(
     writer: &mut WriteHalf<Box<dyn Socket>>,
     out: &mut Outbox,
@@ -286,14 +292,15 @@ struct ConnectionTask {
     purpose: Purpose,
     metrics: Arc<PeerMetrics>,
     shared: Arc<Shared>,
-    /// Notified when the member's connection for calls is given up for its silence. The log's connection then does not wait for
-    /// its own, longer limit, unless it is still receiving.
+    /// Notified when the member's connection for calls is given up for its silence. The log's
+    /// connection then does not wait for its own, longer limit, unless it is still receiving.
     calls_stalled: Arc<Notify>,
     lags: Arc<Notify>,
     commands: mpsc::Receiver<Command>,
     last_id: Arc<AtomicU64>,
     opened: Arc<Mutex<Option<Instant>>>,
-    /// Set after a failed dial: the error, when the next dial may start, and the length of the next pause.
+    /// Set after a failed dial: the error, when the next dial may start, and the length of the next
+    /// pause.
     backoff: Option<(ConnectionError, Instant, Duration)>,
     /// The last failure that was logged. A repeated failure is logged once.
     last_warning: Option<String>,
@@ -315,9 +322,11 @@ impl ConnectionTask {
                 command.refuse(error);
                 continue;
             }
+
             match connect(&self.shared, self.target, self.purpose.wire()).await {
                 Ok(connection) => {
-                    // Start scripts wait for etcd's text to learn that the member still belongs to its cluster.
+                    // Start scripts wait for etcd's text to learn that the member still belongs to
+                    // its cluster.
                     tracing::info!(
                         "local-member-id" = format!("{:x}", self.shared.me.member_id),
                         "remote-peer-id" = format!("{:x}", self.target),
@@ -325,6 +334,7 @@ impl ConnectionTask {
                         "established TCP streaming connection with remote peer"
                     );
                     (self.backoff, self.last_warning) = (None, None);
+
                     let metrics = self.metrics.clone();
                     let connected = InProgress::begin(&metrics.connections);
                     *self.opened.lock() = Some(Instant::now());
@@ -391,16 +401,19 @@ impl ConnectionTask {
             last_id: self.last_id.clone(),
             metrics: self.metrics.clone(),
         };
+
         exchange.put(first);
         let ended = tokio::select! {
             biased;
             ended = exchange.run(connection, &mut self.commands, &self.calls_stalled) => ended,
             () = self.lags.notified() => Err(lagging_peer()),
         };
+
         let is_silent = |error: &io::Error| error.kind() == io::ErrorKind::TimedOut;
         if self.purpose == Purpose::Calls && ended.as_ref().is_err_and(is_silent) {
             self.calls_stalled.notify_waiters();
         }
+
         let error = ended.map_or_else(|error| error.to_string(), |()| "closed".to_owned());
         let lost = ConnectionError::Lost(error.as_str().into());
         for (_, waiter) in exchange.waiters.drain() {
@@ -439,6 +452,7 @@ impl Exchange {
         let cadence = self.shared.member_state.cadence;
         let mut liveness_timer = cadence.interval(self.response_timeout / 4);
         let mut stalled = pin!(calls_stalled.notified());
+
         loop {
             tokio::select! {
                 biased;
@@ -515,7 +529,8 @@ impl Exchange {
         Ok(())
     }
 
-    /// While a request is open, pings a silent peer, and fails once the peer has been silent for too long.
+    /// While a request is open, pings a silent peer, and fails once the peer has been silent for
+    /// too long.
     fn check_liveness(&mut self) -> io::Result<()> {
         self.waiters.retain(|_, waiter| match waiter {
             Waiter::Call(caller) => !caller.response.is_closed(),

@@ -1,5 +1,5 @@
-//! openraft's network interface. Its calls queue messages on the connections in `connection.rs`, whose tasks encode them and
-//! wait for the network.
+//! openraft's network interface. Its calls queue messages on the connections in `connection.rs`,
+//! whose tasks encode them and wait for the network.
 
 use std::future::Future;
 use std::io;
@@ -41,7 +41,8 @@ pub(crate) struct Peer {
     peers: Peers,
     target: u64,
     connections: Arc<PeerConnections>,
-    /// Whether appends are sent without waiting for earlier responses. Off for heartbeats, which must not wait behind entries.
+    /// Whether appends are sent without waiting for earlier responses. Off for heartbeats, which
+    /// must not wait behind entries.
     pipelined: bool,
     heartbeats: Heartbeats,
 }
@@ -91,7 +92,8 @@ fn invalid_response(error: &InvalidMessage) -> RPCError<TypeConfig> {
 }
 
 impl Peer {
-    /// Sends a request on the connection for calls. `read` returns `None` for a response of the wrong kind.
+    /// Sends a request on the connection for calls. `read` returns `None` for a response of the
+    /// wrong kind.
     async fn call<T>(
         &self,
         body: peer_request::Body,
@@ -150,6 +152,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         if !self.pipelined {
             return stream_append_sequential(self, input, option);
         }
+
         let connections = self.connections.clone();
         Box::pin(async move {
             let pipeline = Pipeline {
@@ -189,6 +192,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
         let metrics = self.peers.shared.member_state.metrics.peer(self.target);
         let sending = snapshot_send::send(self.peers.shared.clone(), self.target, vote, snapshot);
         let sending = async move { metrics.sent_snapshots.measure(sending).await };
+
         // Aborts the transfer if openraft cancels this call.
         let mut sending = AbortOnDrop(self.peers.runtime.spawn(boxed(sending)));
         let mut cancel = pin!(cancel);
@@ -196,6 +200,7 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             sent = &mut sending.0 => sent,
             closed = &mut cancel => return Err(closed.into()),
         };
+
         match sent {
             Ok(Ok(vote)) => Ok(SnapshotResponse::new(vote)),
             Ok(Err(error)) => {
@@ -238,8 +243,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
 /// The appends to one follower that are in progress.
 struct Pipeline<S> {
     connections: Arc<PeerConnections>,
-    /// Opened for the first request. openraft delays that request after a failure; if opening failed before it, openraft
-    /// would retry without a pause.
+    /// Opened for the first request. openraft delays that request after a failure; if opening
+    /// failed before it, openraft would retry without a pause.
     session: Option<LogSession>,
     /// `None` once openraft has no more requests.
     input: Option<S>,
@@ -258,6 +263,7 @@ where
         if pipeline.input.is_none() && pipeline.window.is_empty() {
             return None;
         }
+
         let room = pipeline.window.has_room();
         let Pipeline { session, input, .. } = &mut pipeline;
         let requests = async {
@@ -272,6 +278,7 @@ where
                 None => std::future::pending().await,
             }
         };
+
         tokio::select! {
             biased;
             event = event => {
@@ -299,6 +306,7 @@ impl<S> Pipeline<S> {
             .sum();
         let last = request.entries.last().map(|entry| entry.log_id);
         self.window.sent(last.or(request.prev_log_id), bytes);
+
         let session = match self.session.take() {
             Some(session) => session,
             None => self.connections.log.open_log()?,
@@ -315,6 +323,7 @@ impl<S> Pipeline<S> {
             let excess = InvalidMessage::Missing("request");
             return Err(invalid_response(&excess));
         }
+
         let result = translate::parse_append_response(&appended)
             .map_err(|error| invalid_response(&error))?;
         Ok(result.map(|matched| self.window.acknowledged(matched)))

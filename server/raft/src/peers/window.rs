@@ -1,12 +1,12 @@
-//! The appends that were sent to one follower and are still in flight, and the log id that each response acknowledges.
-//! A plain value without I/O.
+//! The appends that were sent to one follower and are still in flight, and the log id that each
+//! response acknowledges. A plain value without I/O.
 
 use std::collections::VecDeque;
 
 use crate::types::type_config::LogId;
 
-/// Appends of one session that may be unanswered. Together with the byte limit, this bounds the memory that a slow follower
-/// costs on both sides.
+/// Appends of one session that may be unanswered. Together with the byte limit, this bounds the
+/// memory that a slow follower costs on both sides.
 const WINDOW_APPENDS: usize = 64;
 const WINDOW_BYTES: usize = 8 << 20;
 
@@ -36,7 +36,8 @@ impl Window {
         self.bytes += bytes;
     }
 
-    /// Records that the first `count` appends of the session got a response. Returns false if fewer were sent.
+    /// Records that the first `count` appends of the session got a response. Returns false if fewer
+    /// were sent.
     pub(super) fn record_responses(&mut self, count: u64) -> bool {
         while self.responded < count {
             let Some((_, bytes)) = self.sent.pop_front() else {
@@ -48,7 +49,8 @@ impl Window {
         true
     }
 
-    /// Returns the log id that openraft may treat as acknowledged: `matched` from the last response, and nothing in flight.
+    /// Returns the log id that openraft may treat as acknowledged: `matched` from the last
+    /// response, and nothing in flight.
     pub(super) fn acknowledged(&self, matched: Option<LogId>) -> Option<LogId> {
         match self.sent.back() {
             Some((last, _)) if failpoint!(AcknowledgeSent) => *last,

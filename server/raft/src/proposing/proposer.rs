@@ -1,10 +1,11 @@
-//! Combines queued proposals into log entries. Each entry holds what arrived while the previous one was being synced.
+//! Combines queued proposals into log entries. Each entry holds what arrived while the previous one
+//! was being synced.
 //!
-//! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them out. If no entry is in
-//! flight, it proposes at once. If another member leads, the requests are forwarded to it; without a leader they stay in the
-//! queue. They also wait there while the flusher is behind (`priority.rs`).
-//! A request is proposed again only if it certainly did not enter any log. Otherwise its `Replies` report the result, which
-//! may be unknown.
+//! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them
+//! out. If no entry is in flight, it proposes at once. If another member leads, the requests are
+//! forwarded to it; without a leader they stay in the queue. They also wait there while the flusher
+//! is behind (`priority.rs`). A request is proposed again only if it certainly did not enter any
+//! log. Otherwise its `Replies` report the result, which may be unknown.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
@@ -34,8 +35,9 @@ use crate::task::spawn;
 use crate::types::encoding;
 use crate::types::type_config::{Callback, InFlightPermit, Proposal, TypeConfig};
 
-/// Unanswered messages to the leader. With two, one can be processed while the next is collected. One more is allowed without
-/// bulk, which may be waiting for the leader's flusher.
+/// The most unanswered messages to the leader. With two, one can be processed while the next is
+/// collected. A third may carry only requests above bulk priority, because the other two may be
+/// waiting for the leader's flusher.
 const MAX_FORWARDS: usize = 2;
 /// The pause after the leader could not be reached or refused an entry.
 const RETRY_PAUSE: Duration = Duration::from_millis(20);
@@ -55,8 +57,9 @@ pub(crate) struct Proposer {
     proposed: VecDeque<Proposed>,
     /// Their payload bytes, which will soon wait for a flush.
     proposed_bytes: u64,
-    /// The last entry that timed out, until it is applied. The leader proposes nothing meanwhile: later requests expire in the
-    /// queue, where they cost nothing, instead of growing a backlog behind which every retry times out too.
+    /// The last entry that timed out, until it is applied. The leader proposes nothing meanwhile:
+    /// later requests expire in the queue, where they cost nothing, instead of growing a backlog
+    /// behind which every retry times out too.
     overdue: Weak<Replies>,
     member_state: Arc<MemberState>,
     unflushed_limit_bytes: u64,
@@ -135,6 +138,7 @@ impl Proposer {
         let mut deadlines = self.member_state.cadence.interval(DEADLINE_STEP);
         let queue = self.queue.clone();
         let (mut leading_gone, mut waits_for_flush) = (false, false);
+
         while !self.is_done() {
             let next_check = waits_for_flush.then(|| Instant::now() + BACKLOG_STEP);
             let resume_at = self.paused_until.or(next_check);
@@ -144,6 +148,7 @@ impl Proposer {
                     None => std::future::pending().await,
                 }
             };
+
             tokio::select! {
                 () = queue.wake.notified() => {}
                 changed = self.leading.changed(), if !leading_gone => {
@@ -154,6 +159,7 @@ impl Proposer {
                 () = resumed => self.paused_until = None,
                 _ = deadlines.tick() => self.expire(Instant::now()),
             }
+
             waits_for_flush = self.pass_on().await;
         }
     }
@@ -169,8 +175,8 @@ impl Proposer {
         }
     }
 
-    /// Proposes the queued requests if this member leads, or forwards them to the leader. Returns whether some wait for the
-    /// flusher.
+    /// Proposes the queued requests if this member leads, or forwards them to the leader. Returns
+    /// whether some wait for the flusher.
     async fn pass_on(&mut self) -> bool {
         let leader = self.leading.borrow().leader;
         while self.paused_until.is_none() {
@@ -223,6 +229,9 @@ impl Proposer {
         let replies = Replies::to(batches.iter().map(Batch::waiters).collect());
         let bytes = batches.iter().map(Batch::bytes).sum();
         self.note_proposed(oldest(&batches), bytes, &replies);
+
+        // The batch is registered before it is sent, because this member may apply its entry before
+        // the leader responds.
         let (number, over) = self.forwards.begin(term, replies);
         let records = batches.iter().flat_map(|batch| &batch.requests);
         let body = peer_request::Body::Forward(peer::Forward {
@@ -233,6 +242,7 @@ impl Proposer {
                 .map(|(_, record)| record.encode_to_vec().into())
                 .collect(),
         });
+
         let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
         self.forwards_in_flight += 1;
         spawn(async move {
@@ -267,7 +277,8 @@ impl Proposer {
         }
     }
 
-    /// Handles an entry that is in no log. Requests that any leader may propose return to the queue; the others are refused.
+    /// Handles an entry that is in no log. Requests that any leader may propose return to the
+    /// queue; the others are refused.
     fn take_entry(
         &mut self,
         since: Instant,
@@ -278,6 +289,7 @@ impl Proposer {
         let Ok(entry) = encoding::entry(stored) else {
             return replies.refuse(&Refusal::NoLeader);
         };
+
         let mut records = entry.records.into_iter();
         let (mut place, mut batches) = (0, Vec::new());
         for waiters in replies.take() {
@@ -290,6 +302,7 @@ impl Proposer {
             }
             place += count;
         }
+
         self.queue.put_back(batches);
         self.paused_until = Some(Instant::now() + RETRY_PAUSE);
     }
@@ -304,10 +317,11 @@ impl Proposer {
         if response.is_err() {
             self.disconnected = Some(Instant::now());
         }
+
         let nowhere = match response {
             Err(ConnectionError::Lost(_)) if failpoint!(ForwardLost) => None,
-            // The batch may be in the leader's log. This member learns its result when it applies the entry, or when a later
-            // term begins.
+            // The batch may be in the leader's log. This member learns its result when it applies
+            // the entry, or when a later term begins.
             Ok(peer_response::Body::ForwardAccepted(_)) | Err(ConnectionError::Lost(_)) => return,
             Ok(peer_response::Body::Refused(refused)) => match refused.reason() {
                 // Only a leader of an earlier release refuses writes while it is busy.
@@ -318,12 +332,15 @@ impl Proposer {
             Ok(_) => return,
             Err(ConnectionError::NotSent(_)) => None,
         };
+
         let Some(replies) = self.forwards.take_back(number) else {
             return;
         };
         if let Some(refusal) = nowhere {
             replies.refuse(&refusal);
         } else if !replies.are_delivered() {
+            // The batches still hold these waiters. Left in `replies`, they would be refused when
+            // it is dropped.
             replies.take();
             self.queue.put_back(batches);
             self.paused_until = Some(Instant::now() + RETRY_PAUSE);
@@ -343,6 +360,7 @@ impl Proposer {
             waiters,
             term_bound,
         } = draft;
+
         let replies = Replies::to(waiters);
         set_times(&mut records);
         let stored = encoding::command(records, origins);
@@ -351,6 +369,7 @@ impl Proposer {
             stored: stored.clone(),
             permit: Some(permit),
         };
+
         let returns = self.returns.clone();
         let callback = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
             Ok(applied) => replies.deliver(applied.data),
@@ -366,8 +385,10 @@ impl Proposer {
             // The next leader may still commit it.
             Err(_) => replies.refuse(&Refusal::LeaderLost),
         });
+
         let write = self.raft.write(proposal).with_leader(term);
-        // An error means that the core has ended. It dropped the callback, which responded to the waiters.
+        // An error means that the core has ended. It dropped the callback, which responded to the
+        // waiters.
         if let Err(ended) = write.responder(callback).await {
             tracing::debug!(%ended, "could not propose an entry: the Raft core has stopped");
         }
@@ -388,6 +409,7 @@ impl Proposer {
     fn expire(&mut self, now: Instant) {
         self.forget_completed();
         self.forwards.forget_completed();
+
         let refusal = |since: Instant| match (self.elected, self.disconnected) {
             (Some(elected), _) if elected > since => Refusal::LeaderLost,
             (_, Some(disconnected)) if disconnected > since => Refusal::ConnectionLost,
@@ -396,6 +418,7 @@ impl Proposer {
         for (since, waiters) in self.queue.take_overdue(now) {
             waiters.refuse(&refusal(since));
         }
+
         for Proposed { since, replies, .. } in &self.proposed {
             if now.duration_since(*since) > self.queue.deadline
                 && let Some(replies) = replies.upgrade()
@@ -407,7 +430,8 @@ impl Proposer {
     }
 }
 
-/// Only the leader dates records, so that their times follow the order of the log however the members' clocks differ.
+/// Only the leader dates records, so that their times follow the order of the log however the
+/// members' clocks differ.
 fn set_times(records: &mut [Record]) {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
     let time_ms = i64::try_from(now.as_millis()).unwrap_or(i64::MAX);
@@ -416,8 +440,8 @@ fn set_times(records: &mut [Record]) {
     }
 }
 
-/// Receives the result of a batch that another member forwarded. It only reports whether the batch may be in the log: the
-/// other member gets the results from its own log.
+/// Receives the result of a batch that another member forwarded. It only reports whether the batch
+/// may be in the log: the other member gets the results from its own log.
 pub(crate) struct ForwardSink(Mutex<Option<oneshot::Sender<ForwardResult>>>);
 
 /// The leader's response to a forwarded batch.

@@ -1,11 +1,13 @@
-//! Linearizable reads in a cluster with more than one voter. Reads are served in rounds: one round serves all reads
-//! that arrived before it began, and later reads wait for the next round.
+//! Linearizable reads in a cluster with more than one voter. Reads are served in rounds: one round
+//! serves all reads that arrived before it began, and later reads wait for the next round.
 //!
-//! In a round, the leader asks all voters whether their vote is still for it, and waits for the fastest quorum. A
-//! follower asks the leader for the position that it must have applied, and this request also confirms the follower's
-//! vote. So with three members, no other member is asked. Without a leader, all reads wait.
+//! In a round, the leader asks all voters whether their vote is still for it, and waits for the
+//! fastest quorum. A follower asks the leader for the position that it must have applied, and this
+//! request also confirms the follower's vote. So with three members, no other member is asked.
+//! Without a leader, all reads wait.
 //!
-//! A round has no time limit. It fails when the leader changes, or with a follower's connection to the leader.
+//! A round has no time limit. It fails when the leader changes, or with a follower's connection to
+//! the leader.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -28,7 +30,8 @@ use crate::peers::{Peers, Shared, translate};
 use crate::raft_handle::Raft;
 use crate::reading::quorum_check::LeaderVote;
 
-/// Reads that may wait for the next round. The channel holds as many again. Further reads are refused.
+/// Reads that may wait for the next round. The channel holds as many again. Further reads are
+/// refused.
 const WAITING_READS: usize = 16 << 10;
 /// A warning is logged if a read waits longer for its round, as in etcd.
 const SLOW_READ: Duration = Duration::from_millis(500);
@@ -63,16 +66,16 @@ impl Reads {
         responded.await.unwrap_or(Err(Refusal::Stopped))
     }
 
-    /// Returns the position that a member must have applied before it responds to a read that starts now; `None` if this member
-    /// does not lead.
+    /// Returns the position that a member must have applied before it responds to a read that
+    /// starts now; `None` if this member does not lead.
     pub(crate) async fn index(&self) -> Result<Option<Position>, Refusal> {
         let (response, responded) = oneshot::channel();
         self.enqueue(ReadRequest::Index(response))?;
         Ok(responded.await.unwrap_or(None))
     }
 
-    /// Whether no other leader can have been elected more than an election timeout before the call. Heartbeats prove that
-    /// without a round, unless their round trip takes as long.
+    /// Whether no other leader can have been elected more than an election timeout before the call.
+    /// Heartbeats prove that without a round, unless their round trip takes as long.
     pub(crate) async fn confirm_leadership(&self, raft: &Raft, shared: &Shared) -> bool {
         let (member_state, election) = (&shared.member_state, shared.timing.election);
         let is_confirmed = {
@@ -119,13 +122,15 @@ impl ReadRounds {
         let mut next: Waiting = Vec::new();
         let mut in_round: Waiting = Vec::new();
         let mut round: Option<Round> = None;
-        // Reads whose round succeeded, by the position that must be applied before they get a response.
+        // Reads whose round succeeded, by the position that must be applied before they get a
+        // response.
         let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
         let mut retry_at = None;
         let mut overdue = context
             .member_state
             .cadence
             .interval(context.check_interval);
+
         loop {
             if round.is_none() && retry_at.is_none() && !next.is_empty() {
                 // Reads that are still in the channel would need a round of their own.
@@ -134,12 +139,16 @@ impl ReadRounds {
                 {
                     next.push((Instant::now(), request));
                 }
+
+                // Later reads must not join this round: its position may miss a write that was
+                // acknowledged before they began.
                 in_round = std::mem::take(&mut next);
                 if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
                     in_round = respond_to_members(in_round, None);
                 }
                 round = Some(context.round());
             }
+
             tokio::select! {
                 request = self.0.recv(), if next.len() < WAITING_READS => match request {
                     Some(request) if round.is_some() && failpoint!(ReuseReadIndex) => {
@@ -166,8 +175,8 @@ impl ReadRounds {
                             let mut left = respond_to_members(over, None);
                             left.append(&mut next);
                             next = left;
-                            // While every round fails, these reads are only in `next`, so their deadline must be checked
-                            // here.
+                            // While every round fails, these reads are only in `next`, so their
+                            // deadline must be checked here.
                             refuse_overdue(&mut next, Instant::now(), context.deadline);
                             retry_at = Some(Instant::now() + RETRY);
                         }
@@ -191,11 +200,13 @@ impl ReadRounds {
                             "waiting for ReadIndex response took too long, retrying"
                         );
                     }
+
                     for waiting in ready.values_mut().chain([&mut next, &mut in_round]) {
                         refuse_overdue(waiting, now, context.deadline);
                     }
                 }
             }
+
             let applied = context.member_state.applied();
             while let Some(entry) = ready.first_entry()
                 && *entry.key() <= applied
@@ -248,7 +259,8 @@ impl ReadRequest {
 }
 
 impl ReadContext {
-    /// Starts a round with the current leader. It fails when the leader changes, because the old one may never respond.
+    /// Starts a round with the current leader. It fails when the leader changes, because the old
+    /// one may never respond.
     fn round(&self) -> Round {
         let mut leading = self.leading.clone();
         let leader = leading.borrow().leader;
@@ -267,7 +279,8 @@ impl ReadContext {
         match leader {
             Leader::Me { .. } => Box::pin(confirm(self.raft.clone(), peers, self.leading.clone())),
             Leader::Other { id, .. } => {
-                // Reports the saved vote. No candidate can have a newer one, because a member saves its vote before it grants it.
+                // Reports the saved vote. No candidate can have a newer one, because a member saves
+                // its vote before it grants it.
                 let vote = self.log.saved_vote().as_ref().map(translate::vote);
                 Box::pin(async move {
                     let connections = peers.connections(id);
@@ -285,8 +298,8 @@ impl ReadContext {
     }
 }
 
-/// Waits until a quorum confirms this leader's vote, and returns the commit position. Returns `None` if this member does
-/// not lead, or the voters have changed.
+/// Waits until a quorum confirms this leader's vote, and returns the commit position. Returns
+/// `None` if this member does not lead, or the voters have changed.
 async fn confirm(
     raft: Raft,
     peers: Peers,
@@ -299,11 +312,13 @@ async fn confirm(
             raft.with_raft_state(LeaderVote::of).await.ok()??
         }
     };
+
     let me = peers.shared.me.member_id;
     let voters = leader_vote.others(me).into_iter();
     let mut confirmations: FuturesUnordered<_> = voters
         .map(|voter| confirmation_of(voter, &leader_vote, &raft, &peers))
         .collect();
+
     let mut confirming = vec![me];
     while !leader_vote.is_confirmed_by(&confirming) {
         confirming.push(confirmations.next().await??);
@@ -311,7 +326,8 @@ async fn confirm(
     Some(leader_vote.position)
 }
 
-/// Asks `voter` until it confirms the vote, and returns its id. It may have yet to save the vote, or to reconnect.
+/// Asks `voter` until it confirms the vote, and returns its id. It may have yet to save the vote,
+/// or to reconnect.
 async fn confirmation_of(
     voter: u64,
     leader_vote: &LeaderVote,
@@ -326,6 +342,7 @@ async fn confirmation_of(
         {
             return Some(voter);
         }
+
         tokio::time::sleep(RETRY).await;
         let current = raft.with_raft_state(LeaderVote::of).await.ok()??;
         if current.voters != leader_vote.voters {

@@ -1,5 +1,5 @@
-//! Receives the leader's log. Entries go to openraft in order and are acknowledged once they are on disk; one response
-//! covers all entries that are ready.
+//! Receives the leader's log. Entries go to openraft in order and are acknowledged once they are on
+//! disk; one response covers all entries that are ready.
 
 use std::io;
 use std::pin::pin;
@@ -37,6 +37,7 @@ pub(super) async fn receive(
         &responses,
         server.shared.timing.election,
     ));
+
     let mut session: Option<Session> = None;
     let mut responding = JoinSet::new();
     loop {
@@ -64,13 +65,17 @@ pub(super) async fn receive(
             Some(_) => return Err(invalid("not a log request on the connection for the log")),
         };
         let (id, append) = append;
-        // More entries would not help a store that is behind. Applying never waits for the store.
+
+        // Apply never waits for the flusher, so a follower limits its unflushed data by accepting
+        // no more entries.
         while server.shared.member_state.unflushed_bytes() > server.context.unflushed_limit_bytes {
             frames.report_progress();
             tokio::time::sleep(RETRY_INTERVAL).await;
         }
+
         let request = translate::parse_append_request(append).map_err(invalid)?;
         server.shared.histories.check_leader(&request);
+
         if session.as_ref().is_none_or(|session| session.id != id) {
             while responding.try_join_next().is_some() {}
             let (requests, input) = mpsc::channel(WAITING_APPENDS);
@@ -90,15 +95,18 @@ pub(super) async fn receive(
             )));
             session = Some(Session { id, requests });
         }
+
         if let Some(Session { requests, .. }) = &session {
-            // The send fails after the session ended with a conflict or a higher vote. The sender was told then.
+            // The send fails after the session ended with a conflict or a higher vote. The sender
+            // was told then.
             requests.send(request).await.ok();
         }
     }
 }
 
-/// Sends openraft's results back. One response covers all results that are ready. A result that repeats the last matched log
-/// id, as after a message that only carries the commit index, tells the leader nothing new, so it waits for the next response.
+/// Sends openraft's results back. One response covers all results that are ready. A result that
+/// repeats the last matched log id, as after a message that only carries the commit index, tells
+/// the leader nothing new, so it waits for the next response.
 async fn acknowledge(
     server: Arc<PeerServer>,
     id: u64,
@@ -109,12 +117,14 @@ async fn acknowledge(
     let mut results = pin!(results.fuse());
     let mut count = 0;
     let mut last_matched = None;
+
     // `None` means that the core has stopped, and so does the process.
     while let Some(Some(mut result)) = results.next().await {
         count += 1;
         if result.is_ok() {
             server.shared.member_state.heard_leader();
         }
+
         let until = Instant::now() + DEFERRED_RESPONSE_DELAY;
         while let Ok(matched) = &result {
             let more = results.next();
@@ -126,9 +136,11 @@ async fn acknowledge(
             count += 1;
             result = next;
         }
+
         if matches!(result, Err(AppendError::Conflict { .. })) {
             await_first_heartbeat(&server).await;
         }
+
         last_matched = result.as_ref().ok().cloned();
         let body = Some(peer_response::Body::AppendEntries(
             translate::append_response(count, &result),
@@ -139,8 +151,9 @@ async fn acknowledge(
     }
 }
 
-/// Waits until this member has accepted a leader since its start, for at most an election timeout. A heartbeat shows whether the
-/// member runs on an older copy of its data, but only until a conflict makes the leader forget what the member had acknowledged.
+/// Waits until this member has accepted a leader since its start, for at most an election timeout.
+/// A heartbeat shows whether the member runs on an older copy of its data, but only until a
+/// conflict makes the leader forget what the member had acknowledged.
 async fn await_first_heartbeat(server: &PeerServer) {
     let (shared, began) = (&server.shared, Instant::now());
     let election = shared.timing.election;

@@ -1,5 +1,5 @@
-//! Writes responses to a connection. All responses that are ready are sent in one write. A response that is not urgent
-//! is sent with the next one.
+//! Writes responses to a connection. All responses that are ready are sent in one write. A response
+//! that is not urgent is sent with the next one.
 
 use std::io;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::peers::frame;
 /// How long a response that is not urgent may wait for another one.
 pub(super) const DEFERRED_RESPONSE_DELAY: Duration = Duration::from_millis(50);
 
-/// Writes responses until all senders are gone. Responses that are not urgent wait for up to `max_wait`.
+/// Writes responses until all senders are gone. Responses that are not urgent wait for up to
+/// `max_wait`.
 pub(super) async fn write(
     mut responses: mpsc::Receiver<PeerResponse>,
     mut writer: impl AsyncWrite + Unpin,
@@ -39,6 +40,7 @@ pub(super) async fn write(
                 },
             };
         }
+
         writer.write_all(&out).await?;
         sent_bytes.add(out.len() as u64);
         writer.flush().await?;

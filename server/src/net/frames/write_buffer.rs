@@ -20,7 +20,8 @@ use super::stream_windows::StreamWindows;
 use crate::net::socket::ClientSocket;
 
 /// The most bytes that are held back, enough for the largest usual frames. If a round writes more,
-/// its responses are sent in several writes. This also limits what a client costs that does not read.
+/// its responses are sent in several writes. This also limits what a client costs that does not
+/// read.
 const HELD_BYTES: usize = 64 << 10;
 /// How much buffer an idle connection keeps: enough for the responses of a usual round.
 const KEPT_BYTES: usize = 4 << 10;
@@ -108,7 +109,8 @@ impl WriteBuffer {
 }
 
 impl Socket {
-    /// Writes the frames that open windows, unless h2 is in the middle of a frame. Then its next write comes here again.
+    /// Writes the frames that open windows, unless h2 is in the middle of a frame. Then its next
+    /// write comes here again.
     fn open_windows(&mut self) {
         if let Some(windows) = &self.windows
             && self.responses.is_between_frames()

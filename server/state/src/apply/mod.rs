@@ -1,9 +1,10 @@
 //! The applier: all changes of the replicated state happen here.
 //!
-//! Log entries come in order, each with any number of records. A record is one request and has one outcome; a refused
-//! record changes nothing. The changes of an entry become visible to readers together, and durable together. The result
-//! must not depend on a clock, random numbers, the order of a hash map or the free space of this member. Only a
-//! response may differ between members: one that exceeds the member's memory is dropped after its record has run.
+//! Log entries come in order, each with any number of records. A record is one request and has one
+//! outcome; a refused record changes nothing. The changes of an entry become visible to readers
+//! together, and durable together. The result must not depend on a clock, random numbers, the order
+//! of a hash map or the free space of this member. Only a response may differ between members: one
+//! that exceeds the member's memory is dropped after its record has run.
 
 mod standby;
 
@@ -36,9 +37,9 @@ pub struct State {
     store: Store,
     writer: Writer,
     shared: Arc<Shared>,
-    /// The role with the current entry. Readers get it when the entry is sealed.
+    /// The role including the current entry. Readers get it when the entry is sealed.
     role_state: RoleState,
-    /// Likewise. It is shared with the readers until a record changes it.
+    /// The lineage including the current entry. Readers share it until a record changes it.
     lineage: Arc<Lineage>,
     source_alarms: Alarms,
     /// The memory for the responses of one entry.
@@ -78,7 +79,8 @@ struct Changes {
     alarms: Vec<AlarmChange>,
     auth: Vec<AuthChange>,
     compacted: Option<i64>,
-    /// The entry has a demotion. It takes effect when the entry ends, so that a standby can apply whole entries.
+    /// The entry has a demotion. It takes effect when the entry ends, so that a standby can apply
+    /// whole entries.
     demotes: bool,
 }
 
@@ -101,8 +103,8 @@ impl State {
         Ok((state, Reader::new(store, shared, limits)))
     }
 
-    /// Loads the state again, after another store was installed in place of the old one. Existing readers see the new
-    /// state.
+    /// Loads the state again, after another store was installed in place of the old one. Existing
+    /// readers see the new state.
     ///
     /// # Errors
     /// [`OpenError`]: the member must stop.
@@ -115,7 +117,8 @@ impl State {
         Ok(())
     }
 
-    /// Estimates how many keys an entry visits, beyond one per operation. Its running time depends on it.
+    /// Estimates how many keys an entry visits, beyond one per operation. Its running time depends
+    /// on it.
     pub fn estimate_keys(&self, requests: &Requests) -> u64 {
         let estimate = CostEstimate {
             writer: &self.writer,
@@ -127,9 +130,9 @@ impl State {
 
     /// Applies the entry at `position` of the log.
     ///
-    /// `applied` is stored with the entry. The store returns it when it is opened, if this was the last flushed entry.
-    /// Readers and the flusher see the entry only when all of it is applied. Locks that readers need are held for a few
-    /// hundred keys at a time.
+    /// `applied` is stored with the entry. The store returns it when it is opened, if this was the
+    /// last flushed entry. Readers and the flusher see the entry only when all of it is applied.
+    /// Locks that readers need are held for a few hundred keys at a time.
     ///
     /// # Errors
     /// [`Fatal`]: the member must stop and must not apply any more entries.
@@ -141,6 +144,8 @@ impl State {
     ) -> Result<Applied, Fatal> {
         let mut changes = Changes::default();
         let (role_before, lineage_before) = (self.role_state, self.lineage.clone());
+
+        // The format is raised first, so that the entry that introduces authors keeps its own.
         if requests.format > Format::FIRST {
             let mut members = self.shared.members.write();
             members.use_format(&mut self.writer, requests.format);
@@ -148,6 +153,7 @@ impl State {
         if self.shared.members.read().format() < Format::AUTHORS {
             requests.commands.iter_mut().for_each(Command::drop_stamps);
         }
+
         let mut outcomes = Vec::with_capacity(requests.commands.len());
         let mut left_bytes = self.response_bytes;
         for command in requests.commands {
@@ -159,6 +165,9 @@ impl State {
                 &mut changes,
                 &mut response_budget,
             )?;
+
+            // The record has run regardless: members differ in memory, but must not differ in
+            // state.
             if response_budget.is_exceeded() {
                 let revision = self.writer.revision();
                 outcomes.push(outcome.and(Err(Refusal::ResponseDropped { revision })));
@@ -167,11 +176,16 @@ impl State {
                 outcomes.push(outcome);
             }
         }
+
+        // A demotion follows the entry's last record, so that a standby can apply whole entries.
         if changes.demotes && self.role_state.role == Role::Primary {
             self.role_state.role = Role::Demoted;
             self.role_state.cursor = None;
             self.role_state.demoted_at = Some(position);
         }
+
+        // Role and lineage are stored before the seal, to become durable in the same flush as the
+        // entry's rows.
         let role_state = (self.role_state != role_before).then_some(self.role_state);
         if let Some(role_state) = &role_state {
             role_state.store(&mut self.writer);
@@ -181,6 +195,9 @@ impl State {
         if lineage_changed {
             lineage::store(&self.lineage, &mut self.writer);
         }
+
+        // They are published after it, so that a reader who sees the new role or lineage also sees
+        // the entry's revisions.
         let sealed = self.writer.seal(position, applied);
         if lineage_changed {
             self.shared.publish_lineage(self.lineage.clone());
@@ -188,6 +205,7 @@ impl State {
         if let Some(role_state) = role_state {
             self.shared.publish_role(role_state);
         }
+
         let role_changed = role_state.is_some_and(|after| {
             (after.role, after.cluster_id) != (role_before.role, role_before.cluster_id)
         });
@@ -240,6 +258,7 @@ impl State {
             source_alarms,
             ..
         } = self;
+
         if role_state.role != Role::Primary && log == Log::Own && command.request.changes_data() {
             return Err(Refusal::NotPrimary(role_state.role).into());
         }
@@ -250,6 +269,7 @@ impl State {
         let lease_table = &shared.lease_table;
         let caller = command.requester.client();
         writer.set_stamp(command.stamp);
+
         Ok(match command.request {
             Request::Put(request) => {
                 admit(Effect::Grows)?;
@@ -361,7 +381,8 @@ impl State {
                 shared.authorize(caller, |authorizer| authorizer.admin())?;
                 auth::manage(writer, &shared.auth, request, &mut changes.auth)?
             }
-            // Services make these records only after their own checks, and never in a client's name.
+            // Services make these records only after their own checks, and never in a client's
+            // name.
             Request::Follow(_)
             | Request::Copy(_)
             | Request::Promote { .. }
@@ -378,7 +399,7 @@ impl State {
             Request::Demote => self.demote(changes)?,
             Request::Timeline(timeline) => self.identify(timeline),
             Request::RoleStep(step) => self.step(step, position, changes)?,
-            // Its entry has raised the format.
+            // The record exists only to raise the format, which `apply` has already done.
             Request::RecordAuthors => self.done(),
         })
     }

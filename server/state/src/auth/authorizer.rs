@@ -1,7 +1,7 @@
 //! Checks the permissions that a request needs, in etcd's order.
 //!
-//! The applier checks each request before it changes anything, with the same result on every member. Services check
-//! reads. While authentication is disabled nothing is checked.
+//! The applier checks each request before it changes anything, with the same result on every
+//! member. Services check reads. While authentication is disabled nothing is checked.
 
 use std::cell::Cell;
 
@@ -19,14 +19,14 @@ pub(crate) struct Authorizer<'a> {
     pub(crate) auth: &'a Auth,
     pub(crate) lease_table: &'a LeaseTable,
     pub(crate) caller: Caller<'a>,
-    /// The last lease whose keys the caller may all write. It saves repeated checks when each put of a transaction
-    /// names the same lease.
+    /// The last lease whose keys the caller may all write. It saves repeated checks when each put
+    /// of a transaction names the same lease.
     pub(crate) writable: Cell<i64>,
 }
 
 impl Authorizer<'_> {
-    /// A put with a lease needs write permission on all keys of the lease. Otherwise the caller could delete them by
-    /// revoking the lease.
+    /// A put with a lease needs write permission on all keys of the lease. Otherwise the caller
+    /// could delete them by revoking the lease.
     pub(crate) fn put(&self, put: &PutRequest) -> Result<(), Refusal> {
         self.write(&put.key, b"")?;
         self.lease_write(put.lease)?;
@@ -59,8 +59,8 @@ impl Authorizer<'_> {
         }
     }
 
-    /// Revoking or renewing a lease needs write permission on all its keys. A lease that does not exist passes; the
-    /// applier refuses it.
+    /// Revoking or renewing a lease needs write permission on all its keys. A lease that does not
+    /// exist passes; the applier refuses it.
     pub(crate) fn lease_write(&self, id: i64) -> Result<(), Refusal> {
         if id != self.writable.get() {
             self.all_keys(id, Grants::writable)?;
@@ -94,10 +94,11 @@ impl Authorizer<'_> {
         self.auth.permit_write(self.caller, key, end)
     }
 
-    /// Checks that all keys of a lease are in the caller's `ranges`. As in etcd, a caller with the role root always
-    /// passes, and a lease without keys is open to every caller.
+    /// Checks that all keys of a lease are in the caller's `ranges`. As in etcd, a caller with the
+    /// role root always passes, and a lease without keys is open to every caller.
     ///
-    /// A permitted key proves all keys up to the end of its range, so the cost does not grow with the lease.
+    /// A permitted key proves all keys up to the end of its range, so the cost does not grow with
+    /// the lease.
     fn all_keys(&self, id: i64, ranges: fn(&Grants) -> &Ranges) -> Result<(), Refusal> {
         if id == 0 || self.admin().is_ok() {
             return Ok(());

@@ -1,7 +1,9 @@
-//! Estimates how many rows a log entry reads from the store's file, where a read may have to wait for the disk.
+//! Estimates how many rows a log entry reads from the store's file, where a read may have to wait
+//! for the disk.
 //!
-//! Writes read a row for `prev_kv`, for `ignore_value`, for a compare of values and for a range in a transaction. The
-//! applier uses the estimate to choose a thread, so it has no effect on any outcome. It reads only the index.
+//! Writes read a row for `prev_kv`, for `ignore_value`, for a compare of values and for a range in
+//! a transaction. The applier uses the estimate to choose a thread, so it has no effect on any
+//! outcome. It reads only the index.
 
 use keystead_mvcc::Store;
 use keystead_proto::etcdserverpb::compare::CompareTarget;
@@ -15,7 +17,8 @@ use crate::kv::compare::holds;
 use crate::kv::range;
 use crate::requests::request::{Command, Request, Requests};
 
-/// The most rows that the next entry reads from the file of `store`. `u64::MAX` if that cannot be determined quickly.
+/// The most rows that the next entry reads from the file of `store`. `u64::MAX` if that cannot be
+/// determined quickly.
 pub fn stored_rows(store: &Store, requests: &Requests) -> u64 {
     of_commands(store, &requests.commands)
 }
@@ -78,8 +81,9 @@ fn of_op(store: &Store, op: &RequestOp) -> u64 {
     }
 }
 
-/// Whether a transaction compares a number of one key, reads only that key if it fails, and would succeed now. Every update
-/// of Kubernetes is like that. It can fail only if the same entry writes the key first, and then the row is in memory.
+/// Whether a transaction compares a number of one key, reads only that key if it fails, and would
+/// succeed now. Every update of Kubernetes is like that. It can fail only if the same entry writes
+/// the key first, and then the row is in memory.
 fn is_current_swap(store: &Store, txn: &TxnRequest) -> bool {
     let ([compare], [op]) = (&txn.compare[..], &txn.failure[..]) else {
         return false;

@@ -22,8 +22,8 @@ pub(crate) fn put(
     write(txn, lease_table, request, response_budget)
 }
 
-/// Checks a put before its transaction writes anything. The order of the checks is etcd's; outside of a transaction
-/// etcd uses the other order.
+/// Checks a put before its transaction writes anything. The order of the checks is etcd's; outside
+/// of a transaction etcd uses the other order.
 pub(crate) fn verify(
     read: &impl Read,
     lease_table: &LeaseTable,
@@ -35,9 +35,9 @@ pub(crate) fn verify(
 
 /// Writes the key. Only reading the store can fail, and that happens before the write.
 ///
-/// With `ignore_value` or `ignore_lease` the key may be missing, if the same transaction has deleted it and
-/// [`crate::requests::check`] missed the overlap. The value is then empty and there is no lease. (etcd's members crash on such a
-/// transaction.)
+/// With `ignore_value` or `ignore_lease` the key may be missing, if the same transaction has
+/// deleted it and [`crate::requests::check`] missed the overlap. The value is then empty and there
+/// is no lease. (etcd's members crash on such a transaction.)
 pub(crate) fn write(
     txn: &mut Txn<'_>,
     lease_table: &LeaseTable,
@@ -58,8 +58,10 @@ pub(crate) fn write(
     } else {
         request.lease
     };
+
     let replaced = txn.put(&request.key, value, lease);
     lease_table.move_key(&request.key, replaced.map_or(0, |meta| meta.lease), lease);
+
     let prev_kv = before
         .filter(|row| request.prev_kv && response_budget.spend(row.payload.len() + ROW_BYTES))
         .map(decode_row)

@@ -1,6 +1,8 @@
-//! Checks requests before they are proposed, in etcd's order: everything that is wrong regardless of the state.
+//! Checks requests before they are proposed, in etcd's order: everything that is wrong regardless
+//! of the state.
 //!
-//! Services call it. The state machine does not, because every request in the log has passed these checks.
+//! Services call it. The state machine does not, because every request in the log has passed these
+//! checks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -66,12 +68,12 @@ pub fn lease_grant(request: &LeaseGrantRequest) -> Result<(), Refusal> {
     }
 }
 
-/// Checks a transaction and its nested transactions. `max_ops` limits the operations on one path: a transaction whose
-/// longest list has `n` operations leaves `max_ops - n` to each nested one.
+/// Checks a transaction and its nested transactions. `max_ops` limits the operations on one path: a
+/// transaction whose longest list has `n` operations leaves `max_ops - n` to each nested one.
 ///
 /// # Errors
-/// [`Refusal::TooManyOps`], [`Refusal::KeyNotFound`] for an empty operation, and the errors of the single operations.
-/// Only if all of these pass, [`Refusal::DuplicateKey`].
+/// [`Refusal::TooManyOps`], [`Refusal::KeyNotFound`] for an empty operation, and the errors of the
+/// single operations. Only if all of these pass, [`Refusal::DuplicateKey`].
 pub fn txn(request: &TxnRequest, max_ops: usize) -> Result<(), Refusal> {
     ops(request, max_ops)?;
     writes(&request.success)?;
@@ -121,9 +123,9 @@ struct Writes<'a> {
 
 /// Refuses a list of operations that may put a key twice, or put and delete it.
 ///
-/// As in etcd, nested transactions are checked in order: a put conflicts with the deletions of this list and of the
-/// nested transactions before it. The two branches of a transaction may put the same key, because only one of them
-/// runs.
+/// As in etcd, nested transactions are checked in order: a put conflicts with the deletions of this
+/// list and of the nested transactions before it. The two branches of a transaction may put the
+/// same key, because only one of them runs.
 fn writes(ops: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
     let mut all = Writes::default();
     for op in ops {
@@ -131,6 +133,7 @@ fn writes(ops: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
             all.deletes.insert_range(&delete.key, &delete.range_end);
         }
     }
+
     for op in ops {
         if let Some(Request::RequestTxn(txn)) = &op.request {
             let (success, failure) = (writes(&txn.success)?, writes(&txn.failure)?);
@@ -143,6 +146,7 @@ fn writes(ops: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
             }
         }
     }
+
     for op in ops {
         if let Some(Request::RequestPut(put)) = &op.request {
             let key: &[u8] = &put.key;
@@ -155,8 +159,8 @@ fn writes(ops: &[RequestOp]) -> Result<Writes<'_>, Refusal> {
 }
 
 impl<'a> Writes<'a> {
-    /// Adds the keys that another list may write. The smaller set is moved into the larger one, so that deep nesting
-    /// stays cheap.
+    /// Adds the keys that another list may write. The smaller set is moved into the larger one, so
+    /// that deep nesting stays cheap.
     fn absorb(&mut self, mut other: Self) {
         if other.puts.len() > self.puts.len() {
             std::mem::swap(&mut self.puts, &mut other.puts);
@@ -189,8 +193,9 @@ impl End<'_> {
 struct Intervals<'a>(BTreeMap<&'a [u8], End<'a>>);
 
 impl<'a> Intervals<'a> {
-    /// Adds a range in etcd's convention, with one exception: the end `"\0"` ("all keys from `key` on") is compared as
-    /// it is. It is less than every key, so such a deletion conflicts with nothing. etcd does the same.
+    /// Adds a range in etcd's convention, with one exception: the end `"\0"` ("all keys from `key`
+    /// on") is compared as it is. It is less than every key, so such a deletion conflicts with
+    /// nothing. etcd does the same.
     fn insert_range(&mut self, key: &'a [u8], end: &'a [u8]) {
         if end.is_empty() {
             self.insert(

@@ -82,7 +82,8 @@ pub(crate) struct Follow {
 }
 
 impl Request {
-    /// Whether the request changes what a standby gets from its source: keys, leases, users or roles.
+    /// Whether the request changes what a standby gets from its source: keys, leases, users or
+    /// roles.
     pub(crate) fn changes_data(&self) -> bool {
         match self {
             Self::Put(_)
@@ -142,8 +143,8 @@ impl Requests {
     /// Decodes the records of an entry.
     ///
     /// # Errors
-    /// [`Fatal`] when this version cannot decode a record. The member must stop, because other members may have applied
-    /// it.
+    /// [`Fatal`] when this version cannot decode a record. The member must stop, because other
+    /// members may have applied it.
     pub fn read(records: &[Record]) -> Result<Self, Fatal> {
         let mut commands = Vec::with_capacity(records.len());
         for record in records {
@@ -160,8 +161,9 @@ impl Requests {
         Self { format, ..self }
     }
 
-    /// The request of an entry that changes the membership. `members` is the complete new list. Each member has its id,
-    /// its peer URLs and its role, and the name that it has until it publishes one.
+    /// The request of an entry that changes the membership. `members` is the complete new list.
+    /// Each member has its id, its peer URLs and its role, and the name that it has until it
+    /// publishes one.
     pub fn membership(members: Vec<Member>) -> Self {
         let command = Command {
             request: Request::Membership(members),

@@ -1,10 +1,12 @@
-//! Runs defragmentations, those that operators request and those that the [schedule](super::defrag_schedule) asks for.
+//! Runs defragmentations, those that operators request and those that the
+//! [schedule](super::defrag_schedule) asks for.
 //!
-//! One copy runs at a time, on a thread of its own, so flushes continue. An automatic copy must never cause harm: it makes
-//! way for a requested one, for a received snapshot and for the alarm NOSPACE, and it stops before the disk is full.
+//! One copy runs at a time, on a thread of its own, so flushes continue. An automatic copy must
+//! never cause harm: it makes way for a requested one, for a received snapshot and for the alarm
+//! NOSPACE, and it stops before the disk is full.
 //!
-//! Physical compaction waits for a copy. So it runs before the next one, and a copy makes way for it before the quota is
-//! reached.
+//! Physical compaction waits for a copy. So it runs before the next one, and a copy makes way for
+//! it before the quota is reached.
 
 use std::io;
 use std::sync::Arc;
@@ -29,7 +31,8 @@ type Responder = oneshot::Sender<io::Result<()>>;
 pub(super) struct Defrag {
     schedule: Schedule,
     running: Option<Running>,
-    /// Requests that came during the running copy, which may lack their compaction. They share the next one.
+    /// Requests that came during the running copy, which may lack their compaction. They share the
+    /// next one.
     requests: Vec<Responder>,
     /// Whether a compaction has waited for a copy, and has not finished since.
     compaction_is_next: bool,
@@ -92,6 +95,7 @@ impl Task {
             // Compaction frees space, and must not wait for a copy.
             return self.defrag.make_way();
         }
+
         let sizes = self.store.sizes();
         let schedule = &mut self.defrag.schedule;
         if self.defrag.running.is_some()
@@ -101,6 +105,7 @@ impl Task {
         {
             return;
         }
+
         let needed_bytes = self.needed_bytes(sizes.in_use_bytes);
         let room_bytes = self.space.room()();
         if room_bytes < needed_bytes {
@@ -114,6 +119,7 @@ impl Task {
             );
             return;
         }
+
         tracing::info!(
             "current-db-size-bytes" = sizes.total_bytes,
             "current-db-size-in-use-bytes" = sizes.in_use_bytes,
@@ -122,8 +128,9 @@ impl Task {
         self.begin_copy(Vec::new(), self.spare_bytes());
     }
 
-    /// Takes note of a compaction step. Cancels the copy for which it waits once the writers have used half of what
-    /// was left of the quota, and begins the next copy once the compaction has had its turn.
+    /// Takes note of a compaction step. Cancels the copy for which it waits once the writers have
+    /// used half of what was left of the quota, and begins the next copy once the compaction has
+    /// had its turn.
     pub(super) fn share_time_with_compaction(&mut self, step: &Result<CompactStep, FlushError>) {
         match (step, &mut self.defrag.running) {
             (Ok(CompactStep { blocked: true, .. }), Some(running)) => {
@@ -152,6 +159,7 @@ impl Task {
         let mut requests = std::mem::take(&mut running.requests);
         let done = io_result(copied.and_then(|it| self.flusher.finish_defragment(it))).map(drop);
         self.metrics.defragmenting.set(0);
+
         let cancelled = running.cancelled.load(Ordering::Relaxed);
         if requests.is_empty() {
             self.count_automatic(&done, cancelled);
@@ -168,6 +176,7 @@ impl Task {
             self.defrag.schedule.succeeded();
             self.report_defragmentation(running.since.elapsed());
         }
+
         for response in requests {
             let copy_error = |error: &io::Error| io::Error::new(error.kind(), error.to_string());
             // The caller may have stopped waiting.
@@ -183,7 +192,8 @@ impl Task {
         in_use_bytes + in_use_bytes / 4 + 2 * self.spare_bytes()
     }
 
-    /// The free space that an automatic copy leaves on the disk, so that it never raises the alarm NOSPACE.
+    /// The free space that an automatic copy leaves on the disk, so that it never raises the alarm
+    /// NOSPACE.
     fn spare_bytes(&self) -> u64 {
         2 * self.options.reserve_bytes
     }
@@ -206,6 +216,7 @@ impl Task {
             quota_left_bytes: None,
         });
         self.metrics.defragmenting.set(1);
+
         let copy = self.flusher.begin_defragment();
         let (finish, room) = (self.commands.clone(), self.space.room());
         let copying = move || async move {
@@ -222,6 +233,7 @@ impl Task {
             // If the flusher has ended, the copy removes its files.
             finish.send(Command::Copied(copied));
         };
+
         if let Err(error) = blocking::start("defragment", copying) {
             tracing::error!(%error, "could not start a thread for a defragmentation");
             let cancelled = Command::Copied(Err(FlushError::Cancelled));

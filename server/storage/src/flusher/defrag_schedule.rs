@@ -1,12 +1,15 @@
 //! Decides when a member defragments by itself. It does no I/O and reads no clock.
 //!
-//! Every compaction frees pages that later writes fill again, so free space alone is no reason. The file must have stayed
-//! mostly free for the delay, and one of two things must show that it will stay so:
+//! Every compaction frees pages that later writes fill again, so free space alone is no reason. The
+//! file must have stayed mostly free for the delay, and one of two things must show that it will
+//! stay so:
 //!
 //! - It was mostly free from the end of one compaction to the end of the next.
-//! - At the rate since the last compaction, it will still be mostly free after a hundred delays: a day, by default.
+//! - At the rate since the last compaction, it will still be mostly free after a hundred delays: a
+//!   day, by default.
 //!
-//! All members of a cluster come to this conclusion together, so each then waits for the turns of those with lower ids.
+//! All members of a cluster come to this conclusion together, so each then waits for the turns of
+//! those with lower ids.
 
 use std::time::Duration;
 
@@ -15,7 +18,8 @@ use tokio::time::Instant;
 
 /// For how many delays the growth is projected.
 const HORIZON_DELAYS: f64 = 100.0;
-/// A member's turn lasts one delay, and as long as a copy takes at this rate, which slow disks reach.
+/// A member's turn lasts one delay, and as long as a copy takes at this rate, which slow disks
+/// reach.
 const COPY_BYTES_PER_SEC: u64 = 32 << 20;
 /// Each failure in a row doubles the delay, this often at most: to 16 hours, by default.
 const MAX_DOUBLINGS: u32 = 6;
@@ -69,7 +73,8 @@ impl Schedule {
         }
     }
 
-    /// Looks at the file's sizes, and tells whether to defragment now. `rank` returns how many members go first.
+    /// Looks at the file's sizes, and tells whether to defragment now. `rank` returns how many
+    /// members go first.
     pub(super) fn is_due(
         &mut self,
         now: Instant,
@@ -85,6 +90,7 @@ impl Schedule {
             self.free = None;
             return false;
         }
+
         let free = self.free.get_or_insert(FreePeriod {
             since: now,
             compactions: 0,
@@ -98,11 +104,13 @@ impl Schedule {
             let more_bytes = (grown_bytes * factor) as u64;
             is_mostly_free(sizes.in_use_bytes.saturating_add(more_bytes))
         };
+
         let stays_free =
             free.compactions >= 2 || now - base_time >= settings.delay && grows_slowly();
         if stays_free && now - free.since >= delay {
             free.decided.get_or_insert(now);
         }
+
         let copy = Duration::from_secs(sizes.in_use_bytes / COPY_BYTES_PER_SEC);
         let turn = settings.delay.saturating_add(copy);
         free.decided
@@ -148,7 +156,8 @@ mod tests {
 
     const DAY: u64 = 24 * 60;
 
-    /// A file of `total_mib` that has `in_use_mib(minute)` in use, and is compacted every `cycle` minutes.
+    /// A file of `total_mib` that has `in_use_mib(minute)` in use, and is compacted every `cycle`
+    /// minutes.
     struct Load {
         total_mib: u64,
         cycle: u64,
@@ -161,7 +170,8 @@ mod tests {
         in_use_mib: |_| 3_840,
     };
 
-    /// The minutes of three days at which a member attempts a defragmentation, if every attempt fails.
+    /// The minutes of three days at which a member attempts a defragmentation, if every attempt
+    /// fails.
     fn attempts(settings: AutoDefrag, load: &Load, rank: u32) -> Vec<u64> {
         let (mut schedule, start) = (Schedule::new(settings), Instant::now());
         let attempts = |minute: &u64| {

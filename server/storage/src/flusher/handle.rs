@@ -72,13 +72,15 @@ impl Handle {
         self.ask(Command::BeginImport).await
     }
 
-    /// Replaces the store in use by `imported`. Changes that were applied but not flushed are discarded.
+    /// Replaces the store in use by `imported`. Changes that were applied but not flushed are
+    /// discarded.
     pub async fn install(&self, imported: Imported) -> io::Result<()> {
         self.ask(|response| Command::Install(Box::new(imported), response))
             .await
     }
 
-    /// The encoded applied state that the store would have after a crash; `None` before the first flush.
+    /// The encoded applied state that the store would have after a crash; `None` before the first
+    /// flush.
     pub fn last_flush(&self) -> Option<Bytes> {
         self.shared.last_flush.lock().clone()
     }

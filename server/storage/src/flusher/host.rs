@@ -2,7 +2,8 @@
 
 use crate::position::Position;
 
-/// The member above the flusher. All methods are called on the flusher's thread, and must not block.
+/// The member above the flusher. All methods are called on the flusher's thread, and must not
+/// block.
 pub trait Host: Send + Sync {
     /// How much of the log is applied.
     fn applied(&self) -> Position;

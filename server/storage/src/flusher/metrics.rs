@@ -18,7 +18,8 @@ static COMPACTIONS: [u64; 14] = doubling(100_000_000);
 pub struct Metrics {
     /// The flusher's turns: a command, or its periodic work.
     pub turns: Activity,
-    /// The commits of the store's transactions. Their size is limited, unlike that of a flush, so they measure the disk.
+    /// The commits of the store's transactions. Their size is limited, unlike that of a flush, so
+    /// they measure the disk.
     pub commits: Histogram,
     /// 1 while the reserves for a full disk and a full store are in place.
     pub has_reserves: Gauge,

@@ -1,9 +1,10 @@
 //! The flusher thread: writes applied changes to the store in the background.
 //!
-//! A member applies entries that are not synced yet, but the store must never be ahead of the log on disk. So a flush
-//! stops at the lesser of the applied and the synced position. Between flushes, the thread runs steps of physical
-//! compaction, writes checkpoints of the index, starts and completes defragmentations, and reports how far the log may
-//! be purged. Applying entries never waits for this thread.
+//! A member applies entries that are not synced yet, but the store must never be ahead of the log
+//! on disk. So a flush stops at the lesser of the applied and the synced position. Between flushes,
+//! the thread runs steps of physical compaction, writes checkpoints of the index, starts and
+//! completes defragmentations, and reports how far the log may be purged. Applying entries never
+//! waits for this thread.
 
 mod defrag;
 mod defrag_schedule;
@@ -161,16 +162,16 @@ struct Task {
     space: Space,
     flushed: Position,
     last_attempt: Instant,
-    /// After a flush, the steps of compactions and checkpoints get as much time as it took, up to `FLUSH_SPACING`.
-    /// Otherwise they would fall behind writers that keep the flusher busy.
+    /// After a flush, the steps of compactions and checkpoints get as much time as it took, up to
+    /// `FLUSH_SPACING`. Otherwise they would fall behind writers that keep the flusher busy.
     steps_until: Instant,
     checkpointed: Instant,
     /// When the next step of physical compaction is due; `None` if there is nothing to compact.
     next_step: Option<Instant>,
     /// When the first step of the current compaction began.
     compacting_since: Option<Instant>,
-    /// The position that a flush must reach before the last compaction can begin. A follower may apply an entry before it
-    /// has synced it.
+    /// The position that a flush must reach before the last compaction can begin. A follower may
+    /// apply an entry before it has synced it.
     unsynced_compaction: Option<Position>,
     defrag: Defrag,
     physically_compacted: watch::Sender<i64>,
@@ -278,7 +279,8 @@ impl Task {
         }
     }
 
-    /// The time until the next periodic work. Commands are handled first even while a compaction is in progress.
+    /// The time until the next periodic work. Commands are handled first even while a compaction is
+    /// in progress.
     fn wait(&self) -> Duration {
         if self.flusher.is_checkpointing() {
             return Duration::ZERO;
@@ -333,7 +335,8 @@ impl Task {
     fn flush(&mut self) -> io::Result<()> {
         self.last_attempt = Instant::now();
         let flushed = self.flush_what_is_synced();
-        // This also runs if there was nothing to flush: the applier may have stored an older value after the last flush.
+        // This also runs if there was nothing to flush: the applier may have stored an older value
+        // after the last flush.
         self.host
             .set_unflushed_bytes(self.store.sizes().unflushed_bytes);
         flushed
@@ -341,18 +344,22 @@ impl Task {
 
     fn flush_what_is_synced(&mut self) -> io::Result<()> {
         let applied = self.host.applied();
+        // A member can apply an entry before its own log has synced it. After a crash, the store
+        // must not be ahead of the log.
         let bound = if failpoint!(FlushUnsynced) {
             applied
         } else {
             applied.min(self.host.synced())
         };
         self.unsynced_compaction.take_if(|entry| *entry <= bound);
+
         if self.wal.lacks_space() {
             self.space.on_disk_full(&mut self.flusher);
         }
         // The log may have grown since the last flush, and what waits now may need more space.
         self.space.reserve();
         self.limit_long_reads();
+
         if bound <= self.flushed {
             // A flush does this too. An idle member must also give the space back.
             self.flusher.remove_retired();
@@ -363,18 +370,21 @@ impl Task {
             }
             return Ok(());
         }
+
         let mut flushed = self.flusher.flush(bound);
         while matches!(flushed, Err(FlushError::Full)) && self.space.on_disk_full(&mut self.flusher)
         {
             flushed = self.flusher.flush(bound);
         }
         let flushed = io_result(flushed)?;
+
         for took in &flushed.commits {
             self.metrics.commits.observe_duration(*took);
         }
         if !self.wal.lacks_space() {
             self.space.on_success(&self.flusher);
         }
+
         self.flushed = flushed.position;
         // The flush may have contained a compaction.
         self.next_step.get_or_insert_with(Instant::now);
@@ -417,6 +427,7 @@ impl Task {
             self.limit_long_reads();
         }
         self.share_time_with_compaction(&step);
+
         match step {
             Ok(CompactStep { done: true, .. }) => self.next_step = None,
             // A defragmentation copies the rows, or they must be flushed first.
@@ -436,6 +447,7 @@ impl Task {
                 self.next_step = Some(Instant::now() + RETRY);
             }
         }
+
         let reached = self.flusher.physically_compacted();
         let finished = self
             .physically_compacted

@@ -5,7 +5,8 @@ use std::collections::VecDeque;
 use crate::blocking::simulated;
 use crate::position::Position;
 
-/// Decides how far to purge the log. It keeps the newest bytes for slow followers, and everything that is not flushed.
+/// Decides how far to purge the log. It keeps the newest bytes for slow followers, and everything
+/// that is not flushed.
 pub(super) struct Retention {
     keep_bytes: u64,
     /// Flushed positions, each with the log's total bytes at that time; oldest first.
@@ -19,14 +20,16 @@ pub(super) struct Retention {
 }
 
 impl Retention {
-    /// The smallest number of entries worth a purge, because a purge costs a log record and several messages inside
-    /// openraft.
+    /// The smallest number of entries worth a purge, because a purge costs a log record and several
+    /// messages inside openraft.
     const STEP: Position = 256;
-    /// The writes that a transfer of even a small store may have to outlast: several seconds at a high rate.
+    /// The writes that a transfer of even a small store may have to outlast: several seconds at a
+    /// high rate.
     const TRANSFER_BYTES: u64 = 64 << 20;
     const SIMULATED_TRANSFER_BYTES: u64 = 64 << 10;
 
-    /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often would never purge.
+    /// Entries before `purgeable` may be purged at once. Otherwise a member that restarts often
+    /// would never purge.
     pub(super) fn new(keep_bytes: u64, step_bytes: u64, purgeable: Position) -> Self {
         Self {
             keep_bytes,
@@ -42,8 +45,9 @@ impl Retention {
         self.advance(flushed, log_bytes, |_, _| false)
     }
 
-    /// Like `purgeable`, while a member, a backup or a standby needs the entries from `needed` on. Without them it gets one
-    /// snapshot after another. They are retained up to [`Self::limit_bytes`].
+    /// Like `purgeable`, while a member, a backup or a standby needs the entries from `needed` on.
+    /// Without them it gets one snapshot after another. They are retained up to
+    /// [`Self::limit_bytes`].
     pub(super) fn during_transfer(
         &mut self,
         flushed: Position,
@@ -58,8 +62,9 @@ impl Retention {
         })
     }
 
-    /// The most that is retained for any reader. A log that is larger than the store costs more than the next snapshot. The
-    /// log also never takes more than it leaves of `room_bytes`, the free space of the disk, besides its next segment.
+    /// The most that is retained for any reader. A log that is larger than the store costs more
+    /// than the next snapshot. The log also never takes more than it leaves of `room_bytes`, the
+    /// free space of the disk, besides its next segment.
     pub(super) fn limit_bytes(&self, store_bytes: u64, room_bytes: u64) -> u64 {
         let transfer_bytes = match simulated() {
             true => Self::SIMULATED_TRANSFER_BYTES,
@@ -69,13 +74,15 @@ impl Retention {
         self.keep_bytes + spare_bytes.min(transfer_bytes + store_bytes)
     }
 
-    /// Like `limit_bytes`, while space is scarce. With a limit of 0, one slow sync would cost a follower a snapshot.
+    /// Like `limit_bytes`, while space is scarce. With a limit of 0, one slow sync would cost a
+    /// follower a snapshot.
     pub(super) fn scarce_limit_bytes(&self, store_bytes: u64, room_bytes: u64) -> u64 {
         let usual_bytes = self.limit_bytes(store_bytes, room_bytes);
         usual_bytes.min(self.step_bytes).min(room_bytes / 2)
     }
 
-    /// Passes the marks outside the newest bytes, until `holds` is true for a mark's position and the bytes after it.
+    /// Passes the marks outside the newest bytes, until `holds` is true for a mark's position and
+    /// the bytes after it.
     fn advance(
         &mut self,
         flushed: Position,

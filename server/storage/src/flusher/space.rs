@@ -1,6 +1,6 @@
-//! Handles a full disk or a full store. It releases the ballast and the store's reserve, so that waiting writes can finish,
-//! and asks the member for the alarm NOSPACE. While the alarm is raised, only requests that free space are accepted. Owned
-//! by the flusher.
+//! Handles a full disk or a full store. It releases the ballast and the store's reserve, so that
+//! waiting writes can finish, and asks the member for the alarm NOSPACE. While the alarm is raised,
+//! only requests that free space are accepted. Owned by the flusher.
 
 use std::sync::Arc;
 
@@ -23,7 +23,8 @@ pub(super) struct Space {
     alarm_pending: bool,
     /// Whether the alarm is needed, or is raised because it was. The quota raises it too.
     is_full: bool,
-    /// The alarm is raised while less than this is free, because everything that waits for a flush may need it.
+    /// The alarm is raised while less than this is free, because everything that waits for a flush
+    /// may need it.
     min_free_bytes: u64,
 }
 
@@ -48,14 +49,15 @@ impl Space {
         space
     }
 
-    /// Reserves as much disk space as the log's size requires. While writes fail, the ballast is not created again: if the log
-    /// has a disk of its own, the ballast would be created and removed in turn. Returns whether the space is reserved.
+    /// Reserves as much disk space as the log's size requires. While writes fail, the ballast is
+    /// not created again: if the log has a disk of its own, the ballast would be created and
+    /// removed in turn. Returns whether the space is reserved.
     pub(super) fn reserve(&mut self) -> bool {
         !self.writes_fail && self.ballast.reserve(self.host.ballast_bytes())
     }
 
-    /// Handles a write that failed for lack of space. Returns whether a reserve was released, so that the write can be
-    /// retried at once.
+    /// Handles a write that failed for lack of space. Returns whether a reserve was released, so
+    /// that the write can be retried at once.
     pub(super) fn on_disk_full(&mut self, flusher: &mut mvcc::Flusher) -> bool {
         let ballast = self.ballast.release();
         let reserve = flusher.open_reserve();
@@ -89,8 +91,8 @@ impl Space {
         if !self.scarce {
             self.alarm_pending = false;
         } else if self.free_bytes(flusher) < self.min_free_bytes {
-            // If an operator disarms the alarm while there is too little space, it must be raised again: the next writes would
-            // find neither space nor a reserve.
+            // If an operator disarms the alarm while there is too little space, it must be raised
+            // again: the next writes would find neither space nor a reserve.
             self.alarm_pending = true;
         } else if !self.writes_fail && self.free_bytes(flusher) >= 2 * self.host.ballast_bytes() {
             // A compaction has freed pages within the store's file.
@@ -99,7 +101,8 @@ impl Space {
         self.report();
     }
 
-    /// The bytes that the store can still write: free pages in its file, and what the file may grow by.
+    /// The bytes that the store can still write: free pages in its file, and what the file may grow
+    /// by.
     fn free_bytes(&self, flusher: &mvcc::Flusher) -> u64 {
         let on_disk = self.ballast.room().saturating_add(flusher.free_in_file());
         on_disk.min(flusher.free_in_map())
@@ -116,7 +119,8 @@ impl Space {
         self.scarce
     }
 
-    /// Asks for the alarm until it is raised. A single proposal could be refused, for example without a leader.
+    /// Asks for the alarm until it is raised. A single proposal could be refused, for example
+    /// without a leader.
     fn report(&mut self) {
         let is_raised = self.scarce && self.host.alarm_is_raised();
         self.is_full = self.alarm_pending || (self.is_full && is_raised);

@@ -1,7 +1,8 @@
-//! A batch: what one write call writes and one sync makes durable. This file has its header, and a builder that collects
-//! header, records and payloads as slices without copying large payloads.
+//! A batch: what one write call writes and one sync makes durable. This file has its header, and a
+//! builder that collects header, records and payloads as slices without copying large payloads.
 //!
-//! No I/O. docs/storage-format.md describes every byte. The writer builds batches, and recovery reads their headers.
+//! No I/O. docs/storage-format.md describes every byte. The writer builds batches, and recovery
+//! reads their headers.
 
 use std::io::IoSlice;
 use std::ops::Range;
@@ -14,8 +15,8 @@ use super::record::{self, EntryDescription};
 
 /// The format version that this release writes, and the newest one that it reads.
 pub(super) const VERSION: u16 = 1;
-/// Batches start and end at multiples of this, the smallest sector size, so that an acknowledged sector is never written
-/// again.
+/// Batches start and end at multiples of this, the smallest sector size, so that an acknowledged
+/// sector is never written again.
 pub(super) const SECTOR_BYTES: u64 = 512;
 /// The size of a batch's header.
 pub(super) const HEADER_BYTES: usize = 96;
@@ -33,9 +34,11 @@ pub(super) struct Header {
     pub records_crc: u32,
     pub records_len: u32,
     pub payloads_len: u64,
-    /// A random id of the log. It prevents bytes of another log, or inside a payload, from being read as a batch.
+    /// A random id of the log. It prevents bytes of another log, or inside a payload, from being
+    /// read as a batch.
     pub log: u64,
-    /// Increases each time the log is opened, so that an incomplete write of an earlier process is not read as a new batch.
+    /// Increases each time the log is opened, so that an incomplete write of an earlier process is
+    /// not read as a new batch.
     pub generation: u64,
     pub segment: u64,
     pub sequence: u64,
@@ -67,6 +70,7 @@ impl Header {
             } else {
                 0
             };
+
         let mut out = [0; HEADER_BYTES];
         let mut put = |at: usize, bytes: &[u8]| out[at..at + bytes.len()].copy_from_slice(bytes);
         put(0, &MAGIC);
@@ -83,6 +87,7 @@ impl Header {
         put(64, &committed.term.to_le_bytes());
         put(72, &committed.leader.to_le_bytes());
         put(80, &committed.index.to_le_bytes());
+
         let crc = crc32c(&out[8..]);
         out[4..8].copy_from_slice(&crc.to_le_bytes());
         (out, crc)
@@ -217,8 +222,8 @@ impl Builder {
         record::put_vote(&mut self.records, vote);
     }
 
-    /// Adds the record with which a segment starts. It is kept separate, because only the batch's final size decides whether
-    /// the batch starts a segment.
+    /// Adds the record with which a segment starts. It is kept separate, because only the batch's
+    /// final size decides whether the batch starts a segment.
     pub(super) fn open_segment(&mut self, vote: Option<&[u8]>, purged: Option<EntryId>) {
         record::put_head(&mut self.head, vote, purged);
     }

@@ -1,5 +1,5 @@
-//! The log's file operations on a real file system: positioned reads and writes, syncs of the data, and of the directory
-//! after files were created, renamed or removed.
+//! The log's file operations on a real file system: positioned reads and writes, syncs of the data,
+//! and of the directory after files were created, renamed or removed.
 
 use std::fs;
 use std::io::{self, IoSlice};

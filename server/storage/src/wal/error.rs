@@ -4,11 +4,12 @@ use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-/// Why a log could not be opened. Nothing stored was changed, except that remains of a crash may have been removed.
+/// Why a log could not be opened. Nothing stored was changed, except that remains of a crash may
+/// have been removed.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    /// Durable data are damaged or a file is missing. Opening the log would lose acknowledged entries. Restore the member
-    /// from a backup, or replace it by a new one.
+    /// Durable data are damaged or a file is missing. Opening the log would lose acknowledged
+    /// entries. Restore the member from a backup, or replace it by a new one.
     #[error("the log is corrupt: {} at offset {offset}: {reason}", file.display())]
     Corrupt {
         /// The damaged file.
@@ -43,8 +44,9 @@ pub enum OpenError {
 /// Why an open log refused a call.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WalError {
-    /// A write or sync failed, now or earlier. Unacknowledged operations may or may not be on disk, so the log accepts
-    /// nothing more. The process must end, and read the log again at its next start.
+    /// A write or sync failed, now or earlier. Unacknowledged operations may or may not be on disk,
+    /// so the log accepts nothing more. The process must end, and read the log again at its next
+    /// start.
     #[error("the log failed: {operation} {}: {source}", file.display())]
     Failed {
         /// The operation that failed.

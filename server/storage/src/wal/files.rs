@@ -1,7 +1,8 @@
 //! The file operations that the log needs, as two object-safe traits.
 //!
-//! The log's two threads and its readers call them. `disk` implements them for the file system, and tests implement them in
-//! memory with faults. Names are file names in the log's directory, never paths.
+//! The log's two threads and its readers call them. `disk` implements them for the file system, and
+//! tests implement them in memory with faults. Names are file names in the log's directory, never
+//! paths.
 
 use std::io::{self, IoSlice};
 use std::path::PathBuf;
@@ -32,8 +33,8 @@ pub trait File: Send + Sync + 'static {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     /// Writes all slices consecutively from `offset`.
     fn write_all_at(&self, slices: &mut [IoSlice<'_>], offset: u64) -> io::Result<()>;
-    /// Reserves space for the first `len` bytes, so that a full disk is detected before anything is written. Does nothing if
-    /// the file system cannot reserve space.
+    /// Reserves space for the first `len` bytes, so that a full disk is detected before anything is
+    /// written. Does nothing if the file system cannot reserve space.
     fn reserve(&self, len: u64) -> io::Result<()>;
     /// Makes the file's contents and length durable.
     fn sync_data(&self) -> io::Result<()>;
@@ -42,15 +43,17 @@ pub trait File: Send + Sync + 'static {
     fn sync_takes(&self) -> std::time::Duration {
         std::time::Duration::ZERO
     }
-    /// Makes later reads return what is on the device: syncs the file, then drops its cached pages. After a failed sync, the
-    /// kernel may keep pages in the cache that never reached the device.
+    /// Makes later reads return what is on the device: syncs the file, then drops its cached pages.
+    /// After a failed sync, the kernel may keep pages in the cache that never reached the device.
     fn settle(&self) -> io::Result<()>;
 }
 
-/// Writes zeros to `from..to`. It syncs after every few megabytes, so that the log's own syncs are not delayed.
+/// Writes zeros to `from..to`. It syncs after every few megabytes, so that the log's own syncs are
+/// not delayed.
 ///
-/// The writes are small because the page cache keeps the file in chunks of the size of these writes, and every later write
-/// and sync of a batch processes each chunk that it touches as a whole.
+/// The writes are small because the page cache keeps the file in chunks of the size of these
+/// writes, and every later write and sync of a batch processes each chunk that it touches as a
+/// whole.
 pub(super) fn fill_with_zeros(file: &dyn File, from: u64, to: u64) -> io::Result<()> {
     const WRITE_BYTES: u64 = 64 << 10;
     const SYNC_BYTES: u64 = 2 << 20;

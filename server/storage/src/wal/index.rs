@@ -1,5 +1,5 @@
-//! The index of the log: the segment and offset of each entry, and the payloads of recent entries. An entry is in the index
-//! as soon as it is queued.
+//! The index of the log: the segment and offset of each entry, and the payloads of recent entries.
+//! An entry is in the index as soon as it is queued.
 //!
 //! Protected by the log's lock. Used by the log's callers, the writer and recovery. Does no I/O.
 
@@ -32,8 +32,8 @@ impl Location {
 struct Slot {
     term: u64,
     leader: u64,
-    /// The order in which entries were queued since the start of the process. An entry that replaces another at the same
-    /// index has a higher serial. 0 for entries that recovery found.
+    /// The order in which entries were queued since the start of the process. An entry that
+    /// replaces another at the same index has a higher serial. 0 for entries that recovery found.
     serial: u64,
     location: Option<Location>,
 }
@@ -135,7 +135,8 @@ impl LogIndex {
         });
     }
 
-    /// Records where the entry with this serial was written, unless it was truncated or purged in the meantime.
+    /// Records where the entry with this serial was written, unless it was truncated or purged in
+    /// the meantime.
     pub(super) fn locate(&mut self, index: u64, serial: u64, location: Location) {
         let at = index
             .checked_sub(self.base)
@@ -146,7 +147,8 @@ impl LogIndex {
         }
     }
 
-    /// Drops the oldest payloads from memory until their limit is met. Payloads that are not on disk yet are kept.
+    /// Drops the oldest payloads from memory until their limit is met. Payloads that are not on
+    /// disk yet are kept.
     pub(super) fn evict(&mut self) {
         while self.recent_bytes > self.recent_bytes_max {
             let oldest = &self.slots[self.slots.len() - self.recent.len()];
@@ -176,7 +178,8 @@ impl LogIndex {
         }
     }
 
-    /// Removes the entries up to and including `upto`. If that is beyond the last one, the log continues after `upto`.
+    /// Removes the entries up to and including `upto`. If that is beyond the last one, the log
+    /// continues after `upto`.
     pub(super) fn purge(&mut self, upto: EntryId) {
         if self.purged.is_some_and(|purged| purged.index >= upto.index) {
             return;
@@ -210,7 +213,8 @@ impl LogIndex {
             .map(|location| location.segment)
     }
 
-    /// The segment and offset of the last entry; `None` if there is no entry, or the last one is not on disk yet.
+    /// The segment and offset of the last entry; `None` if there is no entry, or the last one is
+    /// not on disk yet.
     pub(super) fn end(&self) -> Option<(u64, u64)> {
         self.slots.back()?.location.map(Location::place)
     }

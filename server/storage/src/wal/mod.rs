@@ -1,10 +1,11 @@
-//! The write-ahead log, the only component on the path to durability. It stores opaque entries, votes, truncations and
-//! purges as records in one queue. Acknowledged data is never overwritten, and a file is reused only after everything in it
-//! was purged.
+//! The write-ahead log, the only component on the path to durability. It stores opaque entries,
+//! votes, truncations and purges as records in one queue. Acknowledged data is never overwritten,
+//! and a file is reused only after everything in it was purged.
 //!
-//! Only the openraft side of this crate calls it. It knows neither openraft nor tokio, nor the meaning of a payload. Calls
-//! queue their operation and return at once. One thread writes everything that was queued during the last sync with one
-//! write and one sync, then calls the `done` callbacks. docs/storage-format.md describes the bytes.
+//! Only the openraft side of this crate calls it. It knows neither openraft nor tokio, nor the
+//! meaning of a payload. Calls queue their operation and return at once. One thread writes
+//! everything that was queued during the last sync with one write and one sync, then calls the
+//! `done` callbacks. docs/storage-format.md describes the bytes.
 
 mod batch;
 mod counters;
@@ -53,8 +54,8 @@ use writer::Writer;
 use crate::activity::Activity;
 use crate::blocking::{WakeSignal, Worker, start};
 
-/// Called once, when an operation is durable or when the log failed before that. It runs on the log's thread between two
-/// batches, so it must not block, panic or call [`Wal::close`].
+/// Called once, when an operation is durable or when the log failed before that. It runs on the
+/// log's thread between two batches, so it must not block, panic or call [`Wal::close`].
 pub type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
 /// The contents of a log when it was opened. All of it is durable.
@@ -70,7 +71,8 @@ pub struct Recovered {
     pub last: Option<EntryId>,
 }
 
-/// An open log. All methods may be called from any thread. Only [`Wal::read`] and [`Wal::close`] wait for the disk.
+/// An open log. All methods may be called from any thread. Only [`Wal::read`] and [`Wal::close`]
+/// wait for the disk.
 pub struct Wal {
     shared: Arc<Shared>,
     pool: Arc<SegmentPool>,
@@ -83,8 +85,8 @@ struct Shared {
     state: Mutex<WalState>,
     /// Wakes the writer.
     queued: WakeSignal,
-    /// The highest durable index plus one; 0 if there is none. The writer raises it under the lock, and truncation lowers
-    /// it.
+    /// The highest durable index plus one; 0 if there is none. The writer raises it under the lock,
+    /// and truncation lowers it.
     synced: AtomicU64,
     counting: Arc<AtomicCounters>,
     timing: Timing,
@@ -107,7 +109,8 @@ struct WalState {
 }
 
 impl Wal {
-    /// Opens the log in `files`, or creates it if the directory is empty, and starts its two threads.
+    /// Opens the log in `files`, or creates it if the directory is empty, and starts its two
+    /// threads.
     ///
     /// # Errors
     /// See [`OpenError`]. No thread is left running.
@@ -119,6 +122,7 @@ impl Wal {
             purged: found.index.purged(),
             last: found.index.last(),
         };
+
         let counting = Arc::new(AtomicCounters::default());
         let active = found.active.as_ref().map(|(segment, _)| segment);
         let newest_bytes = found.ready.back().or(active).map(|newest| newest.len);
@@ -130,6 +134,7 @@ impl Wal {
             found.next_number,
             newest_bytes,
         ));
+
         let (active, at) = found.active.unzip();
         let active = active.map(Arc::new);
         let mut segments = found.full;
@@ -146,6 +151,7 @@ impl Wal {
             closing: false,
         };
         let synced = AtomicU64::new(recovered.last.map_or(0, |last| last.index + 1));
+
         let writer = Writer::continuing(
             active,
             at.unwrap_or(0),
@@ -165,6 +171,7 @@ impl Wal {
             timing: Timing::default(),
             activity: Activity::default(),
         });
+
         let writing = shared.clone();
         let no_thread = |source| OpenError::Io {
             operation: "start a thread for",
@@ -176,6 +183,7 @@ impl Wal {
         let preparer = preparer.map_err(no_thread)?;
         let writer = start("wal", move || async move { writer.run(&writing).await });
         let writer = writer.map_err(no_thread).inspect_err(|_| pool.close())?;
+
         Ok((
             Wal {
                 shared,
@@ -186,8 +194,8 @@ impl Wal {
         ))
     }
 
-    /// Appends entries. They must follow the last entry; if there is none, they may start at any index. They can be read as
-    /// soon as this returns, and are durable when `done` is called.
+    /// Appends entries. They must follow the last entry; if there is none, they may start at any
+    /// index. They can be read as soon as this returns, and are durable when `done` is called.
     ///
     /// # Errors
     /// Any [`WalError`]. Nothing was queued, and `done` is not called.
@@ -202,12 +210,16 @@ impl Wal {
                 queued_bytes: state.queue_bytes,
             });
         }
+
+        // One lock covers the index and the queue, so that entries are written in the order of
+        // their serial numbers.
         let mut serial = state.serial;
         for entry in &entries {
             serial += 1;
             state.index.push(entry, serial);
         }
         let first_serial = std::mem::replace(&mut state.serial, serial) + 1;
+
         for (part, first_serial, done) in parts(
             entries,
             first_serial,
@@ -220,6 +232,7 @@ impl Wal {
                 done,
             });
         }
+
         drop(state);
         self.shared.queued.notify_one();
         Ok(())
@@ -239,7 +252,8 @@ impl Wal {
         self.shared.submit(Operation::Vote { vote, done })
     }
 
-    /// Removes the entries after `last_kept`, or all entries. The truncation becomes durable with the next queued operation.
+    /// Removes the entries after `last_kept`, or all entries. The truncation becomes durable with
+    /// the next queued operation.
     ///
     /// # Errors
     /// Any [`WalError`]. Nothing was changed.
@@ -254,8 +268,9 @@ impl Wal {
         Ok(())
     }
 
-    /// Removes the entries up to and including `upto`. If that is beyond the last entry, the log becomes empty and continues
-    /// after `upto`. Segments without other entries are reused once the purge is durable.
+    /// Removes the entries up to and including `upto`. If that is beyond the last entry, the log
+    /// becomes empty and continues after `upto`. Segments without other entries are reused once the
+    /// purge is durable.
     ///
     /// # Errors
     /// Any [`WalError`]. Nothing was changed.
@@ -268,7 +283,8 @@ impl Wal {
         Ok(())
     }
 
-    /// Records how far the log is committed. The id is stored in the header of the next batch and causes no sync.
+    /// Records how far the log is committed. The id is stored in the header of the next batch and
+    /// causes no sync.
     pub fn note_committed(&self, id: EntryId) {
         self.shared.state.lock().committed = Some(id);
     }
@@ -281,8 +297,8 @@ impl Wal {
         self.shared.submit(Operation::Barrier { done })
     }
 
-    /// Lets an idle log sync, so that [`Wal::activity`] shows whether its disk is responsive. This does not grow the
-    /// log.
+    /// Lets an idle log sync, so that [`Wal::activity`] shows whether its disk is responsive. This
+    /// does not grow the log.
     pub fn sync_if_idle(&self) {
         let Ok(mut state) = self.shared.accepting() else {
             return;
@@ -299,8 +315,9 @@ impl Wal {
         &self.shared.activity
     }
 
-    /// Reads the entries of `range` in order, until their payloads exceed `max_bytes`, but at least one. Purged entries are
-    /// left out. Older entries are read from disk, so this may block; see [`Wal::read_recent`].
+    /// Reads the entries of `range` in order, until their payloads exceed `max_bytes`, but at least
+    /// one. Purged entries are left out. Older entries are read from disk, so this may block; see
+    /// [`Wal::read_recent`].
     ///
     /// # Errors
     /// [`WalError::Damaged`] or [`WalError::Read`]. The log stays open.
@@ -332,8 +349,8 @@ impl Wal {
         self.shared.state.lock().index.purged()
     }
 
-    /// The index of the first entry within the newest `bytes` of the log. `None` if the log is empty or its last entry is
-    /// not on disk yet.
+    /// The index of the first entry within the newest `bytes` of the log. `None` if the log is
+    /// empty or its last entry is not on disk yet.
     pub fn first_within(&self, bytes: u64) -> Option<u64> {
         let state = self.shared.state.lock();
         let begin = begin_of_newest(&state.segments, state.index.end()?, bytes);
@@ -375,18 +392,20 @@ impl Wal {
         self.pool.next_bytes()
     }
 
-    /// Whether the disk lacks space for the next segment, or for enlarging it to the size of a batch. The log tries again
-    /// until there is space; writes that need the segment wait.
+    /// Whether the disk lacks space for the next segment, or for enlarging it to the size of a
+    /// batch. The log tries again until there is space; writes that need the segment wait.
     pub fn lacks_space(&self) -> bool {
         !self.lacks_space_for().is_zero()
     }
 
-    /// For about how long space has been lacking; zero if it is not. The duration of a running attempt is not included.
+    /// For about how long space has been lacking; zero if it is not. The duration of a running
+    /// attempt is not included.
     pub fn lacks_space_for(&self) -> Duration {
         self.pool.lacks_space_for()
     }
 
-    /// Why the log failed, if it did. A failure to prepare a segment counts at once, before a write needs that segment.
+    /// Why the log failed, if it did. A failure to prepare a segment counts at once, before a write
+    /// needs that segment.
     pub fn failure(&self) -> Option<WalError> {
         let of_writer = self.shared.state.lock().failure.clone();
         of_writer.or_else(|| self.pool.failure())
@@ -397,7 +416,8 @@ impl Wal {
         self.shared.counting.read()
     }
 
-    /// Writes what is queued and the commit id, then stops the log's threads. Later calls are refused.
+    /// Writes what is queued and the commit id, then stops the log's threads. Later calls are
+    /// refused.
     pub fn close(&self) {
         for ended in self.begin_close() {
             warn_on_panic(ended.join());

@@ -1,4 +1,5 @@
-//! The operations that wait for the writer. The log's methods queue them, and its thread takes them.
+//! The operations that wait for the writer. The log's methods queue them, and its thread takes
+//! them.
 
 use std::io;
 
@@ -86,7 +87,8 @@ pub(super) fn check_order(entries: &[Entry], next: Option<u64>) -> Result<(), Wa
     Ok(())
 }
 
-/// Splits entries into operations of at most `max_bytes`, or of a single entry. The last operation gets `done`.
+/// Splits entries into operations of at most `max_bytes`, or of a single entry. The last operation
+/// gets `done`.
 pub(super) fn parts(
     entries: Vec<Entry>,
     mut first_serial: u64,

@@ -1,6 +1,8 @@
-//! Reads entries: recent ones from memory, others from their segments, with their checksums verified.
+//! Reads entries: recent ones from memory, others from their segments, with their checksums
+//! verified.
 //!
-//! Runs on the caller's thread. A segment is not recycled while a reader uses it, so a concurrent purge is harmless.
+//! Runs on the caller's thread. A segment is not recycled while a reader uses it, so a concurrent
+//! purge is harmless.
 
 use std::io;
 use std::ops::Range;
@@ -17,7 +19,8 @@ use super::{Shared, WalState};
 
 /// The largest range of one read from disk. Bounds the memory of a reader with a long range.
 const SPAN_BYTES_MAX: u64 = 1 << 20;
-/// Reading across a gap of up to this size (a batch's header and records) costs less than a second call.
+/// Reading across a gap of up to this size (a batch's header and records) costs less than a second
+/// call.
 const GAP_BYTES_MAX: u64 = 4 << 10;
 
 struct PlannedRead {
@@ -138,6 +141,7 @@ fn read_run(
         .file
         .read_exact_at(&mut bytes, start)
         .map_err(failed)?;
+
     let bytes = Bytes::from(bytes);
     for (id, location) in run {
         let payload =

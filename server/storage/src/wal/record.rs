@@ -1,7 +1,7 @@
 //! The encoding of the records in a batch; docs/storage-format.md describes the bytes. No I/O.
 //!
-//! A record contains the length and CRC of each payload; the payloads themselves follow all records of the batch. Decoding
-//! accepts any bytes without panicking, and allocates nothing.
+//! A record contains the length and CRC of each payload; the payloads themselves follow all records
+//! of the batch. Decoding accepts any bytes without panicking, and allocates nothing.
 
 use super::entry::EntryId;
 

@@ -1,8 +1,9 @@
 //! Opens a log: reads the segments in order, verifies every batch and replays its records.
 //!
-//! An invalid batch with no newer one after it is an incomplete write from a crash, and the log ends there. If a newer batch
-//! follows, the invalid one was durable before, and the log is refused as corrupt. Recovery changes nothing on disk, except
-//! that it overwrites the header of an incomplete batch with zeros.
+//! An invalid batch with no newer one after it is an incomplete write from a crash, and the log
+//! ends there. If a newer batch follows, the invalid one was durable before, and the log is refused
+//! as corrupt. Recovery changes nothing on disk, except that it overwrites the header of an
+//! incomplete batch with zeros.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io::{self, IoSlice};
@@ -39,18 +40,22 @@ pub(super) struct RecoveredLog {
 /// Reads the log in `files`.
 ///
 /// # Errors
-/// See [`OpenError`]. Nothing stored was changed, except that remains of a crash may have been removed.
+/// See [`OpenError`]. Nothing stored was changed, except that remains of a crash may have been
+/// removed.
 pub(super) fn recover(
     files: &dyn Files,
     recent_bytes_max: usize,
 ) -> Result<RecoveredLog, OpenError> {
     let mut segments = open_segments(files)?;
-    // The last process may have ended between naming a segment and syncing the directory. A power cut would then take the
-    // segment away, with everything that this process has acknowledged in it.
+
+    // The last process may have ended between naming a segment and syncing the directory. A power
+    // cut would then take the segment away, with everything that this process has acknowledged in
+    // it.
     if !segments.is_empty() {
         files.sync_dir().map_err(io_error(files, "sync", ""))?;
     }
     sync_newest(files, &segments)?;
+
     let mut scan = Scan {
         files,
         state: Replayed {
@@ -67,8 +72,11 @@ pub(super) fn recover(
             end => tail = Some((at, end)),
         }
     }
+
+    // Damage is ruled out first, because erasing the tail would destroy the evidence.
     scan.check_for_lost_batches(&segments, tail)?;
     erase_incomplete_batch(files, &segments, tail)?;
+
     let next_number = segments.last().map_or(1, |last| last.number + 1);
     let ready = segments.split_off(tail.map_or(0, |(at, _)| at + 1)).into();
     let active = tail.and_then(|(_, end)| Some((segments.pop()?, end)));
@@ -124,8 +132,9 @@ fn open_segment(files: &dyn Files, number: u64) -> Result<Segment, OpenError> {
     })
 }
 
-/// Syncs the newest segment that contains a batch, and drops its cached pages. A write that was not synced before a crash,
-/// or whose sync failed, can only be there. Afterwards, reads show whether it is on the device.
+/// Syncs the newest segment that contains a batch, and drops its cached pages. A write that was not
+/// synced before a crash, or whose sync failed, can only be there. Afterwards, reads show whether
+/// it is on the device.
 fn sync_newest(files: &dyn Files, segments: &[Segment]) -> Result<(), OpenError> {
     for segment in segments.iter().rev() {
         if !has_first_batch(files, segment)? {
@@ -162,8 +171,8 @@ fn header_at(
     Ok(header.filter(|header| header.segment == segment.number))
 }
 
-/// Erases the header of an incomplete batch. Otherwise a later incomplete write with the same payload could supply the
-/// missing sectors and make the old batch valid again.
+/// Erases the header of an incomplete batch. Otherwise a later incomplete write with the same
+/// payload could supply the missing sectors and make the old batch valid again.
 fn erase_incomplete_batch(
     files: &dyn Files,
     segments: &[Segment],
@@ -246,6 +255,7 @@ impl Scan<'_> {
         let Some((header, crc)) = self.header(reader, offset)? else {
             return Ok(None);
         };
+
         let expected = match &self.state.chain {
             Some(chain) => chain.is_followed_by(&header),
             None => number > 1 || (header.sequence == 1 && header.previous == 0),
@@ -253,6 +263,7 @@ impl Scan<'_> {
         if !expected || header.segment != number || header.opens_segment != (offset == 0) {
             return Ok(None);
         }
+
         if header.version > VERSION {
             let file = self.files.path(&reader.segment.name());
             return Err(OpenError::Version {
@@ -289,10 +300,12 @@ impl Scan<'_> {
         else {
             return Ok(false);
         };
+
         let (records, mut payloads) = split(batch, header);
         if crc32c(records) != header.records_crc {
             return Ok(false);
         }
+
         for record in Records(records) {
             let Ok(Record::Append { table, .. }) = record else {
                 continue;
@@ -326,7 +339,8 @@ impl Scan<'_> {
                 .and_then(|record| self.state.record(&record, number, &mut payload_at));
             applied.map_err(|reason| corrupt(self.files, number, offset, reason))?;
         }
-        // A commit id beyond the log belongs to an entry that was not written yet, so it cannot be used.
+        // A commit id beyond the log belongs to an entry that was not written yet, so it cannot be
+        // used.
         let known = |id: &EntryId| {
             self.state
                 .index
@@ -349,8 +363,8 @@ impl Scan<'_> {
             .map_err(io_error(self.files, "read", &name))
     }
 
-    /// Distinguishes an incomplete last write from damage: returns an error if a newer batch exists after the end of the
-    /// log.
+    /// Distinguishes an incomplete last write from damage: returns an error if a newer batch exists
+    /// after the end of the log.
     fn check_for_lost_batches(
         &self,
         segments: &[Segment],
@@ -367,10 +381,12 @@ impl Scan<'_> {
                 "the log has lost its first batch",
             ));
         }
+
         let (tail_at, end) = tail.unwrap_or((0, 0));
         for (at, segment) in segments.iter().enumerate().skip(tail_at) {
-            // Only one batch is written at a time. If the missing batch started the next segment, it would be the only one
-            // there, so later segments only need a check of their first sector.
+            // Only one batch is written at a time. If the missing batch started the next segment,
+            // it would be the only one there, so later segments only need a check of their first
+            // sector.
             let from = if at == tail_at { end } else { 0 };
             let upto = if at <= tail_at + 1 {
                 segment.len
@@ -380,6 +396,7 @@ impl Scan<'_> {
             let Some(found) = self.newer_batch(segment, from, upto)? else {
                 continue;
             };
+
             // The missing batch started the next segment, unless the newer batch did.
             let in_next = at > tail_at + 1 || (at == tail_at + 1 && found > 0);
             let (number, offset) = match in_next {
@@ -393,6 +410,7 @@ impl Scan<'_> {
                 "a damaged batch is followed by newer batches",
             ));
         }
+
         let behind_purged = self
             .state
             .index

@@ -1,4 +1,5 @@
-//! Rebuilds the log's state from its records. No I/O: recovery verifies the batches and passes them on in order.
+//! Rebuilds the log's state from its records. No I/O: recovery verifies the batches and passes them
+//! on in order.
 
 use bytes::Bytes;
 
@@ -35,7 +36,8 @@ pub(super) struct Replayed {
 }
 
 impl Replayed {
-    /// Applies a record from `segment`. `payload_at` is the offset of its first payload, and is moved past its last one.
+    /// Applies a record from `segment`. `payload_at` is the offset of its first payload, and is
+    /// moved past its last one.
     ///
     /// # Errors
     /// The record contradicts the state, which no writer would produce.
@@ -68,7 +70,8 @@ impl Replayed {
         segment: u64,
         payload_at: &mut u64,
     ) -> Result<(), &'static str> {
-        // In the oldest segment, earlier entries may have been in segments that were recycled since, so a gap is allowed.
+        // In the oldest segment, earlier entries may have been in segments that were recycled
+        // since, so a gap is allowed.
         let follows = match self.index.next() {
             Some(next) if self.index.range().is_empty() => first >= next,
             Some(next) => first == next,
@@ -77,6 +80,7 @@ impl Replayed {
         if !follows {
             return Err("entries do not follow one another");
         }
+
         for (index, entry) in (first..).zip(descriptions(table)) {
             let id = EntryId {
                 term: entry.term,

@@ -1,8 +1,8 @@
-//! Segment files, and the thread that prepares the next one. It recycles files whose entries are all purged by giving them
-//! new numbers, or creates files filled with zeros.
+//! Segment files, and the thread that prepares the next one. It recycles files whose entries are
+//! all purged by giving them new numbers, or creates files filled with zeros.
 //!
-//! The writer takes prepared segments and returns those that are no longer needed. Old bytes in a recycled file are
-//! harmless, because every batch contains its segment's number.
+//! The writer takes prepared segments and returns those that are no longer needed. Old bytes in a
+//! recycled file are harmless, because every batch contains its segment's number.
 
 use std::collections::VecDeque;
 use std::io;
@@ -37,8 +37,8 @@ impl Segment {
         name(self.number)
     }
 
-    /// Enlarges the segment for a batch that is larger than a normal segment. After an error, the segment can still be used
-    /// with its old size.
+    /// Enlarges the segment for a batch that is larger than a normal segment. After an error, the
+    /// segment can still be used with its old size.
     fn grow(&mut self, len: u64) -> io::Result<()> {
         fill_with_zeros(&*self.file, self.len, len)?;
         self.len = len;
@@ -80,13 +80,15 @@ pub(super) struct SegmentPool {
 struct PoolState {
     /// Numbered consecutively after the active segment.
     ready: VecDeque<Segment>,
-    /// In ascending order. They are recycled in this order, so that a crash leaves no gap in the numbers.
+    /// In ascending order. They are recycled in this order, so that a crash leaves no gap in the
+    /// numbers.
     recyclable: VecDeque<Arc<Segment>>,
     next_number: u64,
     /// The size of the next new segment.
     next_bytes: u64,
     failure: Option<WalError>,
-    /// How many consecutive attempts to create, recycle or remove a segment failed for lack of space.
+    /// How many consecutive attempts to create, recycle or remove a segment failed for lack of
+    /// space.
     failed_preparations: u32,
     /// How many consecutive attempts to enlarge a segment failed for lack of space.
     failed_enlargements: u32,
@@ -156,8 +158,8 @@ impl SegmentPool {
         }
     }
 
-    /// Takes the next segment, with at least `len` bytes. Waits while it is being created, and while the disk has no space
-    /// for it.
+    /// Takes the next segment, with at least `len` bytes. Waits while it is being created, and
+    /// while the disk has no space for it.
     pub(super) async fn take(&self, len: u64) -> Result<Segment, WalError> {
         let mut segment = {
             let mut state = self
@@ -215,6 +217,7 @@ impl SegmentPool {
             let creates = matches!(work, Work::Create(_));
             let outcome = self.perform(work, number);
             let disk_full = matches!(outcome, Ok(Outcome::NoSpace(_)));
+
             {
                 let mut state = self.state.lock();
                 match outcome {
@@ -238,6 +241,7 @@ impl SegmentPool {
                 };
             }
             self.changed.notify_all();
+
             if disk_full {
                 // A segment that becomes recyclable replaces the one that could not be created.
                 let waits = |state: &mut PoolState| {
@@ -284,8 +288,10 @@ impl SegmentPool {
                 if state.is_over() {
                     return None;
                 }
+
                 let (number, next_bytes) = (state.next_number, state.next_bytes);
-                // The small segments of a log's beginning are not needed again unless the disk is too full for a larger one.
+                // The small segments of a log's beginning are not needed again unless the disk is
+                // too full for a larger one.
                 let is_small = |segment: &Segment| segment.len < next_bytes;
                 let ready = state.ready.len();
                 match state.recyclable.pop_front().map(Arc::try_unwrap) {
@@ -299,6 +305,7 @@ impl SegmentPool {
                     None => return Some((Work::Create(next_bytes), number)),
                 }
             }
+
             let waits = |state: &mut PoolState| !state.is_over();
             self.changed
                 .wait_while_for(&self.state, READER_WAIT, waits)
@@ -336,8 +343,9 @@ impl SegmentPool {
         }
     }
 
-    /// Makes the change of a segment's name durable. Returns false if a full disk has refused the change. A failed sync is an
-    /// error even on a full disk, because a repeated sync may report success without storing the change.
+    /// Makes the change of a segment's name durable. Returns false if a full disk has refused the
+    /// change. A failed sync is an error even on a full disk, because a repeated sync may report
+    /// success without storing the change.
     fn sync_name(
         &self,
         operation: &'static str,

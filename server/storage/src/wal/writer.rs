@@ -1,8 +1,8 @@
-//! The log's writer thread. It takes the queued operations, writes them as one batch, syncs, and only then calls their
-//! callbacks.
+//! The log's writer thread. It takes the queued operations, writes them as one batch, syncs, and
+//! only then calls their callbacks.
 //!
-//! A failed write or sync is never repeated: the kernel may have dropped the pages and report success for the next sync.
-//! Instead, the log refuses all further operations.
+//! A failed write or sync is never repeated: the kernel may have dropped the pages and report
+//! success for the next sync. Instead, the log refuses all further operations.
 
 use std::io;
 use std::path::PathBuf;
@@ -31,7 +31,8 @@ pub(super) struct Writer {
     active: Option<Arc<Segment>>,
     /// The offset of the next batch in that segment.
     offset: u64,
-    /// Identifies the last batch, which the next one must follow. The generation is that of this process.
+    /// Identifies the last batch, which the next one must follow. The generation is that of this
+    /// process.
     chain: Chain,
     /// The vote, purge mark and commit id after the last batch.
     vote: Option<Bytes>,
@@ -50,9 +51,11 @@ struct PendingBatch {
 
 /// Which segments can be recycled once the batch is durable.
 enum Recyclable {
-    /// None: the index already reflects operations that are still queued, so it is ahead of this batch.
+    /// None: the index already reflects operations that are still queued, so it is ahead of this
+    /// batch.
     No,
-    /// The segments before that of the oldest entry. If there is no entry on disk, those before the active segment.
+    /// The segments before that of the oldest entry. If there is no entry on disk, those before the
+    /// active segment.
     Below(Option<u64>),
 }
 
@@ -121,6 +124,7 @@ impl Writer {
         if state.queue.is_empty() && (committed == self.committed || self.active.is_none()) {
             return None;
         }
+
         let (mut operations, mut bytes) = (Vec::new(), 0);
         while let Some(next) = state.queue.front().map(Operation::size_bytes) {
             if bytes > 0 && bytes + next > shared.options.batch_bytes_max {
@@ -129,6 +133,7 @@ impl Writer {
             bytes += next;
             operations.extend(state.queue.pop_front());
         }
+
         let drained = state.queue.is_empty() && state.index.purged().is_some();
         let release = if drained {
             Recyclable::Below(state.index.oldest_segment())
@@ -162,7 +167,8 @@ impl Writer {
 
     /// Writes and syncs the batch, then updates the index and the segments.
     async fn write(&mut self, shared: &Shared, pending: &PendingBatch) -> Result<(), WalError> {
-        // A barrier on its own needs no write: batches are written in order, so everything before it is durable.
+        // A barrier on its own needs no write: batches are written in order, so everything before
+        // it is durable.
         if !self.builder.is_empty() || pending.committed != self.committed {
             let _busy = shared.activity.begin();
             let batch_len = self.write_batch(shared, pending).await?;
@@ -204,11 +210,13 @@ impl Writer {
             committed: pending.committed,
         };
         let (header, crc) = self.builder.seal(header);
+
         let began = Instant::now();
         let written = segment
             .file
             .write_all_at(&mut self.builder.slices(&header), self.offset);
         written.map_err(failed("write", shared, &segment))?;
+
         let syncing = Instant::now();
         shared.timing.writes.observe_duration(syncing - began);
         if !failpoint!(SkipFsync) {
@@ -220,12 +228,14 @@ impl Writer {
         if took > SLOW_SYNC {
             tracing::warn!(?took, "expected-duration" = ?SLOW_SYNC, "slow fdatasync");
         }
+
         self.chain.sequence += 1;
         self.chain.crc = crc;
         Ok(self.builder.batch_len())
     }
 
-    /// The segment for the batch: the active one, or a new one whose first record repeats the current vote and purge mark.
+    /// The segment for the batch: the active one, or a new one whose first record repeats the
+    /// current vote and purge mark.
     async fn segment_with_room(&mut self) -> Result<Arc<Segment>, WalError> {
         if let Some(active) = self
             .active
@@ -259,11 +269,13 @@ impl Writer {
         }
     }
 
-    /// Tells readers where the entries are and how far the log is durable, and releases segments that are no longer needed.
+    /// Tells readers where the entries are and how far the log is durable, and releases segments
+    /// that are no longer needed.
     fn publish(&self, shared: &Shared, pending: &PendingBatch) {
         let Some(active) = &self.active else { return };
         let segment = active.number;
         let payloads_at = self.offset + self.builder.payloads_offset();
+
         let mut state = shared.state.lock();
         for placed in self.builder.placed() {
             let location = Location {
@@ -279,6 +291,7 @@ impl Writer {
         if self.offset == 0 {
             state.segments.insert(segment, active.clone());
         }
+
         let last = state
             .index
             .last_queued_by(state.synced_serial)
@@ -287,6 +300,7 @@ impl Writer {
         shared
             .synced
             .fetch_max(last.map_or(0, |last| last + 1), Release);
+
         if let Recyclable::Below(oldest) = pending.release {
             let live = state.segments.split_off(&oldest.unwrap_or(segment));
             let recyclable = std::mem::replace(&mut state.segments, live);
@@ -308,7 +322,8 @@ fn failed(
 }
 
 impl Shared {
-    /// Shuts the log down after a failure: all queued operations fail, and every later call is refused.
+    /// Shuts the log down after a failure: all queued operations fail, and every later call is
+    /// refused.
     fn fail(&self, failure: &WalError, operations: Vec<Operation>) {
         let queued = {
             let mut state = self.state.lock();
