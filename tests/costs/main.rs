@@ -1,16 +1,23 @@
-//! Counts a member's heap allocations and system calls for one request, and fails above the ceilings in this file.
-//! Unlike times, these figures do not depend on the machine. It is a binary of its own because it replaces the allocator.
+//! Counts heap allocations, system calls and wake-ups, and fails above the ceilings in this file.
+//! Unlike times, these figures do not depend on the machine. It is a binary of its own because it
+//! replaces the allocator.
 
 mod allocations;
 mod grpc;
 mod meter;
 mod operation;
 mod system_calls;
+mod wake_ups;
+
+use std::time::Duration;
 
 use allocations::Allocations;
+use keystead_proto::etcdserverpb::LeaseKeepAliveResponse;
 use meter::{Meter, cheapest};
-use operation::{Client, Operation};
+use operation::{Client, Operation, RENEWAL};
 use system_calls::SystemCalls;
+use tokio::time::{interval, sleep};
+use wake_ups::WakeUps;
 
 /// The most that one operation may cost a single member in a debug build.
 ///
@@ -29,6 +36,23 @@ const CEILINGS: [(Operation, [u64; 2], [u64; 2]); 7] = [
     (Operation::WatchedPut { streams: 5, watchers_each: 8 }, [108, 96_500], [5, 11]),
 ];
 
+/// The most wake-ups of the core threads and of the shards of three members, for one operation.
+/// docs/architecture-server.md lists those of a put.
+const CLUSTER_CEILINGS: [(Operation, [u64; 2]); 3] = [
+    (Operation::Put { value_bytes: 256 }, [11, 2]),
+    (Operation::Read { value_bytes: 256 }, [3, 2]),
+    (Operation::KeepAlive, [3, 2]),
+];
+/// The most wake-ups per second of three idle members, by thread.
+const IDLE_CEILINGS: [(&str, f64); 4] = [
+    ("core", 140.0),
+    ("background", 30.0),
+    ("flusher", 5.0),
+    ("shard", 0.0),
+];
+/// The same while a follower gets 1,000 renewals per second: 100 batches with three wake-ups each.
+const RENEWING_CEILINGS: [(&str, f64); 1] = [("core", 450.0)];
+
 #[tokio::test]
 async fn requests_stay_within_their_allocations() {
     let member = Allocations::start();
@@ -46,6 +70,45 @@ async fn requests_stay_within_their_system_calls() {
     };
     let ceilings = CEILINGS.map(|(operation, _, ceilings)| (operation, ceilings));
     check(member, &ceilings).await;
+}
+
+#[tokio::test]
+async fn requests_to_three_members_stay_within_their_wake_ups() {
+    allocations::ignore_this_thread();
+    check(WakeUps::start().await, &CLUSTER_CEILINGS).await;
+}
+
+#[tokio::test]
+async fn idle_members_stay_within_their_wake_ups() {
+    allocations::ignore_this_thread();
+    let idle = async || sleep(Duration::from_secs(2)).await;
+    WakeUps::start()
+        .await
+        .assert_rates(&IDLE_CEILINGS, idle)
+        .await;
+}
+
+#[tokio::test]
+async fn the_renewals_of_many_sessions_share_wake_ups() {
+    allocations::ignore_this_thread();
+    let mut members = WakeUps::start().await;
+    let client = Client::prepare(members.address(), Operation::KeepAlive, "key".into()).await;
+    let mut streams = Vec::new();
+    for _ in 0..250 {
+        streams.push(client.keepalive_stream().await);
+    }
+
+    let renew_each = async || {
+        let mut turns = interval(Duration::from_millis(1));
+        for stream in &mut streams {
+            turns.tick().await;
+            stream.send(&RENEWAL);
+        }
+        for stream in &mut streams {
+            assert!(stream.receive::<LeaseKeepAliveResponse>().await.ttl > 0);
+        }
+    };
+    members.assert_rates(&RENEWING_CEILINGS, renew_each).await;
 }
 
 #[test]

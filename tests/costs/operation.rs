@@ -11,7 +11,7 @@ use keystead_proto::etcdserverpb::{
 
 use crate::grpc::{Connection, Stream};
 
-const RENEWAL: LeaseKeepAliveRequest = LeaseKeepAliveRequest { id: 1 };
+pub const RENEWAL: LeaseKeepAliveRequest = LeaseKeepAliveRequest { id: 1 };
 
 #[derive(Clone, Copy, Debug)]
 pub enum Operation {
@@ -111,9 +111,18 @@ impl Client {
             ttl: 3600,
         };
         let _: LeaseGrantResponse = connection.call("Lease/LeaseGrant", &grant).await;
-        let mut stream = connection.stream("Lease/LeaseKeepAlive", &RENEWAL).await;
-        stream.receive::<LeaseKeepAliveResponse>().await;
+        let stream = self.keepalive_stream().await;
         self.streams.push(stream);
+    }
+
+    /// Opens a stream for the lease of [`Operation::KeepAlive`].
+    pub async fn keepalive_stream(&self) -> Stream {
+        let mut stream = self
+            .connection
+            .stream("Lease/LeaseKeepAlive", &RENEWAL)
+            .await;
+        stream.receive::<LeaseKeepAliveResponse>().await;
+        stream
     }
 
     async fn open_watch(&mut self, connection: &Connection, watchers: usize) {
