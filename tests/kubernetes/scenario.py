@@ -22,7 +22,7 @@ from release import CHART, ROOT, Release, assert_refused, get, run, wait_until
 
 WORK = Path(os.environ["WORK"])
 BACKUP_URL = "/backup/keystead"
-# The commit of the chart from which releases are upgraded.
+# The chart of 0.1.0, which has fewer values and other labels than later ones, and so is the hardest to upgrade from.
 EARLIER_COMMIT = "37e7fae"
 # Twice the locks' TTL, and less than the liveness probe tolerates.
 FREEZE_SECS = 20

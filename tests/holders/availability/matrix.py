@@ -18,8 +18,8 @@ from keepers import DEFAULT_TTL_SECS, KEEPER, Command, Keeper, write_profiles
 from processes import KEYSTEAD, Scope, built_by
 from topologies import TOPOLOGIES
 
-# A release that can run the reference deployment with a standby.
-EARLIER_COMMIT = "37e7fae"
+# The last release.
+EARLIER_COMMIT = "8c081f3"
 DEPLOYMENTS: dict[str, type[Deployment]] = {"plain": Plain, "secure": Secure}
 
 
