@@ -434,3 +434,7 @@ pub use txn::{Op, OpResult, Txn, TxnResult};
 pub use watch::notice::{Event, EventKind, Lag, Notice, ResetCause};
 pub use watch::{OnGap, Watch};
 pub use watcher::Watcher;
+
+#[cfg(doctest)]
+#[doc = include_str!("../README.md")]
+struct Readme;

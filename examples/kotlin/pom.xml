@@ -28,6 +28,13 @@
       <artifactId>kotlinx-coroutines-core-jvm</artifactId>
       <version>1.11.0</version>
     </dependency>
+    <!-- Only for compiling a snippet of the API reference. -->
+    <dependency>
+      <groupId>io.ktor</groupId>
+      <artifactId>ktor-server-netty-jvm</artifactId>
+      <version>3.3.3</version>
+      <scope>provided</scope>
+    </dependency>
   </dependencies>
 
   <build>
@@ -57,7 +64,10 @@
             <id>classpath</id>
             <phase>compile</phase>
             <goals><goal>build-classpath</goal></goals>
-            <configuration><outputFile>${project.build.directory}/classpath</outputFile></configuration>
+            <configuration>
+              <includeScope>runtime</includeScope>
+              <outputFile>${project.build.directory}/classpath</outputFile>
+            </configuration>
           </execution>
         </executions>
       </plugin>

@@ -1,7 +1,8 @@
 """Joins the snippets of the README and of a language's page into one program, which examples/run compiles and runs.
 
-    snippets.py source LANGUAGE    prints the program, for c, cpp, kotlin or java
-    snippets.py output LANGUAGE    prints what the snippets' `prints` comments promise
+    snippets.py source LANGUAGE       prints the program, for c, cpp, kotlin or java
+    snippets.py output LANGUAGE       prints what the snippets' `prints` comments promise
+    snippets.py reference LANGUAGE    prints the snippets that are only compiled, for c, cpp, kotlin or python
 
 A snippet is a whole program, or statements that use `client`. The right column of a "Coming from" table is one more.
 The program deletes all keys at `ETCDCTL_ENDPOINTS` before each snippet. test_language_pages.py runs Python's snippets.
@@ -14,15 +15,76 @@ from pathlib import Path
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PAGES = {"python": "python", "c": "c", "cpp": "c", "kotlin": "kotlin", "java": "kotlin"}
+REFERENCE_PAGES = {
+    "python": ["bindings/python*/*.md", "docs/jobs.md"],
+    "c": ["bindings/c/REFERENCE.md"],
+    "cpp": ["bindings/c/REFERENCE.md"],
+    "kotlin": ["bindings/kotlin/REFERENCE.md"],
+}
 TABLE_LANGUAGES = ("python", "cpp", "java")
 SHOWN_ENDPOINT = '"http://127.0.0.1:2379"'
 IMPORT = re.compile(r"^(?:#include|using|import) .*\n", re.MULTILINE)
 
+# What the snippets of the reference pages take for granted.
+PRELUDES = {
+    "c": """
+        #include <keystead.h>
+        #include <stdio.h>
+        #include <unistd.h>
+        ks_client *client; ks_error *error; ks_queue *queue; ks_callback callback;
+        void *user; uint64_t token; bool running; const char *address;
+        void plan_one_step(ks_guard *);
+    """,
+    "cpp": """
+        #include <keystead.hpp>
+        using namespace std::chrono_literals;
+        extern const keystead::Client client;
+        std::string make_plan();
+        void send(std::string_view);
+    """,
+    "kotlin": """
+        package reference
+        import io.keystead.*
+        import io.ktor.http.*
+        import io.ktor.server.application.*
+        import io.ktor.server.engine.*
+        import io.ktor.server.netty.*
+        import io.ktor.server.response.*
+        import io.ktor.server.routing.*
+        import kotlinx.coroutines.*
+        import kotlin.time.Duration.Companion.seconds
+        lateinit var client: Client
+        lateinit var address: String
+        fun planForever(leadership: Leadership) {}
+        fun send(item: Bytes) {}
+    """,
+    "python": """
+        # mypy: allow-untyped-defs, allow-untyped-calls, allow-untyped-decorators
+        # mypy: disable-error-code="import-not-found, import-untyped"
+        import threading
+        from typing import Any, Callable
+        import keystead
+        client: keystead.Client
+        export: Callable[[keystead.Guard, str], None]
+        make_plan: Callable[[], str]
+        send: Callable[[bytes], None]
+        serve: Callable[[], None]
+        worker: threading.Thread
+        transaction: Any
+        Booking: Any
+    """,
+}
+
+
+def code_blocks(language: str, pages: str) -> list[str]:
+    found = [textwrap.dedent(code) for code in re.findall(rf"```{language}\n(.*?) *```", pages, re.DOTALL)]
+    assert found, f"the manual has no {language}"
+    return found
+
 
 def snippets(language: str) -> list[str]:
     pages = (REPOSITORY / "README.md").read_text() + (REPOSITORY / f"docs/{PAGES[language]}.md").read_text()
-    found = [textwrap.dedent(code) for code in re.findall(rf"```{language}\n(.*?) *```", pages, re.DOTALL)]
-    assert found, f"the manual has no {language}"
+    found = code_blocks(language, pages)
     if language in TABLE_LANGUAGES:
         calls = re.findall(r"^\| `.*? \| `(.*?)`", pages.partition("\n## Coming from ")[2], re.MULTILINE)
         assert len(calls) == 10, calls
@@ -67,19 +129,8 @@ def in_kotlin(bodies: dict[str, str]) -> str:
         code.replace("fun main()", f"fun {name}()") if "fun main()" in code else f"suspend fun {name}() {{\n{code}}}\n"
         for name, code in bodies.items()
     ]
-    functions.append(kotlin_reference())
     calls = "".join(f"client.delete(Keys.all); {name}()\n" for name in bodies)
     return f"val client = Client({SHOWN_ENDPOINT})\n{''.join(functions)}suspend fun main() {{\n{calls}client.close() }}"
-
-
-def kotlin_reference() -> str:
-    """The reference's snippets, which are only compiled. Its whole program is left out, because that needs Ktor."""
-    found = re.findall(r"```kotlin\n(.*?)```", (REPOSITORY / "bindings/kotlin/REFERENCE.md").read_text(), re.DOTALL)
-    assert found, "the reference has no kotlin"
-    return f"""suspend fun reference(
-        address: String, launch: (suspend () -> Unit) -> Unit,
-        planForever: (Leadership) -> Unit, send: (Bytes) -> Boolean,
-    ) {{\n{"".join(code for code in found if "fun main()" not in code)}}}\n"""
 
 
 def in_java(bodies: dict[str, str]) -> str:
@@ -101,8 +152,27 @@ def source(language: str) -> str:
     return package + imports + program.replace(SHOWN_ENDPOINT, f'{getenv}("ETCDCTL_ENDPOINTS")')
 
 
+def output(language: str) -> str:
+    return promised_output("".join(snippets(language)))
+
+
+def reference(language: str) -> str:
+    pages = sorted(page for pattern in REFERENCE_PAGES[language] for page in REPOSITORY.glob(pattern))
+    found = code_blocks(language, "".join(page.read_text() for page in pages))
+    functions = (as_function(language, f"snippet{number}", code) for number, code in enumerate(found))
+    return textwrap.dedent(PRELUDES[language]) + "".join(functions)
+
+
+def as_function(language: str, name: str, code: str) -> str:
+    if language == "python":
+        parameters = "client: keystead.AsyncClient" if "await client" in code else ""
+        return f"async def {name}({parameters}) -> None:\n{textwrap.indent(code, '    ')}"
+    signature = f"suspend fun CoroutineScope.{name}()" if language == "kotlin" else f"void {name}(void)"
+    return f"{signature} {{\n{code}}}\n"
+
+
 if __name__ == "__main__":
-    if len(sys.argv) != 3 or sys.argv[1] not in ("source", "output"):
+    actions = {"source": source, "output": output, "reference": reference}
+    if len(sys.argv) != 3 or sys.argv[1] not in actions:
         sys.exit(__doc__)
-    action, language = sys.argv[1:]
-    sys.stdout.write(source(language) if action == "source" else promised_output("".join(snippets(language))))
+    sys.stdout.write(actions[sys.argv[1]](sys.argv[2]))
