@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, HOSTS};
 use super::line::blocked_queue;
-use super::queues::item_key;
+use super::queues::{delay_key, item_key};
 use super::server::Traffic;
 use super::{secs, together, without_faults};
 use crate::client::Client;
@@ -330,11 +330,16 @@ async fn delayed(cluster: &Cluster, items: usize, change: fn(&Cluster, usize) ->
         let counter = [b"#claims/jobs/deliveries", &item_key(number)[4..]].concat();
         cluster
             .shared
-            .write(|store| [delay_key(number), counter].map(|key| store.set(key, "")));
+            .write(|store| [delay_key(number), counter.into()].map(|key| store.set(key, "")));
     }
 
     let queue = clients(cluster, 1).await[0].queue("jobs").with_ttl(TTL);
+    // A client reads the keys of the delayed items once.
+    assert_eq!(queue.dequeue_within(Duration::ZERO).await, Ok(None));
+    start_counting(cluster);
+
     for call in 0..CALLS {
+        cluster.shared.write(|store| store.set("unrelated", ""));
         let has_item = change(cluster, call * items / CALLS);
         let item = queue.claim_within(secs(1)).await.expect("no faults");
         assert_eq!(item.is_some(), has_item);
@@ -343,10 +348,6 @@ async fn delayed(cluster: &Cluster, items: usize, change: fn(&Cluster, usize) ->
         }
     }
     CALLS
-}
-
-fn delay_key(number: usize) -> Vec<u8> {
-    [b"#claims/", &item_key(number)[..], b"/0"].concat()
 }
 
 fn add_item(cluster: &Cluster, number: usize) -> bool {

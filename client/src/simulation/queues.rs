@@ -34,6 +34,11 @@ pub(super) fn item_key(number: usize) -> Bytes {
     format!("jobs/1{number:018}").into()
 }
 
+/// The key that delays that item.
+pub(super) fn delay_key(number: usize) -> Bytes {
+    [b"#claims/", &item_key(number)[..], b"/0"].concat().into()
+}
+
 struct Checker<'a> {
     cluster: &'a Cluster,
     enqueued: RefCell<BTreeSet<Bytes>>,

@@ -6,7 +6,7 @@
 //! - No counter, delay or ticket is left behind.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 
 use bytes::Bytes;
@@ -14,7 +14,8 @@ use keystead_proto::mvccpb::event::EventType;
 use tokio::time::{Instant, sleep};
 
 use super::cluster::{Cluster, Faults, HOSTS};
-use super::queues::item_key;
+use super::queues::{delay_key, item_key};
+use super::store::Store;
 use super::{SETTLE, cancellable, millis, secs, simulate, together, without_faults};
 use crate::error::Kind;
 use crate::recipes::queue::item::ClaimedItem;
@@ -189,24 +190,80 @@ fn an_undelivered_claim_is_refunded_if_its_session_or_client_closes_first() {
     });
 }
 
+fn add_delayed(store: &mut Store, number: usize) {
+    store.set(item_key(number), number.to_string());
+    store.set(delay_key(number), "");
+}
+
 #[test]
 fn the_delay_of_a_deleted_item_hides_no_other_item() {
     without_faults(async |cluster| {
-        let (queue, mut items) = (Cluster::client(0).queue("jobs"), Vec::new());
-        for number in 0..12 {
-            cluster
-                .shared
-                .write(|store| store.set(item_key(number), ""));
-            items.push(queue.claim().await.expect("no faults"));
+        let shared = &cluster.shared;
+        shared.write(|store| (1..30).for_each(|it| add_delayed(store, it)));
+        let queue = Cluster::client(0).queue("jobs");
+
+        let (item, ()) = tokio::join!(queue.dequeue(), async {
+            sleep(secs(1)).await;
+            shared.write(|store| store.unset(item_key(1)));
+            shared.write(|store| store.set(item_key(0), "old id"));
+        });
+        assert_eq!(item, Ok("old id".into()));
+    });
+}
+
+#[test]
+fn a_queue_is_empty_only_without_a_free_item_whatever_was_deleted() {
+    const IDS: usize = 400;
+    without_faults(async |cluster| {
+        let shared = &cluster.shared;
+        shared.write(|store| (0..IDS / 2).for_each(|it| add_delayed(store, 2 * it)));
+        let queues = [0, 1].map(|host| Cluster::client(host).queue("jobs"));
+
+        for round in 0..60 {
+            // In the counts, the delay of the deleted item often offsets the item that is freed.
+            let [deleted, freed, delayed] = [(); 3].map(|()| fastrand::usize(..IDS));
+            shared.write(|store| {
+                add_delayed(store, delayed);
+                store.unset(item_key(deleted));
+                match store.keys.contains_key(&item_key(freed)) {
+                    true => store.unset(delay_key(freed)),
+                    false => store.set(item_key(freed), freed.to_string()),
+                }
+                if round % 20 == 0 {
+                    store.compacted = store.revision();
+                }
+            });
+
+            let exists = |key| cluster.store().keys.contains_key::<Bytes>(&key);
+            let free = (0..IDS).filter(|it| exists(item_key(*it)) && !exists(delay_key(*it)));
+            let mut free = BTreeSet::from_iter(free.map(|it| Bytes::from(it.to_string())));
+            let queue = &queues[fastrand::usize(..2)];
+            while let Some(item) = queue.dequeue_within(secs(0)).await.expect("no faults") {
+                assert!(free.remove(&item));
+            }
+            assert_eq!(free.first(), None, "round {round}");
+            shared.write(|store| store.unset(delay_key(deleted)));
         }
-        for item in &items[1..] {
-            item.retry(secs(3600)).await.expect("no faults");
-        }
-        cluster.shared.write(|store| store.unset(item_key(1)));
-        items[0].unlock().await.expect("no faults");
-        assert_eq!(queue.claim().await.expect("no faults").id(), items[0].id());
-        let is_orphan = |key: &Bytes| key.windows(19).any(|it| it == items[1].id().as_bytes());
-        assert!(!cluster.store().keys.keys().any(is_orphan));
+    });
+}
+
+#[test]
+fn the_delays_of_another_history_hide_no_item() {
+    without_faults(async |cluster| {
+        let shared = &cluster.shared;
+        shared.write(|store| (1..30).rev().for_each(|it| add_delayed(store, it)));
+        let queue = Cluster::client(0).queue("jobs");
+        assert_eq!(queue.dequeue_within(secs(0)).await, Ok(None));
+
+        // A restore undoes the last item. The same revisions then lead to the same counts.
+        shared.write(|store| {
+            *store = Store::default();
+            (2..30).rev().for_each(|it| add_delayed(store, it));
+            store.set(item_key(0), "free");
+            store.set(delay_key(1), "");
+            store.set("unrelated", "");
+        });
+        assert_eq!(queue.dequeue_within(secs(0)).await, Ok(Some("free".into())));
     });
 }
 

@@ -106,6 +106,7 @@ impl Store {
         let count = kvs.len() as i64;
         kvs.retain(|kv| {
             !range.count_only
+                && kv.mod_revision >= range.min_mod_revision
                 && kv.create_revision >= range.min_create_revision
                 && (range.max_create_revision == 0
                     || kv.create_revision <= range.max_create_revision)

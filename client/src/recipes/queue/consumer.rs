@@ -53,6 +53,7 @@ impl<'a> Consumer<'a> {
             let goal = Goal {
                 items: 1,
                 may_sort: self.call.is_some(),
+                confirms_empty: true,
             };
             let search = self
                 .request(|| Search::start(self.store, self.needs_claims))

@@ -215,6 +215,7 @@ impl Dispatcher<'_> {
         let goal = Goal {
             items,
             may_sort: !is_newcomer,
+            confirms_empty: self.is_polling || !is_newcomer,
         };
         let mut found = store.retry(|| search.find(goal)).await?;
         if found.free.is_empty() && (take(&mut self.is_polling) || !is_newcomer) {

@@ -96,11 +96,6 @@ impl Layout {
         [&self.items, id].concat().into()
     }
 
-    /// The key of the item whose id is this time in nanoseconds.
-    pub(super) fn item_at(&self, nanos: u128) -> Bytes {
-        self.item(format!("{nanos:019}").as_bytes())
-    }
-
     /// The id of an item as a number.
     pub(super) fn nanos_of(&self, item: &[u8]) -> Option<u128> {
         str::from_utf8(self.id(item)?).ok()?.parse().ok()
@@ -138,13 +133,6 @@ impl Layout {
         KeyRange::between(counter.clone(), [&counter[..], b"0"].concat())
     }
 
-    /// The key of the item that a counter or a refund refers to.
-    pub(super) fn counted_item(&self, key: &[u8]) -> Option<Bytes> {
-        let rest = key.strip_prefix(&self.counters().key[..])?;
-        let item = self.item(rest.strip_suffix(b"/-").unwrap_or(rest));
-        self.id(&item).is_some().then_some(item)
-    }
-
     pub(super) fn counters(&self) -> KeyRange {
         KeyRange::prefix(self.counter_of(&self.items))
     }
@@ -179,7 +167,7 @@ impl Layout {
     /// The key for a new item. The time only makes it unique: items are ordered by revision.
     pub(super) fn fresh_key(&self) -> Bytes {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
-        self.item_at(now.unwrap_or_default().as_nanos())
+        self.item(format!("{:019}", now.unwrap_or_default().as_nanos()).as_bytes())
     }
 }
 

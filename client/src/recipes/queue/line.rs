@@ -238,6 +238,7 @@ impl<'a> Ticket<'a> {
             let goal = Goal {
                 items: 1,
                 may_sort: suspect.lock().is_some(),
+                confirms_empty: false,
             };
             let found = Search::start(self.store, true).await?.find(goal).await?;
             let patience = patience(began);

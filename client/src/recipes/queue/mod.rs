@@ -8,6 +8,7 @@ pub(crate) mod inspection;
 pub(crate) mod item;
 mod layout;
 mod line;
+mod mirror;
 mod search;
 mod store;
 

@@ -5,17 +5,18 @@
 //!
 //! - The *window* ends at the highest key of the oldest few hundred items. Later writes have higher revisions, so it
 //!   stays valid. It is stored, so that all consumers share one sort of the backlog.
-//! - The *floor* is an id near the highest claim. If items and claims below it are equal in number, none is free there.
-//!   Otherwise a bisection of these counts leads to the free item.
+//! - The *floor* is an id near the highest claim. A search skips the items below it if they are as
+//!   many as their claims. Otherwise it consults the client's mirrors of both. It also does so to
+//!   confirm that no item is free, because the claim of a deleted item offsets a free one.
 
 use std::collections::HashSet;
-use std::mem::take;
 use std::sync::{Arc, Once};
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::ItemRef;
+use super::mirror::{Mirror, split};
 use super::store::{Store, count, keys_only, prevents_claims};
 use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
@@ -30,6 +31,9 @@ use crate::txn::{Op, Txn, ranges};
 const PAGE: i64 = 8;
 /// The fewest items of a window. Sorting this many costs a server about as much as one more request.
 const MIN_WINDOW: i64 = 256;
+/// A search also updates mirrors that lack this many claims. So a client that sees the delayed
+/// items accumulate reads them in small steps, and not all at once when the queue runs empty.
+const CATCH_UP: std::ops::Range<i64> = 64..256;
 
 /// One search for free items.
 pub(super) struct Search<'a> {
@@ -38,6 +42,8 @@ pub(super) struct Search<'a> {
     pub(super) waiting: usize,
     /// The claims with the highest ids, and the number of all. `None` if the user may not read claims.
     claims: Option<RangeResult>,
+    /// The key of an item. `None` if `claims` has all claims.
+    floor: Option<Bytes>,
     /// The first items in key order. They are not read if a window is stored, because etcd would count the backlog.
     items: Option<RangeResult>,
     /// No item of this revision or older has a higher key.
@@ -46,10 +52,15 @@ pub(super) struct Search<'a> {
     revision: i64,
 }
 
-/// The lowest claim that a client's last search has read, if there were many. The server visits
-/// all keys of a range to find the highest, so the next search begins there.
+/// What a client keeps between its searches of a queue.
 #[derive(Default)]
-struct LastFloor(Mutex<Option<Bytes>>);
+struct Memory {
+    /// The last floor, if there were many claims. The server visits all keys of a range to find
+    /// the highest, so the next search begins there.
+    floor: Mutex<Option<Bytes>>,
+    /// The items and the claims below a floor.
+    mirrors: Mutex<Arc<(Mirror, Mirror)>>,
+}
 
 /// What a search must achieve.
 #[derive(Clone, Copy)]
@@ -58,11 +69,13 @@ pub(super) struct Goal {
     pub(super) items: usize,
     /// It may sort a long backlog. Only one consumer at a time should.
     pub(super) may_sort: bool,
+    /// An empty result must be exact, for which the server visits all claimed and delayed items.
+    pub(super) confirms_empty: bool,
 }
 
 /// Unclaimed items at one revision.
 pub(super) struct Found {
-    /// Empty only if the queue has none.
+    /// With [`Goal::confirms_empty`], empty only if the queue has none.
     pub(super) free: Vec<ItemRef>,
     /// They are the oldest, in order. That is always so with [`Goal::may_sort`].
     pub(super) is_sorted: bool,
@@ -83,29 +96,28 @@ impl<'a> Search<'a> {
         };
 
         // The denial may concern the items.
-        let revision = store
-            .client
-            .range(count(store.layout.items()))
-            .await?
-            .header
-            .revision;
+        let items = store.client.range(count(store.layout.items())).await?;
         WARNING.call_once(|| tracing::warn!(%error, "this user may not read the claims of a queue, so dequeue can take items that other consumers have claimed"));
         Ok(Search {
             store,
             waiting: 0,
             claims: None,
+            floor: None,
             items: None,
             window: None,
             counters: 0,
-            revision,
+            revision: items.header.revision,
         })
     }
 
     /// Reads the length of the line, the floor and the window.
     async fn with_claims(store: &'a Store) -> Result<Search<'a>> {
         let layout = &store.layout;
-        let last_floor: Arc<LastFloor> = store.client.shared_state(layout.line());
-        let from = last_floor.0.lock().clone().unwrap_or(layout.claims().key);
+        let memory: Arc<Memory> = store.client.shared_state(layout.line());
+        let last_floor = memory.floor.lock().clone();
+        let from = last_floor.as_ref().map(|item| layout.lock_of(item));
+        let from = from.unwrap_or(layout.claims().key);
+
         let first = |keys| Range {
             limit: PAGE,
             ..keys_only(keys)
@@ -117,17 +129,11 @@ impl<'a> Search<'a> {
             }),
             ..first(KeyRange::between(from, layout.claims().end))
         };
+        let line = KeyRange::prefix(layout.line());
+        let counts = [line, layout.counters(), layout.claims()].map(count);
         let reads = |last| {
-            let counts = [
-                KeyRange::prefix(layout.line()),
-                layout.counters(),
-                layout.claims(),
-            ]
-            .map(count);
-            counts
-                .into_iter()
-                .chain([highest.clone(), last])
-                .map(Op::Range)
+            let counts = counts.iter().cloned();
+            counts.chain([highest.clone(), last]).map(Op::Range)
         };
         let txn = Txn::when([Compare::missing(layout.window())])
             .then(reads(first(layout.items())))
@@ -136,17 +142,17 @@ impl<'a> Search<'a> {
 
         let [line, counters, all, mut claims, last] = ranges(done.results);
         (claims.count, claims.more) = (all.count, all.count > claims.kvs.len() as i64);
-        let floor = claims.kvs.last().filter(|_| all.count > MIN_WINDOW);
-        *last_floor.0.lock() = floor.map(|kv| kv.key.clone());
-        if claims.more && claims.kvs.is_empty() {
-            return Box::pin(Search::with_claims(store)).await;
-        }
+        let lowest = claims.kvs.last();
+        let floor = lowest.and_then(|kv| layout.claimed_item(&kv.key));
+        *memory.floor.lock() = floor.clone().filter(|_| all.count > MIN_WINDOW);
+        let floor = floor.or(last_floor).filter(|_| claims.more);
 
         let window = last.kvs.first().filter(|_| !done.succeeded);
         Ok(Search {
             store,
             waiting: line.count as usize,
             claims: Some(claims),
+            floor,
             window: window.and_then(|kv| layout.decode(&kv.value)),
             items: done.succeeded.then_some(last),
             counters: counters.count,
@@ -162,6 +168,7 @@ impl<'a> Search<'a> {
         let Some(claims) = &self.claims else {
             return self.read(self.oldest(None), goal).await;
         };
+
         let found = match &self.items {
             Some(items) if !items.more && !claims.more => {
                 let mut kvs = items.kvs.clone();
@@ -169,32 +176,15 @@ impl<'a> Search<'a> {
                 self.unclaimed(&kvs, claims, goal)
             }
             Some(items) if items.count - claims.count <= MIN_WINDOW || failpoint!(SortBacklog) => {
-                self.find_among_few(items.count - claims.count, claims.count, goal)
-                    .await?
+                self.read(self.oldest(None), goal).await?
             }
             _ => self.find_in_backlog(claims.count, goal).await?,
         };
+
         if !found.has_items && claims.count == 0 && (self.counters > 0 || self.items.is_none()) {
             self.remove_leftovers(found.revision).await?;
         }
         Ok(found)
-    }
-
-    async fn find_among_few(&self, free: i64, claims: i64, goal: Goal) -> Result<Found> {
-        // A single free item needs no sort of the delayed items behind it.
-        if free == 1 && claims > MIN_WINDOW {
-            let found = self
-                .read(
-                    keys_only(self.store.layout.items()),
-                    Goal { items: 1, ..goal },
-                )
-                .await?;
-            return Ok(Found {
-                is_sorted: true,
-                ..found
-            });
-        }
-        self.read(self.oldest(None), goal).await
     }
 
     async fn find_in_backlog(&self, claims: i64, goal: Goal) -> Result<Found> {
@@ -204,12 +194,14 @@ impl<'a> Search<'a> {
                 return Ok(found);
             }
         }
+
         let any = self
             .read(keys_only(self.store.layout.items()), goal)
             .await?;
         if any.free.is_empty() || !goal.may_sort {
             return Ok(any);
         }
+
         // This size balances the sort of the window for each item against the sort of the backlog for each window.
         let size = any.keys.max(0).saturating_mul(2).isqrt().max(MIN_WINDOW);
         let window = self
@@ -232,12 +224,14 @@ impl<'a> Search<'a> {
             ..self.oldest(None)
         };
         let RangeResult { kvs, more, .. } = client.range(oldest).await?;
+
         let items = kvs.iter().filter(|kv| layout.id(&kv.key).is_some());
         let bounds = items.map(|kv| &kv.key).max().zip(kvs.last());
         let window = bounds.filter(|_| more).map(|(key, newest)| ItemRef {
             key: key.clone(),
             revision: newest.mod_revision,
         });
+
         let write = match &window {
             Some(window) => Op::Put(Put::new(layout.window(), layout.encode(window))),
             None => Op::Delete(Delete::new(KeyRange::key(layout.window()))),
@@ -254,29 +248,6 @@ impl<'a> Search<'a> {
         let txn = Txn::when([none_added.over(layout.items())])
             .then(leftovers.map(|keys| Op::Delete(Delete::new(keys))));
         self.write_if_allowed(txn).await
-    }
-
-    /// Deletes the counters and delays of deleted items, so that later searches can trust the counts.
-    async fn remove_orphans(&self, items: &[KeyValue]) -> Result<()> {
-        let Store { client, layout, .. } = self.store;
-        let items: HashSet<_> = items.iter().map(|kv| &kv.key).collect();
-        let counters = client.range(keys_only(layout.counters())).await?.kvs;
-        let counted = counters
-            .iter()
-            .filter_map(|kv| layout.counted_item(&kv.key));
-
-        // A few in each search, because its caller waits.
-        let orphans = Vec::from_iter(counted.filter(|it| !items.contains(it)).take(PAGE as usize));
-        for item in orphans {
-            let keys = [
-                layout.counter_and_refund_of(&item),
-                KeyRange::key(layout.delay_of(&item)),
-            ];
-            let deletes = keys.map(|keys| Op::Delete(Delete::new(keys)));
-            self.write_if_allowed(Txn::when([Compare::missing(item)]).then(deletes))
-                .await?;
-        }
-        Ok(())
     }
 
     async fn write_if_allowed(&self, txn: Txn) -> Result<()> {
@@ -303,25 +274,24 @@ impl<'a> Search<'a> {
     /// Finds the first unclaimed ones of `items`.
     async fn read(&self, items: Range, goal: Goal) -> Result<Found> {
         let Store { client, layout, .. } = self.store;
-        let highest = self.claims.as_ref().filter(|claims| claims.more);
-        let mut floor = highest
-            .and_then(|claims| layout.claimed_item(&claims.kvs.last()?.key))
-            .map(|key| match items.keys.end.strip_suffix(b"\0") {
-                Some(end_of_window) => key.min(Bytes::copy_from_slice(end_of_window)),
-                None => key,
-            });
+        let memory: Arc<Memory> = client.shared_state(layout.line());
+        let mut floor = self.floor.clone();
+        let end_of_window = items.keys.end.strip_suffix(b"\0");
+        if let Some(end) = end_of_window {
+            floor = floor.min(Some(Bytes::copy_from_slice(end)));
+        }
+
         let mut limit = PAGE + goal.items as i64;
-        let (mut may_bisect, mut is_verifying) = (true, false);
         loop {
+            // Before the request, so that they are not newer than its response.
+            let mirrors = memory.mirrors.lock().clone();
             let reads = self.reads(items.clone(), floor.as_ref(), limit);
             let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
             let done = client.txn(txn).await?;
             let [page, claims, items_below, claims_below] = ranges(done.results);
-            if items_below.count != claims_below.count {
-                floor = match floor.filter(|_| take(&mut may_bisect)) {
-                    Some(floor) => self.lower_floor(&floor, claims_below.count).await?,
-                    None => None,
-                };
+            // A backlog is never mirrored.
+            if items_below.count > 2 * claims_below.count {
+                floor = None;
                 continue;
             }
 
@@ -329,70 +299,44 @@ impl<'a> Search<'a> {
             let is_known =
                 |kv: &&KeyValue| last_read.is_none_or(|it| layout.lock_of(&kv.key) <= it.key);
             let known = page.kvs.iter().take_while(is_known).count();
-            let found = Found {
+            let is_complete = !page.more && known == page.kvs.len();
+            let mut found = Found {
                 is_sorted: items.sort.is_some(),
                 revision: done.header.revision,
                 keys: page.count,
                 ..self.unclaimed(&page.kvs[..known], &claims, goal)
             };
-
-            // The claim of a deleted item offsets a returned item in the counts. Both have counters.
-            let is_certain = floor.is_none() || highest.is_none_or(|it| self.counters <= it.count);
-            let is_complete = !page.more && known == page.kvs.len();
-            if is_complete && is_verifying && items.max_mod_revision == 0 {
-                self.remove_orphans(&page.kvs).await?;
-            }
-            if !found.free.is_empty() || (is_complete && is_certain) {
-                return Ok(found);
-            }
-            if is_complete {
-                (floor, is_verifying) = (None, true);
-                limit = limit.saturating_add(claims_below.count);
-            } else {
+            if found.free.is_empty() && !is_complete {
                 limit = limit.saturating_mul(PAGE);
+                continue;
             }
-        }
-    }
 
-    /// Finds a floor just below the first free item, which lies below `floor` among so many
-    /// `claims`. `None` if it is as cheap to read them all.
-    async fn lower_floor(&self, floor: &Bytes, claims: i64) -> Result<Option<Bytes>> {
-        let Store { client, layout, .. } = self.store;
-        if claims <= PAGE * PAGE {
-            return Ok(None);
-        }
-        let first = Range {
-            limit: 1,
-            ..keys_only(layout.claims())
-        };
-        let first = client.range(first).await?.kvs.pop();
-        let first = first.and_then(|kv| layout.nanos_of(&layout.claimed_item(&kv.key)?));
-        let Some((first, last)) = first.zip(layout.nanos_of(floor)) else {
-            return Ok(None);
-        };
+            let needs_mirrors = items_below.count != claims_below.count
+                || (found.free.is_empty() && goal.confirms_empty && end_of_window.is_none())
+                || CATCH_UP.contains(&(claims_below.count - mirrors.1.entries.len() as i64));
+            let Some(floor) = floor.as_ref().filter(|_| needs_mirrors) else {
+                return Ok(found);
+            };
+            let mirrors = match Box::pin(self.update(&mirrors, floor, found.revision)).await {
+                Err(error) if matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
+                    *memory.mirrors.lock() = Arc::default();
+                    continue;
+                }
+                updated => Arc::new(updated?),
+            };
+            *memory.mirrors.lock() = mirrors.clone();
 
-        // Each bound is an id with the number of claims below it. Delays usually end in order, so
-        // the first probe is at the first claim.
-        let (mut low, mut high, mut probe) = ((0, 0), (last, claims), first);
-        while high.1 - low.1 > PAGE && low.0 < probe {
-            let counts = self.counts_below(&layout.item_at(probe)).map(Op::Range);
-            let [items, claims] = ranges(client.txn(Txn::when([]).then(counts)).await?.results);
-            match items.count == claims.count {
-                true => low = (probe, claims.count),
-                false => high = (probe, claims.count),
-            }
-            probe = low.0.midpoint(high.0);
+            // An item that is newer than the page or the window might overtake one beyond it.
+            let last = found.free.last().filter(|_| !is_complete);
+            let newest = last.map_or(items.max_mod_revision, |it| it.revision);
+            let below = self.free_in(&mirrors).take_while(|it| it.key < floor);
+            found
+                .free
+                .splice(..0, below.filter(|it| newest == 0 || it.revision <= newest));
+            found.free.sort_by_key(|it| it.revision);
+            found.free.truncate(goal.items);
+            return Ok(found);
         }
-        Ok(Some(layout.item_at(low.0)).filter(|it| it <= floor))
-    }
-
-    fn counts_below(&self, floor: &Bytes) -> [Range; 2] {
-        let layout = &self.store.layout;
-        [
-            (layout.items(), floor.clone()),
-            (layout.claims(), layout.lock_of(floor)),
-        ]
-        .map(|(all, end)| count(KeyRange::between(all.key, end)))
     }
 
     /// The reads of the items and the claims from the item `floor` on, and of their numbers below it.
@@ -404,10 +348,41 @@ impl<'a> Search<'a> {
             _ if self.claims.is_none() => vec![items],
             None => vec![items, claims],
             Some(floor) => {
-                (items.keys.key, claims.keys.key) = (floor.clone(), layout.lock_of(floor));
-                [[items, claims], self.counts_below(floor)].concat()
+                let (items_below, claims_below);
+                (items_below, items.keys) = split(&items.keys, floor);
+                (claims_below, claims.keys) = split(&claims.keys, &layout.lock_of(floor));
+                vec![items, claims, count(items_below), count(claims_below)]
             }
         }
+    }
+
+    /// The mirrors at `revision`. They reach `floor`, and keep the claims that they have beyond it.
+    async fn update(
+        &self,
+        (items, claims): &(Mirror, Mirror),
+        floor: &Bytes,
+        revision: i64,
+    ) -> Result<(Mirror, Mirror)> {
+        let Store { client, layout, .. } = self.store;
+        let last = claims.entries.last();
+        let last = last.and_then(|(key, _)| layout.claimed_item(key));
+        let end = last.unwrap_or_default().max(floor.clone());
+
+        let (items_below, _) = split(&layout.items(), &end);
+        let (claims_below, _) = split(&layout.claims(), &layout.lock_of(&end));
+        tokio::try_join!(
+            items.at(client, items_below, revision),
+            claims.at(client, claims_below, revision)
+        )
+    }
+
+    fn free_in(&self, (items, claims): &(Mirror, Mirror)) -> impl Iterator<Item = ItemRef> {
+        let (layout, claims) = (&self.store.layout, claims.entries.iter());
+        let claimed: HashSet<_> = claims.filter_map(|it| layout.claimed_item(&it.0)).collect();
+        let items = items.entries.iter();
+        let free = items.filter(move |(key, _)| layout.id(key).is_some() && !claimed.contains(key));
+        free.cloned()
+            .map(|(key, revision)| ItemRef { key, revision })
     }
 
     fn unclaimed(&self, kvs: &[KeyValue], claims: &RangeResult, goal: Goal) -> Found {
