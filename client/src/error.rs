@@ -139,6 +139,11 @@ pub(crate) fn is_transient(error: &Error) -> bool {
         ))
 }
 
+/// Whether the store does not have the requested revision, after a compaction or a restore.
+pub(crate) fn lacks_history(error: &Error) -> bool {
+    matches!(error.kind, Kind::Compacted | Kind::FutureRevision)
+}
+
 /// Whether the server rejected the user or the user's permissions, which an operator can change at any time.
 pub(crate) fn is_refusal(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::Unauthenticated)

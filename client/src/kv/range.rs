@@ -127,6 +127,22 @@ impl Range {
     }
 }
 
+/// Reads only the number of `keys`.
+pub(crate) fn count(keys: KeyRange) -> Range {
+    Range {
+        count_only: true,
+        ..Range::new(keys)
+    }
+}
+
+/// Reads `keys` without their values.
+pub(crate) fn keys_only(keys: KeyRange) -> Range {
+    Range {
+        keys_only: true,
+        ..Range::new(keys)
+    }
+}
+
 impl From<Order> for SortOrder {
     fn from(order: Order) -> SortOrder {
         match order {

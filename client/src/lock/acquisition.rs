@@ -11,24 +11,20 @@ use tokio::sync::oneshot;
 use tokio::time::sleep;
 
 use super::guard::Guard;
-use super::queue_entry::{
-    LATE_APPLY_LIMIT, QueueEntry, contenders, create_revision, remove_key, removed_while_waiting,
-};
+use super::queue_entry::{LATE_APPLY_LIMIT, QueueEntry, contenders, removed_while_waiting};
 use super::value::stated_permits;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::put::Put;
-use crate::kv::range::{Order, Range};
+use crate::kv::range::{Order, Range, keys_only};
 use crate::lease::session_source::SessionSource;
-use crate::session::names::Name;
 use crate::session::task::{SessionHandle, session_lost};
 use crate::session_state::Loss;
 use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
-use crate::wait_queue::position::QueuePosition;
 use crate::wait_queue::turns::Turn;
 
 /// A shorter wait for a permit costs no watch of its own.
@@ -115,6 +111,7 @@ async fn across_sessions(
             Err(error) if matches!(source, SessionSource::Shared(_)) => error,
             result => return result,
         };
+
         let may_queue_again = match session.validity().state().loss() {
             Some(loss) => matches!(loss, Loss::Expired | Loss::Paused | Loss::Forgotten),
             // The lease is gone, as after a restore, and no renewal has found that out yet.
@@ -123,6 +120,7 @@ async fn across_sessions(
         if !may_queue_again || session.is_closed() || failpoint!(FailCutOffWaiter) {
             return Err(error);
         }
+
         client.sessions().retire(&session);
         drop(session);
         is_first = false;
@@ -140,14 +138,23 @@ async fn attempt(
     request: AcquireRequest,
     limit: TimeLimit,
 ) -> Result<Option<Acquired>> {
+    // With the namespace, because views of one client share their sessions and may reach one lock by different names.
+    let name = session.names().take(client.keys().key(request.prefix));
+    let mut key = name.key(session.validity().lease());
+    client.keys().strip(&mut key);
+
     let (reply, acquired) = oneshot::channel();
     let acquisition = Acquisition {
-        client: client.clone(),
-        // With the namespace, because views of one client share their sessions and may reach one lock by different names.
-        name: session.names().take(client.keys().key(request.prefix)),
-        session: session.clone(),
-        contenders: request.contenders,
-        permits: request.permits,
+        entry: QueueEntry {
+            client: client.clone(),
+            session: session.clone(),
+            name,
+            key,
+            create_revision: 0,
+            contenders: request.contenders,
+            permits: request.permits,
+            may_be_created_late: false,
+        },
         value: request.value,
         when_held: request.when_held,
         with: request.with,
@@ -160,117 +167,95 @@ async fn attempt(
 }
 
 struct Acquisition {
-    client: Client,
-    session: Arc<SessionHandle>,
-    name: Name,
-    contenders: Bytes,
-    permits: usize,
+    entry: QueueEntry,
     value: Bytes,
     when_held: WhenHeld,
     with: Txn,
     limit: TimeLimit,
 }
 
-/// The key is in the queue.
-struct Enqueued {
-    entry: QueueEntry,
-    place: QueuePosition,
-    results: Vec<OpResult>,
-}
+type Reply = oneshot::Sender<Result<Option<Acquired>>>;
 
 impl Acquisition {
-    async fn run(self, mut reply: oneshot::Sender<Result<Option<Acquired>>>) {
+    async fn run(mut self, mut reply: Reply) {
         if reply.is_closed() {
-            self.session.names().free(&self.name);
+            self.entry.forget();
             return;
         }
 
-        // The waiter of a lock needs only one watch, so sharing would save nothing.
-        let mut turn = Turn::new(
-            match self.permits > 1 && self.when_held != WhenHeld::GiveUp {
-                true => self.client.shared_state(self.contenders.clone()),
-                false => Arc::default(),
-            },
-        );
-        let Enqueued {
-            entry,
-            place,
-            results,
-        } = match self.enqueue(&mut turn).await {
-            Ok(Some(enqueued)) => enqueued,
-            Ok(None) => {
-                let _ = reply.send(Ok(None));
-                return;
-            }
-            Err(error) => {
-                let _ = reply.send(Err(error));
-                return;
-            }
-        };
-        // From here on, dropping the guard removes the key.
-        let guard = Guard::new(entry);
-        if self.when_held == WhenHeld::Join {
-            let _ = reply.send(Ok(Some((guard, results))));
-            return;
-        }
-        let owns = match place {
-            QueuePosition::Owner => Ok(true),
-            _ if self.when_held == WhenHeld::GiveUp => Ok(false),
-            _ => tokio::select! {
-                owns = self.wait(guard.entry(), &mut turn) => owns,
-                loss = self.session.validity().lost() => Err(session_lost(loss)),
-                true = self.is_removed(&guard), if self.permits > 1 => Err(removed_while_waiting()),
-                () = reply.closed() => return,
-            },
-        };
-        drop(turn);
-
-        // A paused process may learn of its turn before it learns that the session has ended.
-        match owns.and_then(|owns| self.session.usable().map(|()| owns)) {
-            Ok(true) => {
+        match self.acquire(&mut reply).await {
+            Ok(Some((guard, results))) if self.when_held != WhenHeld::Join => {
                 let watch = guard.watch_key();
                 let _ = reply.send(Ok(Some((guard, results))));
                 watch.await;
             }
-            not_acquired => {
-                drop(guard);
-                let _ = reply.send(not_acquired.map(|_| None));
-            }
+            other => drop(reply.send(other)),
         }
+    }
+
+    async fn acquire(&mut self, reply: &mut Reply) -> Result<Option<Acquired>> {
+        let (entry, when_held) = (&self.entry, self.when_held);
+        let is_semaphore = entry.permits > 1;
+        // The waiter of a lock needs only one watch, so sharing would save nothing.
+        let mut turn = Turn::new(&match is_semaphore && when_held != WhenHeld::GiveUp {
+            true => entry.client.shared_state(entry.contenders.clone()),
+            false => Arc::default(),
+        });
+
+        // From here on, dropping the guard removes the key.
+        let (guard, results) = match self.enqueue(&mut turn).await? {
+            Some(enqueued) if when_held != WhenHeld::Join => enqueued,
+            other => return Ok(other),
+        };
+        let owns = match &turn.view {
+            Some(view) if self.entry.owns_in(view) => true,
+            _ if when_held == WhenHeld::GiveUp => false,
+            _ => tokio::select! {
+                owns = self.wait(&mut turn) => owns?,
+                loss = self.entry.session.validity().lost() => return Err(session_lost(loss)),
+                true = self.is_removed(&guard), if is_semaphore => {
+                    return Err(removed_while_waiting());
+                }
+                () = reply.closed() => false,
+            },
+        };
+
+        // A paused process may learn of its turn before it learns that the session has ended.
+        self.entry.session.usable()?;
+        Ok(owns.then_some((guard, results)))
     }
 
     /// A waiter that does not follow its queue watches its own key, which an operator may delete.
     async fn is_removed(&self, guard: &Guard) -> bool {
         sleep(LONG_WAIT).await;
         Box::pin(guard.watch_key()).await;
-        !guard.held() && self.session.usable().is_ok()
+        !guard.held() && self.entry.session.usable().is_ok()
     }
 
     /// Waits for the entry's turn until the deadline, and returns whether the entry owns the lock.
-    async fn wait(&self, entry: &QueueEntry, turn: &mut Turn) -> Result<bool> {
+    async fn wait(&self, turn: &mut Turn) -> Result<bool> {
         tokio::select! {
-            owns = entry.wait_for_turn(turn) => return owns.map(|()| true),
+            owns = self.entry.wait_for_turn(turn) => return owns.map(|()| true),
             () = self.limit.passed() => {}
         }
         // A watch is silent in an outage too, so only a read shows that the lock is still held.
-        entry.owns_now().await
+        self.entry.owns_now().await
     }
 
     /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain whether the key
     /// exists, which is safe because only this task creates it. `None` when the lock is held and the request does not
     /// wait.
-    async fn enqueue(&self, turn: &mut Turn) -> Result<Option<Enqueued>> {
+    async fn enqueue(&mut self, turn: &mut Turn) -> Result<Option<Acquired>> {
         let mut failures = 0;
-        let mut may_be_created_late = false;
         let enqueued = loop {
-            if let Err(error) = self.session.usable() {
+            if let Err(error) = self.entry.session.usable() {
                 break Err(error);
             }
-            match self.client.txn(self.enqueue_txn(turn)).await {
-                Ok(done) => break self.read(&done, may_be_created_late, turn),
+            match self.entry.client.txn(self.enqueue_txn(turn)).await {
+                Ok(done) => break self.read(done, turn),
                 Err(error) => {
-                    may_be_created_late |= error.outcome == Outcome::Unknown;
-                    if !may_be_created_late || !is_transient(&error) {
+                    self.entry.may_be_created_late |= error.outcome == Outcome::Unknown;
+                    if !self.entry.may_be_created_late || !is_transient(&error) {
                         break Err(error);
                     }
                 }
@@ -278,46 +263,38 @@ impl Acquisition {
             failures += 1;
             sleep(ATTEMPTS.after(failures)).await;
         };
+
         match enqueued {
             Ok(Some(_)) => {}
-            _ if may_be_created_late => {
-                let delays = &[Duration::ZERO, LATE_APPLY_LIMIT];
-                remove_key(&self.client, &self.session, &self.name, &self.key(), delays);
+            _ if self.entry.may_be_created_late => {
+                self.entry.remove_key(&[Duration::ZERO, LATE_APPLY_LIMIT])
             }
-            _ => self.session.names().free(&self.name),
+            _ => self.entry.forget(),
         }
         enqueued
-    }
-
-    fn key(&self) -> Bytes {
-        let mut key = self.name.key(self.session.validity().lease());
-        self.client.keys().strip(&mut key);
-        key
     }
 
     /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue, these are all keys ahead.
     /// It only counts them if another waiter of this client reads them.
     fn enqueue_txn(&self, turn: &Turn) -> Txn {
-        let key = self.key();
+        let key = self.entry.key.clone();
         let mut when = vec![Compare::missing(key.clone())];
-        if self.when_held == WhenHeld::GiveUp && self.permits == 1 {
+        if self.when_held == WhenHeld::GiveUp && self.entry.permits == 1 {
             // A compare over a range must hold for every key in it, so this one means that the queue is empty.
-            let all = KeyRange::prefix(self.contenders.clone());
+            let all = KeyRange::prefix(self.entry.contenders.clone());
             when.push(Compare::create_revision(Bytes::new(), Relation::Equal, 0).over(all));
         }
         when.extend(self.with.when.iter().cloned());
+
         let put = Put {
-            lease: self.session.validity().lease(),
+            lease: self.entry.session.validity().lease(),
             ..Put::new(key.clone(), self.value.clone())
         };
-        let own = Range {
-            keys_only: true,
-            ..Range::new(KeyRange::key(key))
-        };
+        let own = keys_only(KeyRange::key(key));
         let oldest = || {
             Op::Range(Range {
                 count_only: self.when_held == WhenHeld::Join || !turn.is_alone,
-                ..contenders(&self.contenders, self.permits, Order::Ascending)
+                ..contenders(&self.entry.contenders, self.entry.permits, Order::Ascending)
             })
         };
         let then = [Op::Put(put), oldest()].into_iter();
@@ -328,73 +305,48 @@ impl Acquisition {
 
     /// Logs what makes this request wait for a reason that its caller cannot expect.
     fn warn_of_conflicts(&self, entries: &[KeyValue]) {
-        let lock = &self.contenders;
-        self.client.record_foreign_key(lock, entries);
+        let lock = &self.entry.contenders;
+        self.entry.client.record_foreign_key(lock, entries);
 
         let mut stated = entries.iter().filter_map(|kv| stated_permits(&kv.value));
-        if let Some(other) = stated.find(|it| *it != self.permits && self.permits > 1) {
+        if let Some(other) = stated.find(|it| *it != self.entry.permits && self.entry.permits > 1) {
             tracing::warn!(
                 ?lock,
-                permits = self.permits,
+                permits = self.entry.permits,
                 other,
                 "another client uses this semaphore with a different number of permits; the smaller limit applies"
             );
         }
     }
 
-    fn read(
-        &self,
-        done: &TxnResult,
-        may_be_created_late: bool,
-        turn: &mut Turn,
-    ) -> Result<Option<Enqueued>> {
-        let [Some(own), Some(OpResult::Range(oldest))] = [0, 1].map(|at| done.results.get(at))
-        else {
-            return Err(Error::invalid_response(
-                "the response to the transaction lacks results",
-            ));
+    fn read(&mut self, mut done: TxnResult, turn: &mut Turn) -> Result<Option<Acquired>> {
+        let results = done.results.split_off(2);
+        let [own, OpResult::Range(oldest)] = &done.results[..] else {
+            return Err(Error::invalid_response("the response lacks the queue"));
         };
         if turn.is_alone {
             self.warn_of_conflicts(&oldest.kvs);
         }
-        let create_revision = if done.succeeded {
-            done.header.revision
-        } else {
-            match create_revision(own) {
-                Some(create_revision) => create_revision,
-                None if self.when_held == WhenHeld::GiveUp => return Ok(None),
-                None => {
-                    return Err(Error::invalid_response(
-                        "the server reports that the lock key both exists and does not exist",
-                    ));
-                }
+
+        let create_revision = match own {
+            _ if done.succeeded => done.header.revision,
+            OpResult::Range(own) if !own.kvs.is_empty() => own.kvs[0].create_revision,
+            _ if self.when_held == WhenHeld::GiveUp => return Ok(None),
+            _ => {
+                return Err(Error::invalid_response(
+                    "the server reports that the lock key both exists and does not exist",
+                ));
             }
         };
-        self.session.validity().observe_revision(create_revision);
-        let entry = QueueEntry {
-            client: self.client.clone(),
-            session: self.session.clone(),
-            name: self.name.clone(),
-            key: self.key(),
-            create_revision,
-            contenders: self.contenders.clone(),
-            permits: self.permits,
-            may_be_created_late,
-        };
+        let validity = self.entry.session.validity();
+        validity.observe_revision(create_revision);
+        self.entry.create_revision = create_revision;
 
         let mut read = oldest.kvs.iter();
         let is_whole = !oldest.more && oldest.count <= oldest.kvs.len() as i64;
-        let place = if is_whole || read.any(|kv| kv.create_revision >= create_revision) {
-            turn.front = entry.front_of(oldest.kvs.iter(), done.header.revision);
-            entry.place_in(&turn.front)
-        } else {
-            QueuePosition::Unknown
-        };
-        let results = done.results[2..].to_vec();
-        Ok(Some(Enqueued {
-            entry,
-            place,
-            results,
-        }))
+        if is_whole || read.any(|kv| kv.create_revision >= create_revision) {
+            turn.view = Some(self.entry.view_of(oldest.kvs.iter(), done.header.revision));
+        }
+        Ok(Some((Guard::new(self.entry.clone()), results)))
     }
 }

@@ -53,10 +53,6 @@ impl Guard {
         }
     }
 
-    pub(super) fn entry(&self) -> &QueueEntry {
-        &self.entry
-    }
-
     /// Notifies the guard when its key is deleted or taken away. The future ends with the guard.
     pub(super) fn watch_key(&self) -> impl Future<Output = ()> + Send + use<> {
         let created = self.entry.create_revision;

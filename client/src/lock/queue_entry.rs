@@ -19,14 +19,15 @@ use crate::client::Client;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
-use crate::kv::range::{Order, Range, Sort, SortBy};
+use crate::kv::range::{Order, Range, Sort, SortBy, keys_only};
 use crate::session::names::Name;
 use crate::session::task::SessionHandle;
 use crate::session_state::Loss;
+use crate::time_limit::TimeLimit;
 use crate::txn::compare::{Compare, Relation};
-use crate::txn::{Op, OpResult, Txn, ranges};
-use crate::wait_queue::position::{Contender, Front, QueuePosition};
-use crate::wait_queue::turns::{Turn, Watches};
+use crate::txn::{Op, Txn, ranges};
+use crate::wait_queue::position::{Contender, Front};
+use crate::wait_queue::turns::{Turn, View};
 
 /// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
 /// seconds; the rest allows for a member that was paused.
@@ -35,13 +36,14 @@ pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// this many. So a release wakes a bounded number of clients, however long the queue is.
 const SHORT_QUEUE: usize = 7;
 
-/// A key that exists in the queue.
+/// A key in the queue.
 #[derive(Clone)]
 pub(crate) struct QueueEntry {
     pub(super) client: Client,
     pub(super) session: Arc<SessionHandle>,
     pub(super) name: Name,
     pub(crate) key: Bytes,
+    /// 0 until its acquisition has created the key.
     pub(crate) create_revision: i64,
     /// The prefix of the keys that compete with it.
     pub(super) contenders: Bytes,
@@ -62,42 +64,44 @@ impl QueueEntry {
     /// # Errors
     /// `LockLost`: the entry was removed while waiting. Transient failures are retried.
     pub(super) async fn wait_for_turn(&self, turn: &mut Turn) -> Result<()> {
-        turn.wait(self.create_revision, self.session.validity().lease())
-            .await;
-        turn.watches
-            .take_if(|it| it.create_revision > self.create_revision || it.permits < self.permits);
-        let mut place = if turn.watches.is_some() {
-            QueuePosition::FarBehind
-        } else if turn.front.contains(&self.key, self.create_revision) {
-            self.place_in(&turn.front)
-        } else {
-            QueuePosition::Unknown
-        };
+        let lease = self.session.validity().lease();
+        turn.wait((self.create_revision, lease)).await;
 
         let mut failures = 0;
         loop {
-            let next = match place {
-                QueuePosition::Owner => return Ok(()),
-                QueuePosition::Gone => return Err(removed_while_waiting()),
-                QueuePosition::Behind => self.follow(&mut turn.front).await,
-                QueuePosition::FarBehind => {
-                    turn.any_deleted().await.map(|()| QueuePosition::Unknown)
-                }
-                QueuePosition::Unknown => self.read_place(turn).await,
-            };
-            place = match next {
-                Ok(place) => {
-                    failures = 0;
-                    place
-                }
+            match self.advance(turn).await {
+                Ok(true) => return Ok(()),
+                Ok(false) => failures = 0,
                 Err(error) if is_transient(&error) => {
                     failures += 1;
                     sleep(ATTEMPTS.after(failures)).await;
-                    QueuePosition::Unknown
                 }
                 Err(error) => return Err(error),
-            };
+            }
         }
+    }
+
+    /// Waits as long as the view allows, or reads one if it does not apply to this entry. Returns
+    /// whether the entry owns the lock. A wait that is cancelled leaves the view to the next waiter.
+    async fn advance(&self, turn: &mut Turn) -> Result<bool> {
+        let owns = match &mut turn.view {
+            Some(View::Near(front)) if front.contains(&self.key, self.create_revision) => {
+                self.follow(front).await
+            }
+            Some(View::Far {
+                create_revision,
+                permits,
+                any_deleted,
+            }) if *create_revision <= self.create_revision && *permits >= self.permits => {
+                any_deleted.await.map(|()| false)
+            }
+            _ => {
+                turn.view = Some(self.read_view(turn.is_shared()).await?);
+                return Ok(false);
+            }
+        };
+        turn.view.take_if(|_| owns != Ok(true));
+        owns
     }
 
     /// Reads whether the entry owns the lock.
@@ -105,45 +109,45 @@ impl QueueEntry {
     /// # Errors
     /// See [`QueueEntry::wait_for_turn`].
     pub(super) async fn owns_now(&self) -> Result<bool> {
-        let mut failures = 0;
-        loop {
-            match self.read_place(&mut Turn::new(Arc::default())).await {
-                Ok(QueuePosition::Gone) => return Err(removed_while_waiting()),
-                Ok(place) => return Ok(place == QueuePosition::Owner),
-                Err(error) if is_transient(&error) => failures += 1,
-                Err(error) => return Err(error),
-            }
-            sleep(ATTEMPTS.after(failures)).await;
-        }
+        let read = || async { self.read_view(false).await.map(Some) };
+        Ok(self.owns_in(&TimeLimit::NONE.repeat(&self.client, "", read).await?))
     }
 
-    /// Follows the deletions in the queue until they change more than the entries ahead.
-    async fn follow(&self, front: &mut Front) -> Result<QueuePosition> {
+    /// Whether the entry owns the lock, according to a view that was read for it.
+    pub(super) fn owns_in(&self, view: &View) -> bool {
+        matches!(view, View::Near(front) if front.has_room(self.create_revision, self.permits))
+    }
+
+    /// Follows the deletions until the entry owns the lock. False if the queue must be read again.
+    async fn follow(&self, front: &mut Front) -> Result<bool> {
+        if front.has_room(self.create_revision, self.permits) {
+            return Ok(true);
+        }
+
         let watches = self.client.queue_watches();
         let mut deletions = watches.follow(&self.client, &self.contenders);
         while deletions.next(front).await? {
-            match self.place_in(front) {
-                QueuePosition::Behind => {}
-                // The watch would not have reported the deletion of this entry.
-                _ if !self.is_contender() => break,
-                place => return Ok(place),
+            if !front.contains(&self.key, self.create_revision) && !failpoint!(SkipOwnKeyAfterWait)
+            {
+                return Err(removed_while_waiting());
+            }
+            if front.has_room(self.create_revision, self.permits) {
+                // A reader watches only the keys of writers, so its own may have been deleted.
+                return Ok(self.key.starts_with(&self.contenders));
             }
         }
-        Ok(QueuePosition::Unknown)
+        Ok(false)
     }
 
-    /// Reads the older entries and the entry itself at one revision, so that an entry whose lease ended while it waited
-    /// never counts as the owner. It also reads ahead for the client's next waiters.
-    async fn read_place(&self, turn: &mut Turn) -> Result<QueuePosition> {
-        let own = Range {
-            keys_only: true,
-            ..Range::new(KeyRange::key(self.key.clone()))
-        };
+    /// Reads the older entries and the entry itself at one revision, so that an entry whose lease
+    /// ended while it waited never counts as the owner. A shared view also has the next entries.
+    async fn read_view(&self, is_shared: bool) -> Result<View> {
+        let own = keys_only(KeyRange::key(self.key.clone()));
         let older = Range {
             max_create_revision: self.create_revision - 1,
             ..contenders(&self.contenders, self.permits, Order::Descending)
         };
-        let newer = turn.is_shared().then(|| Range {
+        let newer = is_shared.then(|| Range {
             min_create_revision: self.create_revision + 1,
             ..contenders(&self.contenders, self.permits, Order::Ascending)
         });
@@ -152,74 +156,43 @@ impl QueueEntry {
 
         let revision = done.header.revision;
         let [own, older, newer] = ranges(done.results);
-        if !own
-            .kvs
-            .iter()
-            .any(|kv| kv.create_revision == self.create_revision)
-        {
-            return Ok(QueuePosition::Gone);
+        if own.kvs.first().map(|kv| kv.create_revision) != Some(self.create_revision) {
+            return Err(removed_while_waiting());
         }
         if !older.more {
-            let entries = older.kvs.iter().rev().chain(&newer.kvs);
-            turn.front = self.front_of(entries, revision);
-            return Ok(self.place_in(&turn.front));
+            return Ok(self.view_of(older.kvs.iter().rev().chain(&newer.kvs), revision));
         }
 
         // The entries directly ahead would take all permits, so one of them must leave first. A release therefore wakes
         // no more clients than there are permits.
         let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
-        let deleted = until_any_deleted(
-            self.client.clone(),
-            nearest.cloned().collect(),
-            revision + 1,
-        );
-        turn.watches = Some(Watches {
+        let (client, nearest) = (self.client.clone(), nearest.cloned().collect());
+        Ok(View::Far {
             create_revision: self.create_revision,
             permits: self.permits,
-            any_deleted: Box::pin(deleted),
-        });
-        Ok(QueuePosition::FarBehind)
+            any_deleted: Box::pin(until_any_deleted(client, nearest, revision + 1)),
+        })
     }
 
-    /// `entries` are the oldest contenders at `revision`, in order. This entry existed then.
-    pub(super) fn front_of<'a>(
+    /// `kvs` are the oldest contenders at `revision`. This entry existed then.
+    pub(super) fn view_of<'a>(
         &self,
-        entries: impl Iterator<Item = &'a KeyValue>,
+        kvs: impl Iterator<Item = &'a KeyValue>,
         revision: i64,
-    ) -> Front {
-        let others = entries.filter(|kv| kv.create_revision != self.create_revision);
+    ) -> View {
+        let others = kvs.filter(|kv| kv.create_revision != self.create_revision);
         let mut entries = Vec::from_iter(others.map(|kv| Contender {
             key: kv.key.clone(),
             create_revision: kv.create_revision,
             permits: stated_permits(&kv.value),
         }));
-
-        let own = Contender {
+        entries.push(Contender {
             key: self.key.clone(),
             create_revision: self.create_revision,
             permits: Some(self.permits),
-        };
-        entries.insert(
-            entries.partition_point(|it| it.create_revision < own.create_revision),
-            own,
-        );
-        Front { revision, entries }
-    }
-
-    /// The place that follows from a front that has had this entry.
-    pub(super) fn place_in(&self, front: &Front) -> QueuePosition {
-        if !front.contains(&self.key, self.create_revision) && !failpoint!(SkipOwnKeyAfterWait) {
-            QueuePosition::Gone
-        } else if front.has_room(self.create_revision, self.permits) {
-            QueuePosition::Owner
-        } else {
-            QueuePosition::Behind
-        }
-    }
-
-    /// False for a reader, which waits for the keys of writers only.
-    fn is_contender(&self) -> bool {
-        self.key.starts_with(&self.contenders)
+        });
+        entries.sort_by_key(|it| it.create_revision);
+        View::Near(Front { revision, entries })
     }
 
     /// Releases the entry in the session's task, and passes the outcome to `report`.
@@ -237,6 +210,7 @@ impl QueueEntry {
         let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
         let ours = (!failpoint!(UnlockByKeyAlone)).then(|| self.owner());
         let txn = Txn::when(ours).then([delete]);
+
         let mut failures = 0;
         let mut unknown = false;
         loop {
@@ -277,51 +251,42 @@ impl QueueEntry {
         self.remove_key(&[LATE_APPLY_LIMIT]);
     }
 
-    fn remove_key(&self, delays: &'static [Duration]) {
-        remove_key(&self.client, &self.session, &self.name, &self.key, delays);
-    }
-}
+    /// Deletes the key in the background, once after each of `delays`, and then frees the name for reuse. Use it
+    /// when an acquisition has an unknown outcome: the key may exist already, or may still be created within
+    /// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated while the session is renewed or the cluster is unreachable.
+    pub(super) fn remove_key(&self, delays: &'static [Duration]) {
+        let channel = self.client.channel().clone();
+        let options = self.client.call_options();
+        let request = DeleteRangeRequest {
+            key: self.client.keys().key(self.key.clone()),
+            ..DeleteRangeRequest::default()
+        };
+        let name = self.name.clone();
 
-/// Deletes the key of `name` in the background, once after each of `delays`, and then frees the name for reuse. Use it
-/// when an acquisition has an unknown outcome: the key may exist already, or may still be created within
-/// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated while the session is renewed or the cluster is unreachable.
-pub(super) fn remove_key(
-    client: &Client,
-    session: &Arc<SessionHandle>,
-    name: &Name,
-    key: &Bytes,
-    delays: &'static [Duration],
-) {
-    let channel = client.channel().clone();
-    let options = client.call_options();
-    let request = DeleteRangeRequest {
-        key: client.keys().key(key.clone()),
-        ..DeleteRangeRequest::default()
-    };
-    let name = name.clone();
-    // The task holds neither the session nor the client: when they are dropped, the lease ends and the key with it.
-    let weak = Arc::downgrade(session);
-    session.run(async move {
-        let is_renewed = || weak.upgrade().is_some_and(|it| it.usable().is_ok());
-        for delay in delays {
-            sleep(*delay).await;
-            let mut failures = 0_u32;
-            while let Err(error) = channel.call(&rpc::DELETE_RANGE, &request, &options).await {
-                // Repeating does not help. Most likely the user was not allowed to create the key either.
-                if error.kind == Kind::PermissionDenied {
-                    break;
+        // The task holds neither the session nor the client: when they are dropped, the lease ends and the key with it.
+        let weak = Arc::downgrade(&self.session);
+        self.session.run(async move {
+            let is_renewed = || weak.upgrade().is_some_and(|it| it.usable().is_ok());
+            for delay in delays {
+                sleep(*delay).await;
+                let mut failures = 0_u32;
+                while let Err(error) = channel.call(&rpc::DELETE_RANGE, &request, &options).await {
+                    // Repeating does not help. Most likely the user was not allowed to create the key either.
+                    if error.kind == Kind::PermissionDenied {
+                        break;
+                    }
+                    if !is_renewed() && !is_transient(&error) {
+                        return;
+                    }
+                    failures = failures.saturating_add(1);
+                    sleep(ATTEMPTS.after(failures)).await;
                 }
-                if !is_renewed() && !is_transient(&error) {
-                    return;
-                }
-                failures = failures.saturating_add(1);
-                sleep(ATTEMPTS.after(failures)).await;
             }
-        }
-        if let Some(session) = weak.upgrade() {
-            session.names().free(&name);
-        }
-    });
+            if let Some(session) = weak.upgrade() {
+                session.names().free(&name);
+            }
+        });
+    }
 }
 
 pub(super) fn removed_while_waiting() -> Error {
@@ -353,13 +318,5 @@ pub(crate) fn oldest_entries(prefix: &Bytes, count: usize, order: Order) -> Rang
             order,
         }),
         ..Range::new(KeyRange::prefix(prefix.clone()))
-    }
-}
-
-/// The create revision of the only key in `result`.
-pub(super) fn create_revision(result: &OpResult) -> Option<i64> {
-    match result {
-        OpResult::Range(read) => read.kvs.first().map(|kv| kv.create_revision),
-        _ => None,
     }
 }

@@ -7,10 +7,11 @@ use std::task::Poll;
 use bytes::Bytes;
 
 use crate::client::Client;
-use crate::error::{Kind, Result};
+use crate::error::{Result, lacks_history};
 use crate::key_range::KeyRange;
-use crate::watch::notice::Notice;
+use crate::watch::notice::{Event, Notice};
 use crate::watch::{OnGap, Watch};
+use crate::watcher::Watcher;
 
 /// Waits until one of `keys` is deleted at `revision` or later. May return early, so callers must check.
 ///
@@ -60,19 +61,20 @@ fn from(keys: KeyRange, revision: i64) -> Watch {
 }
 
 async fn until(client: &Client, watch: Watch) -> Result<()> {
-    match wait_for_event(client, watch).await {
-        // The history is not available. The caller reads the current keys next.
-        Err(error) if matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => Ok(()),
-        other => other,
+    match client.watch_online(watch).await {
+        Err(error) if lacks_history(&error) => Ok(()),
+        watcher => next_event(&watcher?).await.map(drop),
     }
 }
 
-async fn wait_for_event(client: &Client, watch: Watch) -> Result<()> {
-    let watcher = client.watch_online(watch).await?;
-    while let Some(notice) = watcher.next().await? {
-        if matches!(notice, Notice::Events { .. }) {
-            break;
+/// `None` if events were lost, so that the caller must read the current keys.
+pub(crate) async fn next_event(watcher: &Watcher) -> Result<Option<Event>> {
+    loop {
+        match watcher.next().await {
+            Ok(Some(Notice::Events { mut events, .. })) => return Ok(events.pop()),
+            Ok(Some(_)) => {}
+            Err(error) if !lacks_history(&error) => return Err(error),
+            Ok(None) | Err(_) => return Ok(None),
         }
     }
-    Ok(())
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use tokio::sync::watch::Receiver;
 
 use super::position::{Deletion, Front};
-use crate::error::{Error, Kind, Result};
+use crate::error::{Error, Result, lacks_history};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
 
@@ -51,15 +51,14 @@ impl Deletions {
         let Ok(log) = self.0.wait_for(|log| log.has_news(revision)).await else {
             return Ok(false);
         };
+
         match &*log {
             Log::Watching { since, latest } if *since <= revision => {
                 let later = latest.iter().filter(|it| it.revision > revision);
                 later.for_each(|it| front.apply(it));
                 Ok(true)
             }
-            Log::Failed(error) if !matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
-                Err(error.clone())
-            }
+            Log::Failed(error) if !lacks_history(error) => Err(error.clone()),
             // Some deletions are missing, but the keys that are left tell as much.
             _ => Ok(false),
         }

@@ -19,23 +19,7 @@ pub(crate) struct Deletion {
     pub(crate) keys: Vec<Bytes>,
 }
 
-/// The place of an entry in its queue.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum QueuePosition {
-    /// It owns the lock.
-    Owner,
-    /// It no longer exists.
-    Gone,
-    /// It waits, and the [`Front`] has all older entries.
-    Behind,
-    /// It waits in a long queue. One of the entries directly ahead must be deleted first.
-    FarBehind,
-    /// It must be read.
-    Unknown,
-}
-
 /// The oldest entries of a queue at one revision, in order and without a gap.
-#[derive(Default)]
 pub(crate) struct Front {
     pub(crate) revision: i64,
     pub(crate) entries: Vec<Contender>,

@@ -16,9 +16,9 @@ use super::layout::ItemRef;
 use super::line::{BATCH, Ticket, Turn, patience};
 use super::search::{Goal, Search};
 use super::store::{Redemption, Store, prevents_claims};
-use crate::backoff::CONTENTION;
+use crate::backoff::{ATTEMPTS, CONTENTION};
 use crate::channel::closed;
-use crate::error::{Error, Kind, Result};
+use crate::error::{Kind, Result, is_transient};
 use crate::lease::session_source::SessionSource;
 use crate::session_state::Loss;
 
@@ -27,7 +27,8 @@ pub(super) struct Offer {
     pub(super) item: ItemRef,
     pub(super) reads_claims: bool,
     pub(super) redemption: Option<Redemption>,
-    lost_races: Option<mpsc::Sender<()>>,
+    /// Notifies the dispatcher that another consumer was faster.
+    pub(super) lost_races: Option<mpsc::Sender<()>>,
 }
 
 impl Offer {
@@ -37,12 +38,6 @@ impl Offer {
             reads_claims,
             redemption: None,
             lost_races: None,
-        }
-    }
-
-    pub(super) fn report_lost_race(self) {
-        if let Some(lost_races) = self.lost_races {
-            let _ = lost_races.try_send(());
         }
     }
 }
@@ -59,16 +54,14 @@ struct Calls {
     dispatcher: Option<AbortHandle>,
 }
 
+type SharedCalls = Arc<watch::Sender<Calls>>;
+
 impl Calls {
     /// Takes the first call that still waits, if its number is below `end`.
     fn pop_before(&mut self, end: u64) -> Option<oneshot::Sender<Result<Offer>>> {
         let pop = || {
-            Some(
-                self.waiting
-                    .first_entry()
-                    .filter(|it| *it.key() < end)?
-                    .remove(),
-            )
+            let first = self.waiting.first_entry()?;
+            (*first.key() < end).then(|| first.remove())
         };
         std::iter::from_fn(pop).find(|call| !call.is_closed())
     }
@@ -76,7 +69,7 @@ impl Calls {
 
 /// A call's place among those of its client.
 pub(super) struct Call {
-    calls: Arc<watch::Sender<Calls>>,
+    calls: SharedCalls,
     number: u64,
 }
 
@@ -85,19 +78,17 @@ impl Call {
     /// fail where the others continue.
     pub(super) fn register(store: &Store, needs_claims: bool) -> Call {
         let key = [&store.layout.line()[..], &[needs_claims.into()]].concat();
-        let calls: Arc<watch::Sender<Calls>> = store.client.shared_state(key.into());
+        let calls: SharedCalls = store.client.shared_state(key.into());
+
         let mut number = 0;
         calls.send_modify(|it| {
             number = it.next_number;
             it.next_number += 1;
             it.count += 1;
             it.dispatcher.get_or_insert_with(|| {
-                let task = dispatch(store.clone(), calls.clone(), needs_claims);
-                store
-                    .client
-                    .tasks()
-                    .spawn_to_completion(task)
-                    .abort_handle()
+                let task = Dispatcher::new(store, &calls, needs_claims, it.was_in_vain).run();
+                let task = store.client.tasks().spawn_to_completion(task);
+                task.abort_handle()
             });
         });
         Call { calls, number }
@@ -123,39 +114,11 @@ impl Drop for Call {
     }
 }
 
-/// Runs until the last call aborts it.
-async fn dispatch(mut store: Store, calls: Arc<watch::Sender<Calls>>, needs_claims: bool) {
-    // The deadline and the session of the first call are not those of the others.
-    store.client = store
-        .client
-        .with_options(store.client.connect_options().call);
-    if let SessionSource::Own(_) = store.session_source {
-        store.session_source = SessionSource::default();
-    }
-
-    loop {
-        let dispatcher = Dispatcher {
-            store: &store,
-            calls: &calls,
-            needs_claims,
-            ticket: None,
-            may_join: true,
-            is_polling: calls.borrow().was_in_vain,
-            lost_races: 0,
-        };
-        let error = dispatcher.run().await;
-
-        // The cause may be the first call's TTL. Any other cause fails the calls one by one.
-        calls.send_modify(|it| drop(it.pop_before(u64::MAX).map(|call| call.send(Err(error)))));
-        store.session_source = SessionSource::default();
-    }
-}
-
-struct Dispatcher<'a> {
-    store: &'a Store,
-    calls: &'a watch::Sender<Calls>,
+struct Dispatcher {
+    store: Store,
+    calls: SharedCalls,
     needs_claims: bool,
-    ticket: Option<Ticket<'a>>,
+    ticket: Option<Ticket>,
     /// False if it cannot get a ticket before its next items.
     may_join: bool,
     /// The client's last call was in vain, and the queue has not changed during this one.
@@ -164,41 +127,72 @@ struct Dispatcher<'a> {
     lost_races: u32,
 }
 
-impl Dispatcher<'_> {
-    async fn run(mut self) -> Error {
-        let mut changes = self.calls.subscribe();
+impl Dispatcher {
+    fn new(store: &Store, calls: &SharedCalls, needs_claims: bool, is_polling: bool) -> Dispatcher {
+        // The deadline and the session of the first call are not those of the others.
+        let (client, mut store) = (&store.client, store.clone());
+        store.client = client.with_options(client.connect_options().call);
+        if let SessionSource::Own(_) = store.session_source {
+            store.session_source = SessionSource::default();
+        }
+        Dispatcher {
+            store,
+            calls: calls.clone(),
+            needs_claims,
+            ticket: None,
+            may_join: true,
+            is_polling,
+            lost_races: 0,
+        }
+    }
+
+    /// Runs until the last call aborts it.
+    async fn run(mut self) {
+        let (mut changes, mut failures) = (self.calls.subscribe(), 0_u32);
         loop {
             drop(changes.wait_for(|it| !it.waiting.is_empty()).await);
-            if let Err(error) = Box::pin(self.step()).await {
-                return error;
+            match Box::pin(self.step()).await {
+                Ok(()) => failures = 0,
+                Err(error) if is_transient(&error) => {
+                    failures = failures.saturating_add(1);
+                    sleep(ATTEMPTS.after(failures)).await;
+                }
+                // The cause may be the first call's TTL. Any other fails the calls one by one.
+                Err(error) => {
+                    (self.ticket, self.store.session_source) = (None, SessionSource::default());
+                    self.calls.send_modify(|it| {
+                        drop(it.pop_before(u64::MAX).map(|call| call.send(Err(error))))
+                    });
+                }
             }
         }
     }
 
     /// Offers items, joins the line, or waits for a change of the queue.
     async fn step(&mut self) -> Result<()> {
-        if let Some(ticket) = &self.ticket {
-            match ticket.turn(self.is_polling).await? {
+        if let Some(ticket) = &mut self.ticket {
+            match ticket.turn(&self.store, self.is_polling).await? {
                 Turn::First => {}
                 Turn::Offered(item) => {
                     let mut offer = Offer::new(item, true);
-                    offer.redemption = Some(ticket.redeem(&[], 0).await?);
+                    offer.redemption = Some(Redemption {
+                        ticket: ticket.guard.clone(),
+                        offers: Vec::new(),
+                    });
                     self.hand_out(vec![offer], u64::MAX, Instant::now()).await;
                     return Ok(());
                 }
                 Turn::Gone => {
                     // A client that is closing must not start another session.
-                    self.may_join = ticket.loss() != Some(Loss::Revoked);
+                    self.may_join = ticket.guard.state().loss() != Some(Loss::Revoked);
                     self.ticket = None;
                 }
             }
         }
 
         // What is oldest now means nothing for a later call, which may have returned an item first.
-        let (store, began, end) = (self.store, Instant::now(), self.calls.borrow().next_number);
-        let search = store
-            .retry(|| Search::start(store, self.needs_claims))
-            .await?;
+        let (began, end) = (Instant::now(), self.calls.borrow().next_number);
+        let search = Search::start(&self.store, self.needs_claims).await?;
         let reads_claims = search.reads_claims();
         let is_newcomer =
             self.ticket.is_none() && self.may_join && reads_claims && !failpoint!(RaceForItems);
@@ -207,46 +201,36 @@ impl Dispatcher<'_> {
             return self.join().await;
         }
 
-        let behind = self
-            .ticket
-            .as_ref()
-            .map_or(0, |_| search.waiting.saturating_sub(1));
-        let items = (self.calls.borrow().waiting.len() + behind).clamp(1, BATCH);
+        let behind = search.waiting.saturating_sub(1);
         let goal = Goal {
-            items,
+            items: (self.calls.borrow().waiting.len() + behind).clamp(1, BATCH),
             may_sort: !is_newcomer,
             confirms_empty: self.is_polling || !is_newcomer,
         };
-        let mut found = store.retry(|| search.find(goal)).await?;
-        if found.free.is_empty() && (take(&mut self.is_polling) || !is_newcomer) {
-            return store
-                .retry(|| store.changed(found.revision, reads_claims))
-                .await;
+        let mut found = search.find(goal).await?;
+        if found.free.is_empty() && goal.confirms_empty {
+            self.is_polling = false;
+            return self.store.changed(found.revision, reads_claims).await;
         }
         if found.free.is_empty() || !found.is_sorted || must_wait {
             return self.join().await;
         }
 
-        // Each client in the line gets one item before this one gets a second.
-        let mut redemption = None;
-        if let Some(ticket) = &self.ticket {
-            let spare = &found.free[1..found.free.len().min(behind + 1)];
-            let redeemed = store.retry(|| ticket.redeem(spare, found.revision)).await?;
-            found.free.drain(1..=redeemed.offers.len());
-            redemption = Some(redeemed);
-        }
+        let mut redemption = match &self.ticket {
+            Some(ticket) => Some(ticket.redeem(&self.store, &mut found, behind).await?),
+            None => None,
+        };
         let offer = |item| Offer {
             redemption: redemption.take(),
             ..Offer::new(item, reads_claims)
         };
-        self.hand_out(found.free.into_iter().map(offer).collect(), end, began)
-            .await;
+        let offers = found.free.into_iter().map(offer).collect();
+        self.hand_out(offers, end, began).await;
         Ok(())
     }
 
     async fn join(&mut self) -> Result<()> {
-        let store = self.store;
-        match store.retry(|| Ticket::join(store)).await {
+        match Ticket::join(&self.store).await {
             Ok(ticket) => self.ticket = Some(ticket),
             Err(error) if prevents_claims(&error) || error.kind == Kind::LeaseNotFound => {
                 self.may_join = false;
@@ -260,15 +244,9 @@ impl Dispatcher<'_> {
     async fn hand_out(&mut self, offers: Vec<Offer>, end: u64, searched_since: Instant) {
         let (sender, mut lost_races) = mpsc::channel(1);
         self.calls.send_modify(move |calls| {
-            for (offer, call) in offers
-                .into_iter()
-                .zip(std::iter::from_fn(|| calls.pop_before(end)))
-            {
-                let lost_races = Some(sender.clone());
-                let _ = call.send(Ok(Offer {
-                    lost_races,
-                    ..offer
-                }));
+            for mut offer in offers {
+                offer.lost_races = Some(sender.clone());
+                drop(calls.pop_before(end).map(|call| call.send(Ok(offer))));
             }
         });
 
@@ -284,7 +262,7 @@ impl Dispatcher<'_> {
         if self.ticket.is_none() && self.lost_races > 1 {
             sleep(CONTENTION.after(self.lost_races)).await;
         }
-        self.ticket.take_if(|ticket| ticket.loss().is_some());
+        self.ticket.take_if(|ticket| !ticket.guard.held());
         (self.may_join, self.is_polling) = (true, false);
     }
 }

@@ -7,13 +7,13 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::{ItemRef, Layout};
-use super::store::{Store, count, delete, keys_only, unchanged};
+use super::store::{Store, delete, unchanged};
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
-use crate::kv::range::Range;
+use crate::kv::range::{Range, count, keys_only};
 use crate::kv::scan::Scan;
 use crate::lock::value::EntryValue;
 use crate::process::Process;

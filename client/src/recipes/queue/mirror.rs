@@ -9,12 +9,11 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
-use super::store::{count, keys_only};
 use crate::channel::Boxed;
 use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
-use crate::kv::range::{Range, RangeResult};
+use crate::kv::range::{Range, RangeResult, count, keys_only};
 use crate::txn::{Op, Txn, ranges};
 
 /// Reading this many keys costs about as much as locating one deletion among them.

@@ -24,7 +24,7 @@ use crate::lease::session::Session;
 use crate::lease::session_source::SessionSource;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
-use consumer::Consumer;
+use consumer::consume;
 use dispatcher::Offer;
 use inspection::QueueStatus;
 use item::{ClaimedItem, Delivery};
@@ -211,18 +211,12 @@ impl Queue {
         let client = &self.0.client;
         let limit = limit.map_or(TimeLimit::NONE, |it| TimeLimit::after_or_once(it, client));
         let is_unsettled = &AtomicBool::new(false);
-        let delivery = async {
-            let mut consumer = Consumer::new(&self.0, limit, false);
-            while let Some(offer) = consumer.next().await? {
-                let take = || self.take(&offer, is_unsettled);
-                if let Some(delivery) = consumer.request(take).await? {
-                    return Ok(Some(delivery));
-                }
-                consumer.lost_race(offer);
-            }
-            Ok::<_, Error>(None)
+        let take = |offer| async move {
+            let take = || self.take(&offer, is_unsettled);
+            self.0.repeat(limit, take).await
         };
-        match Box::pin(delivery).await {
+
+        match Box::pin(consume(&self.0, limit, false, take)).await {
             Err(error) if error.kind == Kind::Unavailable && failpoint!(OutageAsEmpty) => Ok(None),
             Err(error) if is_unsettled.load(Ordering::Relaxed) => Err(Error {
                 outcome: Outcome::Unknown,
@@ -241,25 +235,26 @@ impl Queue {
         }
         self.check_is_not_own_dead_letter()?;
 
-        let mut consumer = Consumer::new(&self.0, limit, true);
-        while let Some(offer) = Box::pin(consumer.next()).await? {
-            if let Some(item) = consumer
-                .request(|| ClaimedItem::claim(&self.0, &offer))
-                .await?
-            {
-                if self.0.allows(item.deliveries()) {
-                    item.set_delivered(true);
-                    return Ok(Some(item));
-                }
-                // The consumer of the last attempt crashed, or released the item.
-                match consumer.request(|| item.finish(Fate::DeadLetter)).await {
-                    Err(error) if error.kind != Kind::LockLost => return Err(error),
-                    _ => {}
-                }
-            }
-            consumer.lost_race(offer);
+        let claim = |offer| self.claim_offer(offer, limit);
+        Box::pin(consume(&self.0, limit, true, claim)).await
+    }
+
+    /// `None` if another consumer was faster, or if the item has no attempt left.
+    async fn claim_offer(&self, offer: Offer, limit: TimeLimit) -> Result<Option<ClaimedItem>> {
+        let claim = || ClaimedItem::claim(&self.0, &offer);
+        let Some(item) = self.0.repeat(limit, claim).await? else {
+            return Ok(None);
+        };
+        if self.0.allows(item.deliveries()) {
+            item.set_delivered(true);
+            return Ok(Some(item));
         }
-        Ok(None)
+
+        // The consumer of the last attempt crashed, or released the item.
+        match self.0.repeat(limit, || item.finish(Fate::DeadLetter)).await {
+            Err(error) if error.kind != Kind::LockLost => Err(error),
+            _ => Ok(None),
+        }
     }
 
     fn check_is_not_own_dead_letter(&self) -> Result<()> {
@@ -274,11 +269,8 @@ impl Queue {
     /// Removes an item, with a claim if possible. `None` if another consumer was faster.
     async fn take(&self, offer: &Offer, is_unsettled: &AtomicBool) -> Result<Option<Delivery>> {
         if offer.reads_claims {
-            match self
-                .0
-                .claim(&offer.item, offer.redemption.as_ref(), false)
-                .await
-            {
+            let redemption = offer.redemption.as_ref();
+            match self.0.claim(&offer.item, redemption, false).await {
                 Ok(Some(claim)) => {
                     return Delivery::remove(&self.0, claim.item, Some(claim.guard), is_unsettled)
                         .await;

@@ -17,12 +17,12 @@ use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::ItemRef;
 use super::mirror::{Mirror, split};
-use super::store::{Store, count, keys_only, prevents_claims};
-use crate::error::{Kind, Result};
+use super::store::{Store, prevents_claims};
+use crate::error::{Kind, Result, lacks_history};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
-use crate::kv::range::{Order, Range, RangeResult, Sort, SortBy};
+use crate::kv::range::{Order, Range, RangeResult, Sort, SortBy, count, keys_only};
 use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
@@ -318,7 +318,7 @@ impl<'a> Search<'a> {
                 return Ok(found);
             };
             let mirrors = match Box::pin(self.update(&mirrors, floor, found.revision)).await {
-                Err(error) if matches!(error.kind, Kind::Compacted | Kind::FutureRevision) => {
+                Err(error) if lacks_history(&error) => {
                     *memory.mirrors.lock() = Arc::default();
                     continue;
                 }

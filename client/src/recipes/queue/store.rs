@@ -18,7 +18,7 @@ use crate::error::{Error, Kind, Outcome, Result, is_refusal, is_transient};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
 use crate::kv::put::Put;
-use crate::kv::range::Range;
+use crate::kv::range::{Range, keys_only};
 use crate::lease::session_source::SessionSource;
 use crate::lock::acquisition::{AcquireRequest, Acquired, WhenHeld, acquire_and_read};
 use crate::lock::guard::Guard;
@@ -76,7 +76,9 @@ impl Fate {
 }
 
 impl Store {
-    /// Repeats `request` after transient failures, within `limit`.
+    /// Repeats `request` after transient failures. Each request has the whole overtime of `limit`,
+    /// so that a call fails only if the cluster does not respond, and never because others are
+    /// served first.
     pub(super) async fn repeat<T, F: Future<Output = Result<T>>>(
         &self,
         limit: TimeLimit,
@@ -84,14 +86,6 @@ impl Store {
     ) -> Result<T> {
         let step = || async { Box::pin(request()).await.map(Some) };
         limit.repeat(&self.client, "the queue is empty", step).await
-    }
-
-    /// Like [`Store::repeat`], without a limit.
-    pub(super) async fn retry<T, F: Future<Output = Result<T>>>(
-        &self,
-        request: impl Fn() -> F,
-    ) -> Result<T> {
-        self.repeat(TimeLimit::NONE, request).await
     }
 
     pub(super) fn dead_letters(&self) -> Layout {
@@ -128,10 +122,8 @@ impl Store {
         redemption: Option<&Redemption>,
         is_counted: bool,
     ) -> Result<Option<Claim>> {
-        let (counter, refund) = (
-            self.layout.counter_of(&item.key),
-            self.layout.refund_of(&item.key),
-        );
+        let counter = self.layout.counter_of(&item.key);
+        let refund = self.layout.refund_of(&item.key);
         let reads =
             [&item.key, &counter].map(|key| Op::Range(Range::new(KeyRange::key(key.clone()))));
         let count = Txn::when([Compare::missing(refund.clone())])
@@ -154,6 +146,7 @@ impl Store {
                 Err(error) => return Err(error),
             }
         };
+
         match redemption.and_then(|it| it.ticket.take_entry()) {
             Some(ticket) if optional.is_empty() => ticket.release_in_background(drop),
             Some(ticket) => ticket.forget(),
@@ -163,7 +156,8 @@ impl Store {
         // The response of the claim was lost.
         if results.is_empty() {
             let read = Txn::when([unchanged(item)]).then(reads);
-            results = self.retry(|| self.client.txn(read.clone())).await?.results;
+            let read = || self.client.txn(read.clone());
+            results = self.repeat(TimeLimit::NONE, read).await?.results;
         }
         let [item, counter] = ranges(results).map(|read| read.kvs.into_iter().next());
         let deliveries = counter.map_or(1, |kv| kv.version.unsigned_abs());
@@ -175,12 +169,23 @@ impl Store {
     }
 
     async fn lock(&self, item: &[u8], with: Txn) -> Result<Option<Acquired>> {
+        let lock = self.layout.lock_of(item);
+        self.acquire(lock, WhenHeld::GiveUp, with).await
+    }
+
+    /// Creates a claim or a ticket below `prefix`.
+    pub(super) async fn acquire(
+        &self,
+        prefix: Bytes,
+        when_held: WhenHeld,
+        with: Txn,
+    ) -> Result<Option<Acquired>> {
         let request = AcquireRequest {
-            prefix: self.layout.lock_of(item),
-            contenders: self.layout.lock_of(item),
+            contenders: prefix.clone(),
+            prefix,
             permits: 1,
             value: value(&self.client, Sharing::Exclusive),
-            when_held: WhenHeld::GiveUp,
+            when_held,
             with,
         };
         acquire_and_read(&self.client, &self.session_source, request).await
@@ -218,6 +223,7 @@ impl Store {
                 }
                 Err(error) => error,
             };
+
             if error.outcome == Outcome::Unknown {
                 outcome = Outcome::Unknown;
             }
@@ -276,6 +282,7 @@ impl Store {
                 .chain(claim.map(QueueEntry::owner)),
         )
         .otherwise(keys.map(|key| Op::Range(keys_only(KeyRange::key(key.clone())))));
+
         match fate {
             Fate::Delayed(delay) if !delay.is_zero() && !failpoint!(RetryAtOnce) => {
                 txn.then.push(Op::Put(Put {
@@ -298,6 +305,7 @@ impl Store {
             }
             _ => {}
         }
+
         if !fate.keeps_item() {
             let counter = Delete::new(self.layout.counter_and_refund_of(&item.key));
             txn.then.push(delete(&item.key));
@@ -313,6 +321,7 @@ impl Store {
         self.session_source = SessionSource::default();
         let put = Op::Put(Put::new(item.key.clone(), item.value.clone()));
         let txn = Txn::when([Compare::missing(item.key.clone())]).then([put]);
+
         let mut has_warned = false;
         for failures in 1.. {
             let result = match self.lock(&item.key, txn.clone()).await {
@@ -355,18 +364,4 @@ pub(super) fn unchanged(item: &ItemRef) -> Compare {
 
 pub(super) fn delete(key: &Bytes) -> Op {
     Op::Delete(Delete::new(KeyRange::key(key.clone())))
-}
-
-pub(super) fn count(keys: KeyRange) -> Range {
-    Range {
-        count_only: true,
-        ..Range::new(keys)
-    }
-}
-
-pub(super) fn keys_only(keys: KeyRange) -> Range {
-    Range {
-        keys_only: true,
-        ..Range::new(keys)
-    }
 }
