@@ -99,9 +99,28 @@ pub(crate) fn describe(key: &Bytes, end: &Bytes) -> String {
         [0] if key[..] == [0] => "all keys".to_owned(),
         [0] => format!("the keys from {first:?} on"),
         _ if KeyRange::prefix(key.clone()).end == end => format!("the prefix {first:?}"),
+        // The items and the claims of a queue.
+        [name @ .., b'/', b':'] if key.strip_suffix(b"/0") == Some(name) => {
+            format!("the numbered keys below {:?}", first.trim_end_matches('0'))
+        }
         _ => format!(
             "the keys from {first:?} to {:?}",
             String::from_utf8_lossy(end)
         ),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_range_of_a_queue_is_described_by_its_prefix() {
+        for (end, words) in [
+            ("jobs/:", r#"the numbered keys below "jobs/""#),
+            ("mail/:", r#"the keys from "jobs/0" to "mail/:""#),
+        ] {
+            assert_eq!(describe(&"jobs/0".into(), &end.into()), words);
+        }
     }
 }

@@ -199,8 +199,9 @@ pub fn queue_text(status: &QueueStatus) -> String {
         ..
     } = status;
     let mut lines = format!(
-        "{ready} ready, {} claimed, {delayed} delayed, {dead} dead",
-        claims.len()
+        "{ready} ready, {} claimed, {} delayed, {dead} dead",
+        claims.len(),
+        delayed.len()
     );
     if let Some(secs) = oldest_age_secs(status) {
         let age = keystead_duration::format(Duration::from_secs(secs));
@@ -229,10 +230,11 @@ pub fn queue_json(status: &QueueStatus) -> Value {
     json!({
         "ready": status.ready,
         "claimed": status.claims.len(),
-        "delayed": status.delayed,
+        "delayed": status.delayed.len(),
         "dead": status.dead,
         "oldest_age_seconds": oldest_age_secs(status),
         "claims": claims.collect::<Value>(),
+        "delayed_ids": status.delayed,
     })
 }
 

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::channel::Boxed;
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::lease::session::Session;
-use crate::session::task::SessionHandle;
+use crate::session::task::{SessionHandle, session_lost};
 
 /// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
 /// for almost this long.
@@ -49,5 +49,14 @@ impl SessionSource {
                 }
             }
         })
+    }
+
+    /// Waits until the user's own session is lost. A shared one is replaced, so it never fails.
+    pub(crate) async fn failed(&self) -> Error {
+        let SessionSource::Own(session) = self else {
+            return std::future::pending().await;
+        };
+        let session = session.handle();
+        session.attribute(session_lost(session.validity().lost().await))
     }
 }

@@ -146,6 +146,26 @@ fn a_shutdown_ends_all_waiting_calls() {
 }
 
 #[test]
+fn closing_a_session_ends_only_the_calls_that_use_it() {
+    without_faults(async |_| {
+        let client = Cluster::client(0);
+        let session = client.session(secs(10)).await.expect("no faults");
+        let queue = client.queue("jobs");
+        let with_session = async {
+            let ended = queue.clone().with_session(&session).claim().await;
+            assert_eq!(ended.err().map(|it| it.kind), Some(Kind::LeaseNotFound));
+            queue.enqueue("item").await.expect("no faults");
+        };
+
+        let ((), other, ()) = tokio::join!(with_session, queue.dequeue(), async {
+            sleep(secs(1)).await;
+            session.close().await.expect("no faults");
+        });
+        assert_eq!(other, Ok("item".into()));
+    });
+}
+
+#[test]
 fn a_caller_that_cancels_each_claim_passes_a_dead_consumer() {
     for interval in [secs(1), secs(1) / 5] {
         without_faults(async |cluster| {

@@ -16,7 +16,8 @@ async fn an_operator_inspects_a_queue_releases_a_claim_and_moves_dead_letters_ba
         }
         let one_attempt = queue.clone().with_max_attempts(NonZeroU32::MIN);
         let dead = one_attempt.claim().await.expect("an item");
-        for item in [&dead, &queue.claim().await.expect("an item")] {
+        let delayed = queue.claim().await.expect("an item");
+        for item in [&dead, &delayed] {
             item.retry(Duration::from_secs(3600))
                 .await
                 .expect("it is held");
@@ -32,6 +33,7 @@ async fn an_operator_inspects_a_queue_releases_a_claim_and_moves_dead_letters_ba
         let json: serde_json::Value = serde_json::from_str(&json).expect("it is JSON");
         assert_eq!(json["claims"][0]["id"], claimed.id());
         assert_eq!(json["claims"][0]["pid"], std::process::id());
+        assert_eq!(json["delayed_ids"][0], delayed.id());
 
         let release = format!("queue app/jobs --release {}", claimed.id());
         assert_eq!(run(server, &release).await.0, 0);

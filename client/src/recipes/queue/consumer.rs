@@ -72,6 +72,7 @@ async fn wait_in_turn(
     tokio::select! {
         biased;
         offer = call.offer() => offer.map(Some),
+        error = store.session_source.failed() => Err(error),
         () = limit.passed() => Ok(None),
     }
 }

@@ -33,8 +33,8 @@ pub struct QueueStatus {
     pub ready: u64,
     /// The items that consumers have claimed.
     pub claims: Vec<ItemClaim>,
-    /// The number of items that wait for a retry.
-    pub delayed: u64,
+    /// The ids of the items that wait for a retry.
+    pub delayed: Vec<String>,
     /// The number of items in the dead-letter queue.
     pub dead: u64,
     /// When the oldest item that is not dead was first enqueued, by its producer's clock.
@@ -94,12 +94,12 @@ pub(super) async fn status(store: &Store) -> Result<QueueStatus> {
 
     let mut status = QueueStatus::default();
     for item in items(client, layout, claims.revision()).await? {
+        let id = String::from_utf8_lossy(layout.id_of(&item.key)).into_owned();
         match holders.remove(&item.key) {
             Some(Some(EntryValue { process, .. })) => {
-                let id = String::from_utf8_lossy(layout.id_of(&item.key)).into_owned();
                 status.claims.push(ItemClaim { id, process });
             }
-            Some(None) => status.delayed += 1,
+            Some(None) => status.delayed.push(id),
             None => status.ready += 1,
         }
         let enqueued = layout
