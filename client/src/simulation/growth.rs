@@ -27,23 +27,24 @@ const WORK: Duration = Duration::from_millis(20);
 /// Runs a recipe at a size, and returns the number of operations.
 type Workload = fn(&Cluster, usize) -> LocalBoxFuture<'_, usize>;
 
-/// The name, the usual size, the factor by which a cost may exceed that of the usual size, and the workload. The factors
-/// allow for shortcuts without contention, and for a backoff's logarithmic growth. Linear growth would make them 100.
+/// The name, the usual size, the factor by which a cost may grow at ten times that size, and the
+/// workload. The next tenfold step may always double it. A factor is above 2 only where the usual
+/// size has next to no contention, so that the first step adds the fixed cost of waiting.
 #[rustfmt::skip]
 const RECIPES: [(&str, usize, f64, Workload); 23] = [
-    ("lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, lock))),
-    ("election, candidates", 1, 6.0, |it, n| Box::pin(each(it, n, lead))),
-    ("reader-writer lock, waiters", 1, 6.0, |it, n| Box::pin(each(it, n, read_or_write))),
-    ("semaphore, waiters", 3, 6.0, |it, n| Box::pin(each(it, n, hold_permit))),
+    ("lock, waiters", 1, 5.0, |it, n| Box::pin(each(it, n, lock))),
+    ("election, candidates", 1, 5.0, |it, n| Box::pin(each(it, n, lead))),
+    ("reader-writer lock, waiters", 1, 5.0, |it, n| Box::pin(each(it, n, read_or_write))),
+    ("semaphore, waiters", 3, 5.0, |it, n| Box::pin(each(it, n, hold_permit))),
     ("barrier, waiters", 1, 2.0, |it, n| Box::pin(barrier(it, n))),
-    ("update, writers", 2, 8.0, |it, n| Box::pin(each(it, n, update))),
-    ("stm, writers", 1, 8.0, |it, n| Box::pin(each(it, n, stm))),
+    ("update, writers", 2, 3.0, |it, n| Box::pin(each(it, n, update))),
+    ("stm, writers", 1, 3.0, |it, n| Box::pin(each(it, n, stm))),
     ("claim, busy consumers", 1, 3.0, |it, n| Box::pin(busy(it, n, claim))),
     ("dequeue, busy consumers", 1, 3.0, |it, n| Box::pin(busy(it, n, dequeue))),
-    ("dequeue, polling consumers", 1, 5.0, |it, n| Box::pin(busy(it, n, poll))),
+    ("dequeue, polling consumers", 1, 3.0, |it, n| Box::pin(busy(it, n, poll))),
     ("claim, idle consumers", 1, 3.0, |it, n| Box::pin(idle(it, n, claim))),
     ("dequeue, idle consumers", 1, 3.0, |it, n| Box::pin(idle(it, n, dequeue))),
-    ("claim, backlog", 200, 3.0, |it, n| Box::pin(backlog(it, n, 0))),
+    ("claim, backlog", 200, 2.0, |it, n| Box::pin(backlog(it, n, 0))),
     ("claim, claimed items", 2, 2.0, |it, n| Box::pin(backlog(it, 200, n))),
     ("semaphore, tasks", 10, 2.0, |it, n| Box::pin(share_permits(it, 4, n, false))),
     ("semaphore, permits", 2, 2.0, |it, n| Box::pin(share_permits(it, n, 600, false))),
@@ -53,7 +54,7 @@ const RECIPES: [(&str, usize, f64, Workload); 23] = [
     ("claim, dead consumers", 10, 2.0, |it, n| Box::pin(behind_dead(it, n))),
     ("empty claim, delayed items", 50, 2.0, |it, n| Box::pin(delayed(it, n, |_, _| false))),
     ("new item, delayed items", 50, 2.0, |it, n| Box::pin(delayed(it, n, add_item))),
-    ("returned item, delayed items", 50, 4.0, |it, n| Box::pin(delayed(it, n, end_delay))),
+    ("returned item, delayed items", 50, 2.0, |it, n| Box::pin(delayed(it, n, end_delay))),
 ];
 
 const COSTS: [&str; 5] = [
@@ -74,8 +75,7 @@ fn the_cost_of_an_operation_does_not_grow() {
             let costs = costs.map(|it| it[index]);
             println!("{name}: {costs:.1?} {what}");
             let [usual, larger, largest] = costs.map(|it| it + OFFSET);
-            let is_flat =
-                larger.max(largest) <= factor * usual && largest <= 2.0 * larger.max(usual);
+            let is_flat = larger <= factor * usual && largest <= 2.0 * larger.max(usual);
             assert!(is_flat, "{name}: the {what} of an operation grow");
         }
     }
