@@ -15,7 +15,8 @@ const DETAILS: &str = " (for ";
 const MAX_LISTED: usize = 4;
 
 impl Error {
-    /// The message without the keys and the user that the client adds to a `PermissionDenied` error.
+    /// The message without the keys and the user that the client adds to a `PermissionDenied`
+    /// error.
     pub fn server_message(&self) -> &str {
         match self.message.split_once(DETAILS) {
             Some((text, _)) if self.kind == Kind::PermissionDenied => text,
@@ -30,7 +31,8 @@ impl Client {
         self.with_details(error, || describe(key, end))
     }
 
-    /// Like [`Client::explain`], for the keys of a transaction. The server does not report which one it denied.
+    /// Like [`Client::explain`], for the keys of a transaction. The server does not report which
+    /// one it denied.
     pub(crate) fn explain_txn(&self, error: Error, txn: &TxnRequest) -> Error {
         self.with_details(error, || {
             let mut all = Vec::new();

@@ -9,8 +9,8 @@ use crate::error::{Error, Result};
 use crate::lease::session::Session;
 use crate::session::task::{SessionHandle, session_lost};
 
-/// The default TTL. If a holder dies, other clients wait this long; a holder that loses its connection keeps its locks
-/// for almost this long.
+/// The default TTL. If a holder dies, other clients wait this long; a holder that loses its
+/// connection keeps its locks for almost this long.
 pub(crate) const DEFAULT_TTL: Duration = Duration::from_secs(10);
 
 /// The session to use for a lock, an election or a registration.

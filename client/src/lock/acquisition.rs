@@ -1,6 +1,6 @@
-//! Acquires a lock: adds a key to the queue, waits for its turn and returns the guard. It runs in the session's task to
-//! the end, even when the caller drops the future, so that it can remove the key itself. The same task then watches the
-//! holder's key.
+//! Acquires a lock: adds a key to the queue, waits for its turn and returns the guard. It runs in
+//! the session's task to the end, even when the caller drops the future, so that it can remove the
+//! key itself. The same task then watches the holder's key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,7 +39,8 @@ pub(crate) enum WhenHeld {
     WaitFor(Duration),
     /// Give up. For a single permit, without ever having been in the queue.
     GiveUp,
-    /// Only join the queue. The guard keeps the key there, and the caller decides what its place means.
+    /// Only join the queue. The guard keeps the key there, and the caller decides what its place
+    /// means.
     Join,
 }
 
@@ -55,15 +56,17 @@ pub(crate) struct AcquireRequest {
     /// The value of the key.
     pub value: Bytes,
     pub when_held: WhenHeld,
-    /// Further conditions for creating the key, and operations that run with it. Conditions need `GiveUp`.
+    /// Further conditions for creating the key, and operations that run with it. Conditions need
+    /// `GiveUp`.
     pub with: Txn,
 }
 
-/// A guard, and the results of the operations in [`AcquireRequest::with`]. There are none if their response was lost.
+/// A guard, and the results of the operations in [`AcquireRequest::with`]. There are none if their
+/// response was lost.
 pub(crate) type Acquired = (Guard, Vec<OpResult>);
 
-/// Acquires what `request` describes, with the session of `session_source`. `None` when another client holds it and the
-/// request waits no longer. Dropping the future cancels the acquisition.
+/// Acquires what `request` describes, with the session of `session_source`. `None` when another
+/// client holds it and the request waits no longer. Dropping the future cancels the acquisition.
 pub(crate) async fn acquire(
     client: &Client,
     session_source: &SessionSource,
@@ -96,7 +99,8 @@ pub(crate) async fn acquire_and_read(
     }
 }
 
-/// A waiter holds nothing. So if an outage costs it the client's shared session, it queues again with the next one.
+/// A waiter holds nothing. So if an outage costs it the client's shared session, it queues again
+/// with the next one.
 async fn across_sessions(
     client: &Client,
     source: &SessionSource,
@@ -138,7 +142,8 @@ async fn attempt(
     request: AcquireRequest,
     limit: TimeLimit,
 ) -> Result<Option<Acquired>> {
-    // With the namespace, because views of one client share their sessions and may reach one lock by different names.
+    // With the namespace, because views of one client share their sessions and may reach one lock
+    // by different names.
     let name = session.names().take(client.keys().key(request.prefix));
     let mut key = name.key(session.validity().lease());
     client.keys().strip(&mut key);
@@ -242,9 +247,9 @@ impl Acquisition {
         self.entry.owns_now().await
     }
 
-    /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain whether the key
-    /// exists, which is safe because only this task creates it. `None` when the lock is held and the request does not
-    /// wait.
+    /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain
+    /// whether the key exists, which is safe because only this task creates it. `None` when the
+    /// lock is held and the request does not wait.
     async fn enqueue(&mut self, turn: &mut Turn) -> Result<Option<Acquired>> {
         let mut failures = 0;
         let enqueued = loop {
@@ -274,13 +279,14 @@ impl Acquisition {
         enqueued
     }
 
-    /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue, these are all keys ahead.
-    /// It only counts them if another waiter of this client reads them.
+    /// Creates the key unless it exists, and reads the oldest keys of the queue. In a short queue,
+    /// these are all keys ahead. It only counts them if another waiter of this client reads them.
     fn enqueue_txn(&self, turn: &Turn) -> Txn {
         let key = self.entry.key.clone();
         let mut when = vec![Compare::missing(key.clone())];
         if self.when_held == WhenHeld::GiveUp && self.entry.permits == 1 {
-            // A compare over a range must hold for every key in it, so this one means that the queue is empty.
+            // A compare over a range must hold for every key in it, so this one means that the
+            // queue is empty.
             let all = KeyRange::prefix(self.entry.contenders.clone());
             when.push(Compare::create_revision(Bytes::new(), Relation::Equal, 0).over(all));
         }

@@ -1,5 +1,5 @@
-//! Detects a foreign key: one below the name of a lock that no client of that lock wrote, such as the application's
-//! data. It blocks the lock like a holder that never releases it.
+//! Detects a foreign key: one below the name of a lock that no client of that lock wrote, such as
+//! the application's data. It blocks the lock like a holder that never releases it.
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
@@ -7,7 +7,8 @@ use keystead_proto::mvccpb::KeyValue;
 use super::value::handover_lease;
 use crate::client::Client;
 
-/// How many foreign keys a client remembers for its error messages. An application that works has none.
+/// How many foreign keys a client remembers for its error messages. An application that works has
+/// none.
 const MAX_REMEMBERED: usize = 16;
 
 impl Client {
@@ -21,7 +22,8 @@ impl Client {
         Some(key)
     }
 
-    /// Logs and remembers the first foreign key among `kvs`, the oldest keys below the prefix `lock`.
+    /// Logs and remembers the first foreign key among `kvs`, the oldest keys below the prefix
+    /// `lock`.
     pub(super) fn record_foreign_key(&self, lock: &Bytes, kvs: &[KeyValue]) {
         let mut known = self.foreign_keys().lock();
         known.retain(|it| !it.starts_with(&self.keys().key(lock.clone())));
@@ -47,8 +49,8 @@ fn first_foreign<'a>(prefix: &[u8], kvs: &'a [KeyValue]) -> Option<&'a KeyValue>
         .find(|kv| (shows_leases && kv.lease == 0) || !is_named_as_entry(prefix, kv))
 }
 
-/// An entry is named after a lease or a time in nanoseconds, in a reader-writer lock after `read/` or `write/`. The
-/// claim that delays a queue item is named 0.
+/// An entry is named after a lease or a time in nanoseconds, in a reader-writer lock after `read/`
+/// or `write/`. The claim that delays a queue item is named 0.
 fn is_named_as_entry(prefix: &[u8], kv: &KeyValue) -> bool {
     let own = String::from_utf8_lossy(kv.key.strip_prefix(prefix).unwrap_or(&kv.key));
     let own = own

@@ -1,4 +1,5 @@
-//! The guard of a held lock or leadership: guarded writes, the fencing token and the notification of its loss.
+//! The guard of a held lock or leadership: guarded writes, the fencing token and the notification
+//! of its loss.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -20,21 +21,22 @@ use crate::session_state::{Loss, SessionState};
 use crate::txn::compare::Compare;
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
-/// The most operations or compares in one list of a guarded transaction. etcd allows 128 by default, and the guard adds
-/// one compare.
+/// The most operations or compares in one list of a guarded transaction. etcd allows 128 by
+/// default, and the guard adds one compare.
 const MAX_OPS: usize = 127;
 
 /// A lock or a leadership, held through a key of this session.
 ///
-/// [`Guard::put`] and [`Guard::txn`] write only while it is held. Afterwards they fail with `LockLost` and write
-/// nothing, even if this process has not noticed the loss.
+/// [`Guard::put`] and [`Guard::txn`] write only while it is held. Afterwards they fail with
+/// `LockLost` and write nothing, even if this process has not noticed the loss.
 ///
-/// [`Guard::held`] and [`Guard::lost`] notify the process of a loss in time as long as it runs. A process that is
-/// paused between checking `held` and writing to another system may still write too late. Protect such writes with
-/// [`Guard::fencing_token`].
+/// [`Guard::held`] and [`Guard::lost`] notify the process of a loss in time as long as it runs. A
+/// process that is paused between checking `held` and writing to another system may still write too
+/// late. Protect such writes with [`Guard::fencing_token`].
 ///
-/// Dropping the guard releases the lock in the background. Release a lost guard too, once the work has stopped: if an
-/// operator [takes the lock away](crate::Client::force_release), the next holder waits for that.
+/// Dropping the guard releases the lock in the background. Release a lost guard too, once the work
+/// has stopped: if an operator [takes the lock away](crate::Client::force_release), the next holder
+/// waits for that.
 #[must_use = "dropping the guard releases the lock at once"]
 pub struct Guard {
     entry: QueueEntry,
@@ -67,8 +69,8 @@ impl Guard {
         self.ownership.clone().watch(client, key, judge)
     }
 
-    /// A number that is higher for every later holder: the create revision of the key. Send it with writes to other
-    /// systems, which must reject a token lower than the highest they have seen.
+    /// A number that is higher for every later holder: the create revision of the key. Send it with
+    /// writes to other systems, which must reject a token lower than the highest they have seen.
     pub fn fencing_token(&self) -> i64 {
         self.entry.create_revision
     }
@@ -88,8 +90,8 @@ impl Guard {
         self.entry.session.validity().ttl()
     }
 
-    /// A compare that holds as long as the lock is held, for your own transactions. Prefer [`Guard::txn`], which
-    /// reports a lost lock as `LockLost` and not as a failed compare.
+    /// A compare that holds as long as the lock is held, for your own transactions. Prefer
+    /// [`Guard::txn`], which reports a lost lock as `LockLost` and not as a failed compare.
     pub fn owner(&self) -> Compare {
         self.entry.owner()
     }
@@ -104,19 +106,20 @@ impl Guard {
         self.ownership.state()
     }
 
-    /// Waits until the lock is lost: the session ended, an operator takes the lock away, the key was deleted, or the
-    /// guard was released. A change of the key shows within about a second.
+    /// Waits until the lock is lost: the session ended, an operator takes the lock away, the key
+    /// was deleted, or the guard was released. A change of the key shows within about a second.
     pub async fn lost(&self) -> Loss {
         self.ownership.lost().await
     }
 
-    /// The time until the next holder may start, if no further renewal succeeds. After a loss, it is the time that is
-    /// left to stop. It has no margin for clocks that run at different speeds.
+    /// The time until the next holder may start, if no further renewal succeeds. After a loss, it
+    /// is the time that is left to stop. It has no margin for clocks that run at different speeds.
     pub fn time_left(&self) -> Duration {
         self.ownership.time_left()
     }
 
-    /// Releases the lock without waiting, as dropping the guard does. Does nothing if it was released before.
+    /// Releases the lock without waiting, as dropping the guard does. Does nothing if it was
+    /// released before.
     pub fn release_in_background(&self) {
         self.give_back(|outcome| {
             if let Err(error) = outcome {
@@ -153,9 +156,8 @@ impl Guard {
     /// Runs a transaction if the lock is held, atomically. Otherwise neither of its branches runs.
     ///
     /// # Errors
-    /// `LockLost`: the lock is not held, and nothing was written. `InvalidArgument`: more than 127 operations or
-    /// compares in one list.
-    /// Otherwise see [`Client::txn`](crate::Client::txn).
+    /// `LockLost`: the lock is not held, and nothing was written. `InvalidArgument`: more than 127
+    /// operations or compares in one list. Otherwise see [`Client::txn`](crate::Client::txn).
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult> {
         let lengths = [txn.when.len(), txn.then.len(), txn.otherwise.len()];
         if lengths.into_iter().any(|length| length > MAX_OPS) {
@@ -170,12 +172,14 @@ impl Guard {
             mixed.when.push(self.owner());
             return self.entry.client.txn(mixed).await;
         }
-        // The user's transaction is nested, not merged with the guard's compare, so that a stale holder runs neither
-        // branch.
+
+        // The user's transaction is nested, not merged with the guard's compare, so that a stale
+        // holder runs neither branch.
         let guarded = Txn::when([self.owner()])
             .then([Op::Txn(txn)])
             .otherwise([Op::Range(Range::new(KeyRange::key(self.key().clone())))]);
         let done = self.entry.client.txn(guarded).await?;
+
         match done.results.into_iter().next() {
             Some(OpResult::Txn(within)) if done.succeeded => Ok(TxnResult {
                 header: done.header,
@@ -194,14 +198,15 @@ impl Guard {
         }
     }
 
-    /// Releases the lock and waits for the response until the deadline. After that the release continues in the
-    /// background.
+    /// Releases the lock and waits for the response until the deadline. After that the release
+    /// continues in the background.
     pub(crate) async fn release(&self) -> Result<()> {
         let loss = self.state().loss();
         let (reply, released) = oneshot::channel();
         self.give_back(|outcome| {
             let _ = reply.send(outcome);
         });
+
         let deadline = self.entry.client.call_options().deadline;
         match timeout(deadline, released).await {
             Ok(Ok(Ok(true))) => loss.map_or(Ok(()), |loss| Err(lost(loss))),
@@ -226,8 +231,8 @@ impl Guard {
         }
     }
 
-    /// Ends the hold and returns the entry, which the caller must remove. Only the first call does so: after it, the
-    /// key's name may belong to another guard.
+    /// Ends the hold and returns the entry, which the caller must remove. Only the first call does
+    /// so: after it, the key's name may belong to another guard.
     pub(crate) fn take_entry(&self) -> Option<QueueEntry> {
         if self.released.swap(true, Ordering::Relaxed) {
             return None;

@@ -1,8 +1,9 @@
 //! An operator takes a lock away from its holder.
 //!
-//! The operator moves the holder's key to a lease that nothing renews. The key keeps its value and its place, so the
-//! queue does not change for any kind of client. A holder that watches its key sees the new lease, stops its work and
-//! deletes the key. Otherwise the server deletes the key with that lease, even if the operator has gone.
+//! The operator moves the holder's key to a lease that nothing renews. The key keeps its value and
+//! its place, so the queue does not change for any kind of client. A holder that watches its key
+//! sees the new lease, stops its work and deletes the key. Otherwise the server deletes the key
+//! with that lease, even if the operator has gone.
 
 use std::time::Duration;
 
@@ -19,17 +20,20 @@ use crate::lease::grant::Grant;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn};
 
-/// By default a holder has this many of its TTLs. A holder that is cut off learns of its loss within one TTL. The second
-/// allows for a renewal that gets through although the change of the key does not.
+/// By default a holder has this many of its TTLs. A holder that is cut off learns of its loss
+/// within one TTL. The second allows for a renewal that gets through although the change of the key
+/// does not.
 const DEFAULT_GRACE_TTLS: u32 = 2;
 
-/// How often [`Handover::wait`] looks at the key and the leases. No watch reports the end of a lease without keys.
+/// How often [`Handover::wait`] looks at the key and the leases. No watch reports the end of a
+/// lease without keys.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// How long [`Handover::wait`] bears an outage. It is enough for an election or a restart.
 const OUTAGE_LIMIT: Duration = Duration::from_secs(30);
 
-/// A lock that is being taken away from its holder. The handover continues if this value is dropped.
+/// A lock that is being taken away from its holder. The handover continues if this value is
+/// dropped.
 pub struct Handover {
     client: Client,
     holder: LockClient,
@@ -39,12 +43,12 @@ pub struct Handover {
 debug_fields!(Handover, |it| holder: it.holder, grace: it.grace);
 
 impl Client {
-    /// Takes a lock, a permit or a leadership away from a holder that [`Client::locks`] has listed. `None` if it has let
-    /// go already.
+    /// Takes a lock, a permit or a leadership away from a holder that [`Client::locks`] has listed.
+    /// `None` if it has let go already.
     ///
-    /// The holder's guard reports the loss, and the next holder starts when the guard is released, or after `grace`. The
-    /// default is twice the holder's TTL. Less than its TTL is not enough for a holder that is cut off. If a handover has
-    /// begun before, its time stands.
+    /// The holder's guard reports the loss, and the next holder starts when the guard is released,
+    /// or after `grace`. The default is twice the holder's TTL. Less than its TTL is not enough for
+    /// a holder that is cut off. If a handover has begun before, its time stands.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -60,8 +64,8 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `PermissionDenied`: the user may not read and write the holder's key. Otherwise see [`Client::txn`]; it is safe
-    /// to repeat the call.
+    /// `PermissionDenied`: the user may not read and write the holder's key. Otherwise see
+    /// [`Client::txn`]; it is safe to repeat the call.
     pub async fn force_release(
         &self,
         holder: &LockClient,
@@ -93,7 +97,8 @@ impl Client {
         self.force_release(holder, grace).await
     }
 
-    /// Moves the holder's key to the lease of its handover, and returns that lease's TTL. `None` if the key is gone.
+    /// Moves the holder's key to the lease of its handover, and returns that lease's TTL. `None` if
+    /// the key is gone.
     async fn move_key(&self, holder: &LockClient, ttl: Duration) -> Result<Option<Duration>> {
         let lease = handover_lease(holder.fencing_token);
         let ttl = match self.grant_with(Grant { ttl, lease }).await {
@@ -104,6 +109,7 @@ impl Client {
             }
             Err(error) => return Err(error),
         };
+
         let put = Put {
             lease,
             ignore_value: true,
@@ -113,8 +119,8 @@ impl Client {
         match self.txn(txn).await {
             Ok(done) => Ok(done.succeeded.then_some(ttl)),
             Err(error) => {
-                // A user without permission must not leave its choice of the time to the next one. The server refuses
-                // this if the lease has the key.
+                // A user without permission must not leave its choice of the time to the next one.
+                // The server refuses this if the lease has the key.
                 if error.kind == Kind::PermissionDenied {
                     let _ = self.revoke(lease).await;
                 }
@@ -130,8 +136,8 @@ impl Handover {
         self.grace
     }
 
-    /// Waits until the holder has released it or its time is up. If the holder's session ends first, it hands over
-    /// then.
+    /// Waits until the holder has released it or its time is up. If the holder's session ends
+    /// first, it hands over then.
     ///
     /// # Errors
     /// The server refused a request, or has not responded for 30 seconds. The handover continues.
@@ -154,7 +160,9 @@ impl Handover {
         if kv.is_none_or(|kv| kv.create_revision != holder.fencing_token) {
             return Ok(true);
         }
-        // The key can outlive the handover's lease too: a leader in Go moves it back when it proclaims a value.
+
+        // The key can outlive the handover's lease too: a leader in Go moves it back when it
+        // proclaims a value.
         for lease in [holder.lease, handover_lease(holder.fencing_token)] {
             if client.time_to_live(lease).await?.remaining.is_none() {
                 let delete = Op::Delete(Delete::new(KeyRange::key(holder.key.clone())));

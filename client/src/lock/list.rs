@@ -12,7 +12,8 @@ use crate::key_range::KeyRange;
 use crate::kv::scan::Scan;
 use crate::process::Process;
 
-/// A lock that is held, with its queue. It may also be a semaphore, a reader-writer lock or an election.
+/// A lock that is held, with its queue. It may also be a semaphore, a reader-writer lock or an
+/// election.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockQueue {
     /// The name of the lock.
@@ -21,20 +22,23 @@ pub struct LockQueue {
     pub holders: Vec<LockClient>,
     /// The clients that wait for it, in the order in which they get it.
     pub waiters: Vec<LockClient>,
-    /// Other keys below the lock's name that are older than one of its waiters, such as data or the holders of a lock
-    /// with a longer name. They count as holders, so a lock with such keys may have waiters and no holder.
+    /// Other keys below the lock's name that are older than one of its waiters, such as data or the
+    /// holders of a lock with a longer name. They count as holders, so a lock with such keys may
+    /// have waiters and no holder.
     pub blockers: Vec<Bytes>,
 }
 
 /// A client that holds a lock or waits for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockClient {
-    /// Its process. `None` for users of Go's packages and for candidates of an election, whose keys have no room for
-    /// it.
+    /// Its process. `None` for users of Go's packages and for candidates of an election, whose keys
+    /// have no room for it.
     pub process: Option<Process>,
-    /// The value of its key if that does not describe a process: what a candidate has proclaimed. Otherwise empty.
+    /// The value of its key if that does not describe a process: what a candidate has proclaimed.
+    /// Otherwise empty.
     pub value: Bytes,
-    /// Its key in the queue. Deleting the key hands the lock over at once; [`Client::force_release`] waits for the holder.
+    /// Its key in the queue. Deleting the key hands the lock over at once;
+    /// [`Client::force_release`] waits for the holder.
     pub key: Bytes,
     /// The lease of its session, or that of the handover while the lock is being taken away.
     pub lease: i64,
@@ -70,8 +74,8 @@ struct Entry {
 }
 
 impl Client {
-    /// Lists the locks whose names begin with `prefix` and that are held, with their holders and waiting clients. It
-    /// reads all keys with this prefix.
+    /// Lists the locks whose names begin with `prefix` and that are held, with their holders and
+    /// waiting clients. It reads all keys with this prefix.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -91,7 +95,9 @@ impl Client {
         while let Some(kv) = scan.next().await? {
             queues.add_entry(&kv);
         }
-        // A second pass, because a key may precede the entries of its lock, and the keys may not fit in memory.
+
+        // A second pass, because a key may precede the entries of its lock, and the keys may not
+        // fit in memory.
         let mut scan = self.scan(Scan {
             keys_only: true,
             ..Scan::new(keys)
@@ -135,8 +141,9 @@ impl Queues {
     }
 }
 
-/// The name of the lock and the entry. `None` if the key does not belong to a queue: its last part must be the key's
-/// own lease, or for Go's `recipes.RWMutex` a time. During a handover the key has another lease.
+/// The name of the lock and the entry. `None` if the key does not belong to a queue: its last part
+/// must be the key's own lease, or for Go's `recipes.RWMutex` a time. During a handover the key has
+/// another lease.
 fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
     let slash = kv.key.iter().rposition(|&byte| byte == b'/')?;
     let (queue, own) = (kv.key.slice(..slash), &kv.key[slash + 1..]);
@@ -157,12 +164,14 @@ fn read(kv: &KeyValue) -> Option<(Bytes, Entry)> {
         None if named_by_lease => Sharing::Exclusive,
         None => of_go(&queue, own).unwrap_or_default(),
     };
+
     let part = match sharing {
         Sharing::Exclusive | Sharing::Permits(_) => "",
         Sharing::Read => "/read",
         Sharing::Write => "/write",
     };
     let name = queue.slice(..queue.strip_suffix(part.as_bytes())?.len());
+
     let client = LockClient {
         value: value
             .as_ref()
@@ -203,6 +212,7 @@ fn queue(
     entries.sort_by_key(|entry| entry.client.fencing_token);
     others.sort();
     let of_writers = [&name[..], b"/write/"].concat();
+
     let (mut holders, mut waiters) = (Vec::new(), Vec::new());
     let (mut writers, mut smallest_limit, mut blocking) = (0, usize::MAX, 0);
     for (older, Entry { sharing, client }) in entries.into_iter().enumerate() {
@@ -215,6 +225,7 @@ fn queue(
             }
             _ => older + others.len() < smallest_limit,
         };
+
         writers += usize::from(sharing == Sharing::Write);
         if holds {
             holders.push(client);
@@ -223,6 +234,7 @@ fn queue(
             waiters.push(client);
         }
     }
+
     LockQueue {
         name,
         holders,

@@ -1,7 +1,8 @@
-//! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its turn, `queue_entry` is
-//! that key, `value` is what it stores, and `guard` is what the holder gets. `queue_watch` reports the deletions in a
-//! queue, and `wait_queue` derives the owner from them. `wait` waits for a single change. An election uses the same queue, with
-//! its candidates' values. `list` shows the queues. `ownership` notifies a holder of its loss, and `handover` lets an
+//! Locks that detect their loss. `acquisition` adds a key to the lock's queue and waits for its
+//! turn, `queue_entry` is that key, `value` is what it stores, and `guard` is what the holder gets.
+//! `queue_watch` reports the deletions in a queue, and `wait_queue` derives the owner from them.
+//! `wait` waits for a single change. An election uses the same queue, with its candidates' values.
+//! `list` shows the queues. `ownership` notifies a holder of its loss, and `handover` lets an
 //! operator take a lock away.
 
 pub(crate) mod acquisition;
@@ -30,8 +31,8 @@ use acquisition::{AcquireRequest, WhenHeld, acquire};
 use guard::Guard;
 use value::Sharing;
 
-/// A named lock. The server grants it in the order of the requests. It also excludes holders of a Go
-/// `concurrency.Mutex` with the same name.
+/// A named lock. The server grants it in the order of the requests. It also excludes holders of a
+/// Go `concurrency.Mutex` with the same name.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -53,8 +54,8 @@ pub struct Lock {
 debug_fields!(Lock, |it| name: it.name);
 
 impl Client {
-    /// Returns a lock by name, without a call to the server. By default it uses the session with a TTL of ten seconds
-    /// that this client shares between its locks.
+    /// Returns a lock by name, without a call to the server. By default it uses the session with a
+    /// TTL of ten seconds that this client shares between its locks.
     pub fn lock(&self, name: impl Into<Bytes>) -> Lock {
         Lock {
             client: self.clone(),
@@ -65,8 +66,8 @@ impl Client {
 }
 
 impl Lock {
-    /// The same lock, held through the client's shared session with this TTL. If a holder dies, others wait this long
-    /// for the lock.
+    /// The same lock, held through the client's shared session with this TTL. If a holder dies,
+    /// others wait this long for the lock.
     pub fn with_ttl(self, ttl: Duration) -> Lock {
         Lock {
             session_source: SessionSource::Shared(ttl),
@@ -82,14 +83,14 @@ impl Lock {
         }
     }
 
-    /// Acquires the lock and waits as long as necessary. Dropping the future cancels the request; it cannot become the
-    /// owner later.
+    /// Acquires the lock and waits as long as necessary. Dropping the future cancels the request;
+    /// it cannot become the owner later.
     ///
     /// # Errors
-    /// `Unavailable` and similar: the request could not be queued within the client's deadline. Once it is queued,
-    /// transient failures are retried, and after an outage longer than the TTL it queues again. `LockLost`: its key was
-    /// deleted while it waited. `LeaseNotFound`: its lease was revoked, or the session of [`Lock::with_session`] was
-    /// lost.
+    /// `Unavailable` and similar: the request could not be queued within the client's deadline.
+    /// Once it is queued, transient failures are retried, and after an outage longer than the TTL
+    /// it queues again. `LockLost`: its key was deleted while it waited. `LeaseNotFound`: its lease
+    /// was revoked, or the session of [`Lock::with_session`] was lost.
     pub async fn lock(&self) -> Result<LockGuard> {
         match self.acquire(WhenHeld::Wait).await? {
             Some(guard) => Ok(guard),
@@ -102,7 +103,8 @@ impl Lock {
     /// Like [`Lock::try_lock_for`], with an error for a lock that is held.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: another client still held the lock after `limit`. Otherwise see [`Lock::try_lock_for`].
+    /// `DeadlineExceeded`: another client still held the lock after `limit`. Otherwise see
+    /// [`Lock::try_lock_for`].
     pub async fn lock_within(&self, limit: Duration) -> Result<LockGuard> {
         self.try_lock_for(limit).await?.ok_or_else(|| {
             let message = format!("the lock was not free within {limit:?}");
@@ -110,16 +112,18 @@ impl Lock {
         })
     }
 
-    /// Waits for the lock for `limit`. Returns `None` only if the cluster then confirms that another client holds it.
-    /// That response may take up to three more seconds.
+    /// Waits for the lock for `limit`. Returns `None` only if the cluster then confirms that
+    /// another client holds it. That response may take up to three more seconds.
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so the lock may be free. Otherwise see [`Lock::lock`].
+    /// `Unavailable`: the cluster did not respond in time, so the lock may be free. Otherwise see
+    /// [`Lock::lock`].
     pub async fn try_lock_for(&self, limit: Duration) -> Result<Option<LockGuard>> {
         self.acquire(WhenHeld::WaitFor(limit)).await
     }
 
-    /// Acquires the lock if it is free, and returns `None` otherwise without ever having joined the queue.
+    /// Acquires the lock if it is free, and returns `None` otherwise without ever having joined the
+    /// queue.
     ///
     /// # Errors
     /// See [`Lock::lock`].
@@ -152,11 +156,12 @@ pub(crate) fn queue(name: &[u8]) -> Bytes {
 pub struct LockGuard(pub(crate) Guard);
 
 impl LockGuard {
-    /// Releases the lock, for all users of this guard. The key is removed only if it is still the guard's own.
+    /// Releases the lock, for all users of this guard. The key is removed only if it is still the
+    /// guard's own.
     ///
     /// # Errors
-    /// `LockLost`: the lock was lost, taken away or released before. `DeadlineExceeded`: no response yet; the release
-    /// continues in the background.
+    /// `LockLost`: the lock was lost, taken away or released before. `DeadlineExceeded`: no
+    /// response yet; the release continues in the background.
     pub async fn unlock(&self) -> Result<()> {
         self.0.release().await
     }

@@ -1,5 +1,5 @@
-//! Notifies a holder when its ownership ends: its session is lost, or its key is no longer its own. Guards and the runs
-//! of jobs both use it.
+//! Notifies a holder when its ownership ends: its session is lost, or its key is no longer its own.
+//! Guards and the runs of jobs both use it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -95,7 +95,8 @@ impl Ownership {
         });
     }
 
-    /// Watches `key` until the ownership ends, and ends it when the key is deleted or `judge` finds a change in it.
+    /// Watches `key` until the ownership ends, and ends it when the key is deleted or `judge` finds
+    /// a change in it.
     pub(crate) async fn watch(
         self,
         client: Client,
@@ -112,6 +113,7 @@ impl Ownership {
             _ = self.lost() => None,
             change = changed => change,
         };
+
         // A process that was paused may see the deletion first. Its session knows the cause.
         if self.state().loss().is_some() {
             return;
@@ -163,6 +165,7 @@ async fn watch_once(
         ..Watch::new(KeyRange::key(key.clone()))
     };
     let watcher = client.watch_as_holder(state_and_changes).await?;
+
     while let Some(notice) = watcher.next().await? {
         let change = match notice {
             Notice::Reset { cause, kvs, .. } => match (kvs.first(), cause) {

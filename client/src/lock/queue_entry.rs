@@ -1,6 +1,7 @@
-//! An entry in a lock's queue: a key below a common prefix, attached to the session's lease. Entries are ordered by
-//! create revision, and the oldest one owns the lock. Go's concurrency package uses the same layout for its mutex and
-//! its election, so clients of both kinds share one queue.
+//! An entry in a lock's queue: a key below a common prefix, attached to the session's lease.
+//! Entries are ordered by create revision, and the oldest one owns the lock. Go's concurrency
+//! package uses the same layout for its mutex and its election, so clients of both kinds share one
+//! queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,8 +30,8 @@ use crate::txn::{Op, Txn, ranges};
 use crate::wait_queue::position::{Contender, Front};
 use crate::wait_queue::turns::{Turn, View};
 
-/// How long a server may take to apply a request with an unknown outcome. etcd gives up on a proposal after seven
-/// seconds; the rest allows for a member that was paused.
+/// How long a server may take to apply a request with an unknown outcome. etcd gives up on a
+/// proposal after seven seconds; the rest allows for a member that was paused.
 pub(crate) const LATE_APPLY_LIMIT: Duration = Duration::from_secs(15);
 /// A client watches a whole queue only while the waiters ahead of it exceed the permits by at most
 /// this many. So a release wakes a bounded number of clients, however long the queue is.
@@ -49,7 +50,8 @@ pub(crate) struct QueueEntry {
     pub(super) contenders: Bytes,
     /// The entry owns the lock when fewer than this many contenders are older.
     pub(super) permits: usize,
-    /// A request to create the key had an unknown outcome and may still be applied after the key was removed.
+    /// A request to create the key had an unknown outcome and may still be applied after the key
+    /// was removed.
     pub(super) may_be_created_late: bool,
 }
 
@@ -82,7 +84,8 @@ impl QueueEntry {
     }
 
     /// Waits as long as the view allows, or reads one if it does not apply to this entry. Returns
-    /// whether the entry owns the lock. A wait that is cancelled leaves the view to the next waiter.
+    /// whether the entry owns the lock. A wait that is cancelled leaves the view to the next
+    /// waiter.
     async fn advance(&self, turn: &mut Turn) -> Result<bool> {
         let owns = match &mut turn.view {
             Some(View::Near(front)) if front.contains(&self.key, self.create_revision) => {
@@ -163,8 +166,8 @@ impl QueueEntry {
             return Ok(self.view_of(older.kvs.iter().rev().chain(&newer.kvs), revision));
         }
 
-        // The entries directly ahead would take all permits, so one of them must leave first. A release therefore wakes
-        // no more clients than there are permits.
+        // The entries directly ahead would take all permits, so one of them must leave first. A
+        // release therefore wakes no more clients than there are permits.
         let nearest = older.kvs.iter().take(self.permits).map(|kv| &kv.key);
         let (client, nearest) = (self.client.clone(), nearest.cloned().collect());
         Ok(View::Far {
@@ -204,8 +207,8 @@ impl QueueEntry {
     /// Removes the entry, but not a later key of the same name. Returns true if it existed.
     ///
     /// # Errors
-    /// `LockLost`: the session has ended. Transient failures are retried until then. After a loss or a refusal,
-    /// the removal continues in the background.
+    /// `LockLost`: the session has ended. Transient failures are retried until then. After a loss
+    /// or a refusal, the removal continues in the background.
     async fn release(self) -> Result<bool> {
         let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
         let ours = (!failpoint!(UnlockByKeyAlone)).then(|| self.owner());
@@ -215,7 +218,8 @@ impl QueueEntry {
         let mut unknown = false;
         loop {
             if let Some(loss) = self.session.validity().state().loss() {
-                // An outage extends the lease, and other users of the session may keep it from being revoked.
+                // An outage extends the lease, and other users of the session may keep it from
+                // being revoked.
                 if matches!(loss, Loss::Expired | Loss::Paused) && !failpoint!(KeepLostKey) {
                     self.remove_key(&[Duration::ZERO]);
                 }
@@ -233,7 +237,8 @@ impl QueueEntry {
                     sleep(ATTEMPTS.after(failures)).await;
                 }
                 Err(error) => {
-                    // The refusal may last, and a shared session would renew the key for as long as the client lives.
+                    // The refusal may last, and a shared session would renew the key for as long as
+                    // the client lives.
                     self.client.sessions().retire(&self.session);
                     self.remove_key(&[Duration::ZERO, LATE_APPLY_LIMIT]);
                     return Err(error);
@@ -251,9 +256,10 @@ impl QueueEntry {
         self.remove_key(&[LATE_APPLY_LIMIT]);
     }
 
-    /// Deletes the key in the background, once after each of `delays`, and then frees the name for reuse. Use it
-    /// when an acquisition has an unknown outcome: the key may exist already, or may still be created within
-    /// [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated while the session is renewed or the cluster is unreachable.
+    /// Deletes the key in the background, once after each of `delays`, and then frees the name for
+    /// reuse. Use it when an acquisition has an unknown outcome: the key may exist already, or may
+    /// still be created within [`LATE_APPLY_LIMIT`]. A deletion that fails is repeated while the
+    /// session is renewed or the cluster is unreachable.
     pub(super) fn remove_key(&self, delays: &'static [Duration]) {
         let channel = self.client.channel().clone();
         let options = self.client.call_options();
@@ -263,7 +269,8 @@ impl QueueEntry {
         };
         let name = self.name.clone();
 
-        // The task holds neither the session nor the client: when they are dropped, the lease ends and the key with it.
+        // The task holds neither the session nor the client: when they are dropped, the lease ends
+        // and the key with it.
         let weak = Arc::downgrade(&self.session);
         self.session.run(async move {
             let is_renewed = || weak.upgrade().is_some_and(|it| it.usable().is_ok());
@@ -271,7 +278,8 @@ impl QueueEntry {
                 sleep(*delay).await;
                 let mut failures = 0_u32;
                 while let Err(error) = channel.call(&rpc::DELETE_RANGE, &request, &options).await {
-                    // Repeating does not help. Most likely the user was not allowed to create the key either.
+                    // Repeating does not help. Most likely the user was not allowed to create the
+                    // key either.
                     if error.kind == Kind::PermissionDenied {
                         break;
                     }
@@ -299,8 +307,8 @@ pub(crate) fn lost(why: impl std::fmt::Display) -> Error {
     Error::local(Kind::LockLost, Code::Aborted, message)
 }
 
-/// Reads as many entries below `prefix` as a short queue has. The entries of a semaphore state its permits in their
-/// values.
+/// Reads as many entries below `prefix` as a short queue has. The entries of a semaphore state its
+/// permits in their values.
 pub(super) fn contenders(prefix: &Bytes, permits: usize, order: Order) -> Range {
     Range {
         keys_only: permits == 1,

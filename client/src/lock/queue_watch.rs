@@ -1,8 +1,8 @@
-//! The watches of lock queues. All locks of a client that wait in the same queue share one watch. The client keeps it for
-//! a while, so that the next lock need not start another.
+//! The watches of lock queues. All locks of a client that wait in the same queue share one watch.
+//! The client keeps it for a while, so that the next lock need not start another.
 //!
-//! A watch always starts at the current revision. etcd sends the history before that only every 100 ms, which would delay
-//! every lock that changes hands often.
+//! A watch always starts at the current revision. etcd sends the history before that only every 100
+//! ms, which would delay every lock that changes hands often.
 
 use std::collections::VecDeque;
 use std::mem::take;
@@ -21,12 +21,13 @@ use crate::wait_queue::position::Deletion;
 use crate::watch::notice::Notice;
 use crate::watch::{OnGap, Watch};
 
-/// A watch without waiting locks ends after this time, or after [`UNUSED_DELETIONS`]. The second limit bounds the events
-/// that each acquisition causes, no matter how many clients take turns.
+/// A watch without waiting locks ends after this time, or after [`UNUSED_DELETIONS`]. The second
+/// limit bounds the events that each acquisition causes, no matter how many clients take turns.
 const KEEP: Duration = Duration::from_secs(5);
 const UNUSED_DELETIONS: usize = 8;
 /// Further watches end with the locks that wait.
 const MAX_KEPT: usize = 1000;
+
 impl QueueWatches {
     /// Follows the deletions below `prefix`. Starts a watch if there is none.
     pub(super) fn follow(self: &Arc<Self>, client: &Client, prefix: &Bytes) -> Deletions {
@@ -39,6 +40,7 @@ impl QueueWatches {
         if let Some(log) = queues.get(&queue) {
             return Deletions(log.clone());
         }
+
         let (sender, log) = channel(Log::Starting);
         let kept = queues.len() < MAX_KEPT;
         if kept {
@@ -52,6 +54,7 @@ impl QueueWatches {
             log: sender,
         };
         drop(queues);
+
         client.tasks().spawn(task.run(
             client.for_background_task(),
             KeyRange::prefix(prefix.clone()),
@@ -104,6 +107,7 @@ impl Task {
             since: watcher.lag().revision,
             latest: VecDeque::new(),
         });
+
         let (mut keys, mut unused) = (Vec::new(), 0);
         while unused <= UNUSED_DELETIONS {
             let notice = match timeout(KEEP, watcher.next()).await {

@@ -1,6 +1,6 @@
-//! The value of a key in a lock's queue: which process created it, and how it shares the lock. Go's mutex leaves the
-//! value empty, and a candidate of an election puts its own text there. The key's lease indicates whether an operator
-//! is taking the lock away.
+//! The value of a key in a lock's queue: which process created it, and how it shares the lock. Go's
+//! mutex leaves the value empty, and a candidate of an election puts its own text there. The key's
+//! lease indicates whether an operator is taking the lock away.
 
 use std::num::NonZeroU32;
 
@@ -60,13 +60,14 @@ impl EntryValue {
     }
 }
 
-/// The number of holders that the entry with this value allows. `None` if the value does not state it.
+/// The number of holders that the entry with this value allows. `None` if the value does not state
+/// it.
 pub(super) fn stated_permits(value: &[u8]) -> Option<usize> {
     EntryValue::read(value)?.sharing.permits()
 }
 
-/// The id of the lease to which an operator moves the key with this create revision. It follows from the key, so that
-/// the holder and the lists recognise a handover without a further request.
+/// The id of the lease to which an operator moves the key with this create revision. It follows
+/// from the key, so that the holder and the lists recognise a handover without a further request.
 pub(super) fn handover_lease(create_revision: i64) -> i64 {
     HANDOVER_LEASES.saturating_add(create_revision)
 }

@@ -1,5 +1,5 @@
-//! Waits for changes to keys, using the client's shared watch stream. It reports only that something changed, so
-//! callers read the keys again.
+//! Waits for changes to keys, using the client's shared watch stream. It reports only that
+//! something changed, so callers read the keys again.
 
 use std::future::poll_fn;
 use std::task::Poll;
@@ -13,7 +13,8 @@ use crate::watch::notice::{Event, Notice};
 use crate::watch::{OnGap, Watch};
 use crate::watcher::Watcher;
 
-/// Waits until one of `keys` is deleted at `revision` or later. May return early, so callers must check.
+/// Waits until one of `keys` is deleted at `revision` or later. May return early, so callers must
+/// check.
 ///
 /// # Errors
 /// The server refused the watch, or could not create it within the client's deadline.
@@ -40,7 +41,8 @@ pub(super) async fn until_any_deleted(
     .await
 }
 
-/// Waits until one of `keys` is written at `revision` or later. May return early, so callers must check.
+/// Waits until one of `keys` is written at `revision` or later. May return early, so callers must
+/// check.
 ///
 /// # Errors
 /// See [`until_deleted`].

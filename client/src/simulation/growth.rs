@@ -1,6 +1,5 @@
-//! The cost of one operation of each recipe, at 1, 10 and 100 times its usual size. Each worker is a client of its own,
-//! whereas tasks share one.
-//! Run it with `--nocapture` to see the table.
+//! The cost of one operation of each recipe, at 1, 10 and 100 times its usual size. Each worker is
+//! a client of its own, whereas tasks share one. Run it with `--nocapture` to see the table.
 
 use std::cell::Cell;
 use std::num::NonZeroU32;

@@ -2,8 +2,8 @@
 //!
 //! - Every enqueued item is dequeued or acknowledged. With mild faults, that happens once.
 //! - An item has one claim at a time.
-//! - "Empty" is reported only if the cluster responded at the end of the time limit, and no item was available
-//!   throughout.
+//! - "Empty" is reported only if the cluster responded at the end of the time limit, and no item
+//!   was available throughout.
 //! - Consumers touch no other key, and leave no claim behind.
 
 use std::cell::RefCell;
@@ -42,7 +42,8 @@ pub(super) fn delay_key(number: usize) -> Bytes {
 struct Checker<'a> {
     cluster: &'a Cluster,
     enqueued: RefCell<BTreeSet<Bytes>>,
-    /// How often each item was dequeued or acknowledged. Zero if an acknowledgement has an unknown outcome.
+    /// How often each item was dequeued or acknowledged. Zero if an acknowledgement has an unknown
+    /// outcome.
     consumed: RefCell<BTreeMap<Bytes, u32>>,
     claims: RefCell<BTreeMap<Bytes, Rc<ClaimedItem>>>,
 }

@@ -1,6 +1,7 @@
 //! Retries and dead letters:
 //!
-//! - An item keeps its id, and each claim has a higher count of deliveries, which never exceeds the maximum.
+//! - An item keeps its id, and each claim has a higher count of deliveries, which never exceeds the
+//!   maximum.
 //! - A retried item is not delivered before its delay has passed.
 //! - Every item is acknowledged or becomes one dead letter, the latter only after all its attempts.
 //! - No counter, delay or ticket is left behind.

@@ -30,7 +30,8 @@ const COMPACTED: Refusal = (
 #[derive(Default)]
 pub(super) struct Store {
     pub(super) keys: BTreeMap<Bytes, KeyValue>,
-    /// Every change with the key after it. A compaction hides history from clients, and not from the checks.
+    /// Every change with the key after it. A compaction hides history from clients, and not from
+    /// the checks.
     history: Vec<(EventType, KeyValue)>,
     pub(super) compacted: i64,
     /// The TTL and the expiry of each lease.

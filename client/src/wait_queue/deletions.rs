@@ -1,5 +1,5 @@
-//! The deletions that the watches of a client's lock queues have reported. `lock::queue_watch` writes them, and waiting
-//! locks read them.
+//! The deletions that the watches of a client's lock queues have reported. `lock::queue_watch`
+//! writes them, and waiting locks read them.
 
 use std::collections::{HashMap, VecDeque};
 

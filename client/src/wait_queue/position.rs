@@ -1,15 +1,18 @@
 //! Decides from the deletions in a queue when a waiting entry owns the lock. It does no I/O.
 //!
-//! After the last older entry was deleted, no request is necessary, because the waiting entry certainly owns the lock:
+//! After the last older entry was deleted, no request is necessary, because the waiting entry
+//! certainly owns the lock:
 //!
 //! 1. One transaction read the waiting entry and all older ones at the same revision.
-//! 2. A new entry gets a higher create revision than all existing ones, so the older entries can only become fewer.
-//! 3. The queue's watch reports every later deletion, in order and one whole revision at a time. The first deletion of a
-//!    key after the read is that of the entry that was read, because a key is deleted before it is created again.
+//! 2. A new entry gets a higher create revision than all existing ones, so the older entries can
+//!    only become fewer.
+//! 3. The queue's watch reports every later deletion, in order and one whole revision at a time.
+//!    The first deletion of a key after the read is that of the entry that was read, because a key
+//!    is deleted before it is created again.
 //!
-//! So the older entries and the waiting one are known at the revision of the latest deletion as if they had been read
-//! there. The owner keeps the lock until its own key is deleted. That may happen before the caller learns of the
-//! ownership, but after a read it may happen too.
+//! So the older entries and the waiting one are known at the revision of the latest deletion as if
+//! they had been read there. The owner keeps the lock until its own key is deleted. That may happen
+//! before the caller learns of the ownership, but after a read it may happen too.
 
 use bytes::Bytes;
 

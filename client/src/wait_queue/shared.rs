@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use crate::mutex::Mutex;
 
-/// Unused states hold only hints for the next call. They are dropped before the map grows beyond this.
+/// Unused states hold only hints for the next call. They are dropped before the map grows beyond
+/// this.
 const MAX_UNUSED: usize = 10_000;
 
 type State = Arc<dyn Any + Send + Sync>;

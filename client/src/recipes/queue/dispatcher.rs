@@ -74,8 +74,8 @@ pub(super) struct Call {
 }
 
 impl Call {
-    /// The first call starts the dispatcher. Calls that need the claims have their own, because they
-    /// fail where the others continue.
+    /// The first call starts the dispatcher. Calls that need the claims have their own, because
+    /// they fail where the others continue.
     pub(super) fn register(store: &Store, needs_claims: bool) -> Call {
         let key = [&store.layout.line()[..], &[needs_claims.into()]].concat();
         let calls: SharedCalls = store.client.shared_state(key.into());
@@ -194,6 +194,7 @@ impl Dispatcher {
         let (began, end) = (Instant::now(), self.calls.borrow().next_number);
         let search = Search::start(&self.store, self.needs_claims).await?;
         let reads_claims = search.reads_claims();
+
         let is_newcomer =
             self.ticket.is_none() && self.may_join && reads_claims && !failpoint!(RaceForItems);
         let must_wait = is_newcomer && (search.waiting > 0 || self.lost_races > 0);

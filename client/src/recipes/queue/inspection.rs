@@ -133,7 +133,8 @@ pub(super) async fn redrive(store: &Store) -> Result<u64> {
         let claims = KeyRange::prefix(dead.lock_of(&item.key));
         let is_unclaimed = Compare::missing(Bytes::new()).over(claims);
 
-        // With its old id it would lie among the delayed items, where consumers are slow to find it.
+        // With its old id it would lie among the delayed items, where consumers are slow to find
+        // it.
         let key = layout.fresh_key();
         let txn = Txn::when([
             unchanged(&item),

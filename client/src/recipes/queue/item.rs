@@ -1,5 +1,5 @@
-//! The two forms in which a consumer gets an item: claimed, so that it is still in the store, or removed and on its way
-//! to the caller. Dropping either returns the item to the queue.
+//! The two forms in which a consumer gets an item: claimed, so that it is still in the store, or
+//! removed and on its way to the caller. Dropping either returns the item to the queue.
 
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,10 +21,12 @@ use crate::lock::queue_entry::lost;
 use crate::mutex::Mutex;
 use crate::session::task::Obligation;
 
-/// An item that this consumer has [claimed](crate::Queue::claim). It stays in the queue, hidden from other consumers,
-/// until it is acknowledged. It becomes available again if this value is dropped or its session is lost.
+/// An item that this consumer has [claimed](crate::Queue::claim). It stays in the queue, hidden
+/// from other consumers, until it is acknowledged. It becomes available again if this value is
+/// dropped or its session is lost.
 ///
-/// The claim is a lock on the item: see [`Guard`] for guarded writes and for the notification of its loss.
+/// The claim is a lock on the item: see [`Guard`] for guarded writes and for the notification of
+/// its loss.
 #[must_use = "an item that is dropped without `ack` returns to its queue"]
 pub struct ClaimedItem {
     store: Store,
@@ -88,23 +90,27 @@ impl ClaimedItem {
         &self.item.value
     }
 
-    /// Acknowledges the item, which removes it from the queue. If the future is dropped, that continues in the
-    /// background.
+    /// Acknowledges the item, which removes it from the queue. If the future is dropped, that
+    /// continues in the background.
     ///
     /// # Errors
-    /// `LockLost`: the claim was lost, released or acknowledged before, so another consumer may process the item.
-    /// `DeadlineExceeded`: no response yet; the acknowledgement continues in the background.
+    /// `LockLost`: the claim was lost, released or acknowledged before, so another consumer may
+    /// process the item. `DeadlineExceeded`: no response yet; the acknowledgement continues in the
+    /// background.
     pub async fn ack(&self) -> Result<()> {
         self.finish(Fate::Removed).await
     }
 
-    /// Ends the claim after a failed attempt. The item stays hidden for at least `delay`, and then returns to its place.
-    /// After the [last attempt](crate::Queue::with_max_attempts) it moves to the dead-letter queue at once instead.
+    /// Ends the claim after a failed attempt. The item stays hidden for at least `delay`, and then
+    /// returns to its place. After the [last attempt](crate::Queue::with_max_attempts) it moves to
+    /// the dead-letter queue at once instead.
     ///
-    /// A delay other than zero is the TTL of a lease, so it is rounded up to whole seconds and to the server's minimum.
+    /// A delay other than zero is the TTL of a lease, so it is rounded up to whole seconds and to
+    /// the server's minimum.
     ///
     /// # Errors
-    /// See [`ClaimedItem::ack`]. After any other error, such as `NoSpace`, the item returns at once.
+    /// See [`ClaimedItem::ack`]. After any other error, such as `NoSpace`, the item returns at
+    /// once.
     pub async fn retry(&self, delay: Duration) -> Result<()> {
         match self.store.allows(self.deliveries + 1) {
             true => self.finish(Fate::Delayed(delay)).await,
@@ -116,6 +122,7 @@ impl ClaimedItem {
         let Some(removal) = self.finish_in_background(fate) else {
             return Err(lost("the item was released or acknowledged before"));
         };
+
         let deadline = self.store.client.call_options().deadline;
         match timeout(deadline, removal).await {
             Ok(Ok(Ok(true))) => Ok(()),
@@ -185,8 +192,9 @@ pub struct Delivery {
 debug_fields!(Delivery, |it| key: it.item.key);
 
 impl Delivery {
-    /// Removes `item` in a task of its own, which completes even if the caller is cancelled. `None` if another consumer
-    /// has removed it. `is_unsettled` is set while the outcome is unknown, and stays set if it never becomes known.
+    /// Removes `item` in a task of its own, which completes even if the caller is cancelled. `None`
+    /// if another consumer has removed it. `is_unsettled` is set while the outcome is unknown, and
+    /// stays set if it never becomes known.
     pub(super) async fn remove(
         store: &Store,
         item: KeyValue,
@@ -210,6 +218,7 @@ impl Delivery {
             };
             drop(reply.send(is_removed.map(|is_removed| is_removed.then(delivery))));
         });
+
         let stopped = || Error::local(Kind::Closed, Code::Cancelled, "the runtime has shut down");
         let removed = removed.await.map_err(|_| stopped())?;
         let is_unknown = unknown_outcome(&removed).is_some();
@@ -243,7 +252,8 @@ fn unknown_outcome<T>(result: &Result<T>) -> Option<&Error> {
     (error.outcome == Outcome::Unknown).then_some(error)
 }
 
-/// Runs `work` to its end in the background. [`Client::shutdown`](crate::Client::shutdown) waits for it.
+/// Runs `work` to its end in the background. [`Client::shutdown`](crate::Client::shutdown) waits
+/// for it.
 fn settle<T: Send + 'static>(
     store: &Store,
     work: impl Future<Output = T> + Send + 'static,

@@ -11,7 +11,8 @@
 //!   queues/#dead/jobs/ID                 an item of the default dead-letter queue
 //! ```
 //!
-//! Go's consumers take every key that begins with the queue's name, so claims lie next to the queue and not below it.
+//! Go's consumers take every key that begins with the queue's name, so claims lie next to the queue
+//! and not below it.
 
 use std::ops::RangeInclusive;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -21,8 +22,8 @@ use keystead_proto::mvccpb::KeyValue;
 
 use crate::key_range::KeyRange;
 
-/// The id of an item is the time in nanoseconds since 1970, which has 19 digits. Go's producers write 18 on a host
-/// whose clock was reset to the year 2000.
+/// The id of an item is the time in nanoseconds since 1970, which has 19 digits. Go's producers
+/// write 18 on a host whose clock was reset to the year 2000.
 const ID_DIGITS: RangeInclusive<usize> = 18..=19;
 
 /// The prefixes of a queue's items and claims.
@@ -122,7 +123,8 @@ impl Layout {
         self.below_claims(b"deliveries/", self.id_of(item))
     }
 
-    /// The key that makes the next claim of this item free, because a version cannot be decremented.
+    /// The key that makes the next claim of this item free, because a version cannot be
+    /// decremented.
     pub(super) fn refund_of(&self, item: &[u8]) -> Bytes {
         [&self.counter_of(item)[..], b"/-"].concat().into()
     }

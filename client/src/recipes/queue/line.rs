@@ -2,11 +2,12 @@
 //!
 //! Each has a *ticket*, a key like that of a lock's waiter. Only the first client takes items. The
 //! transaction of its claim deletes its ticket and *offers* the next free items to the clients
-//! behind it, by writing to their tickets. Those claim concurrently. A waiter watches its own ticket
-//! and the one ahead. All clients ahead may be dead, so each also checks that the line moves.
+//! behind it, by writing to their tickets. Those claim concurrently. A waiter watches its own
+//! ticket and the one ahead. All clients ahead may be dead, so each also checks that the line
+//! moves.
 //!
-//! The line saves work and protects nothing: only a claim gives a consumer an item. So other clients may ignore it, and
-//! any ticket may be deleted at any time.
+//! The line saves work and protects nothing: only a claim gives a consumer an item. So other
+//! clients may ignore it, and any ticket may be deleted at any time.
 
 use std::mem::replace;
 use std::sync::Arc;

@@ -1,6 +1,7 @@
-//! A queue of items below a prefix, in the order in which they were written. `layout` defines its keys, and `store`
-//! changes them. Each call is a `consumer`. Its client's `dispatcher` uses `search` to find free items, and waits in the
-//! `line` if there are other clients. The call gets an `item`. `inspection` serves operators.
+//! A queue of items below a prefix, in the order in which they were written. `layout` defines its
+//! keys, and `store` changes them. Each call is a `consumer`. Its client's `dispatcher` uses
+//! `search` to find free items, and waits in the `line` if there are other clients. The call gets
+//! an `item`. `inspection` serves operators.
 
 mod consumer;
 mod dispatcher;
@@ -31,8 +32,8 @@ use item::{ClaimedItem, Delivery};
 use layout::Layout;
 use store::{Fate, Store, prevents_claims};
 
-/// A named queue, compatible with Go's `recipes.Queue`. [`Queue::claim`] delivers each item at least once, and
-/// [`Queue::dequeue`] hands it to one caller for good.
+/// A named queue, compatible with Go's `recipes.Queue`. [`Queue::claim`] delivers each item at
+/// least once, and [`Queue::dequeue`] hands it to one caller for good.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -49,9 +50,9 @@ use store::{Fate, Store, prevents_claims};
 /// # }
 /// ```
 ///
-/// The claims of `queues/jobs` are stored below `queues/#claims/jobs/`. Before any consumer uses [`Queue::claim`], every
-/// consumer must be a client of this release or later that may read them. Other consumers, including Go's, take claimed
-/// items.
+/// The claims of `queues/jobs` are stored below `queues/#claims/jobs/`. Before any consumer uses
+/// [`Queue::claim`], every consumer must be a client of this release or later that may read them.
+/// Other consumers, including Go's, take claimed items.
 #[derive(Clone)]
 #[must_use = "this only names the queue, and makes no call"]
 pub struct Queue(Store);
@@ -59,8 +60,8 @@ pub struct Queue(Store);
 debug_fields!(Queue, |it| layout: it.0.layout);
 
 impl Client {
-    /// Returns a queue by name, without a call to the server. By default its claims use the session with a TTL of ten
-    /// seconds that this client shares between its locks.
+    /// Returns a queue by name, without a call to the server. By default its claims use the session
+    /// with a TTL of ten seconds that this client shares between its locks.
     pub fn queue(&self, name: impl Into<Bytes>) -> Queue {
         Queue(Store {
             client: self.clone(),
@@ -73,8 +74,8 @@ impl Client {
 }
 
 impl Queue {
-    /// The same queue, with claims held through the client's shared session with this TTL. If a consumer dies, its item
-    /// returns after this time.
+    /// The same queue, with claims held through the client's shared session with this TTL. If a
+    /// consumer dies, its item returns after this time.
     pub fn with_ttl(mut self, ttl: Duration) -> Queue {
         self.0.session_source = SessionSource::Shared(ttl);
         self
@@ -86,9 +87,10 @@ impl Queue {
         self
     }
 
-    /// The same queue, whose [`Queue::claim`] delivers an item at most this many times. After that the item moves
-    /// atomically to the dead-letter queue, which is an ordinary queue: `queues/#dead/jobs` for `queues/jobs`. If the
-    /// item is too large or the user may not write there, it is delayed by an hour instead, with a warning.
+    /// The same queue, whose [`Queue::claim`] delivers an item at most this many times. After that
+    /// the item moves atomically to the dead-letter queue, which is an ordinary queue:
+    /// `queues/#dead/jobs` for `queues/jobs`. If the item is too large or the user may not write
+    /// there, it is delayed by an hour instead, with a warning.
     pub fn with_max_attempts(mut self, attempts: NonZeroU32) -> Queue {
         self.0.max_attempts = Some(attempts);
         self
@@ -118,8 +120,8 @@ impl Queue {
         inspection::status(&self.0).await
     }
 
-    /// Ends the claim or the delay of the item with this id at once, and returns whether it had one.
-    /// Its consumer loses the claim, but may still be working on the item.
+    /// Ends the claim or the delay of the item with this id at once, and returns whether it had
+    /// one. Its consumer loses the claim, but may still be working on the item.
     ///
     /// # Errors
     /// `InvalidArgument`: `id` does not have the form of an id. Otherwise see [`Client::txn`].
@@ -140,8 +142,8 @@ impl Queue {
     /// Appends an item.
     ///
     /// # Errors
-    /// See [`Client::txn`]. With the outcome `Unknown` the item may have been added, so repeating the call may add it
-    /// twice.
+    /// See [`Client::txn`]. With the outcome `Unknown` the item may have been added, so repeating
+    /// the call may add it twice.
     pub async fn enqueue(&self, item: impl Into<Bytes>) -> Result<()> {
         let item = item.into();
         loop {
@@ -156,36 +158,39 @@ impl Queue {
         }
     }
 
-    /// Claims the first unclaimed item, and waits for one if necessary. The item returns to its place in the queue
-    /// unless it is [acknowledged](ClaimedItem::ack). Transient failures are retried, and dropping the future loses
-    /// nothing.
+    /// Claims the first unclaimed item, and waits for one if necessary. The item returns to its
+    /// place in the queue unless it is [acknowledged](ClaimedItem::ack). Transient failures are
+    /// retried, and dropping the future loses nothing.
     ///
     /// # Errors
-    /// `PermissionDenied`: the user may not read and write the items or the claims. `LeaseNotFound`: the
-    /// session of [`Queue::with_session`] was lost. `InvalidArgument`: the dead-letter queue is this queue, or was given
-    /// without a maximum of attempts.
+    /// `PermissionDenied`: the user may not read and write the items or the claims.
+    /// `LeaseNotFound`: the session of [`Queue::with_session`] was lost. `InvalidArgument`: the
+    /// dead-letter queue is this queue, or was given without a maximum of attempts.
     pub async fn claim(&self) -> Result<ClaimedItem> {
         waited(self.claim_until(TimeLimit::NONE).await?)
     }
 
-    /// Like [`Queue::claim`], but waits at most `limit`. Returns `None` only if the cluster then confirms that no
-    /// unclaimed item exists, which may take up to three more seconds. A limit of zero does not wait for an item.
-    /// The call takes longer only while items are free and other consumers win every race for them.
+    /// Like [`Queue::claim`], but waits at most `limit`. Returns `None` only if the cluster then
+    /// confirms that no unclaimed item exists, which may take up to three more seconds. A limit of
+    /// zero does not wait for an item. The call takes longer only while items are free and other
+    /// consumers win every race for them.
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. Otherwise see [`Queue::claim`].
+    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. Otherwise
+    /// see [`Queue::claim`].
     pub async fn claim_within(&self, limit: Duration) -> Result<Option<ClaimedItem>> {
         let limit = TimeLimit::after_or_once(limit, &self.0.client);
         self.claim_until(limit).await
     }
 
-    /// Removes and returns the first unclaimed item, and waits for one if necessary. Transient failures are retried. If
-    /// the future is dropped after the removal, the item is appended to the queue again.
+    /// Removes and returns the first unclaimed item, and waits for one if necessary. Transient
+    /// failures are retried. If the future is dropped after the removal, the item is appended to
+    /// the queue again.
     ///
-    /// After a timeout or a cancellation, the item is returned only if the client stays open and reaches the cluster
-    /// again. It is also lost with the process that has removed it. [`Queue::claim`] has neither risk. An item is
-    /// delivered twice only after a lost response, and only if the client is also disconnected for its TTL or may not
-    /// write claims.
+    /// After a timeout or a cancellation, the item is returned only if the client stays open and
+    /// reaches the cluster again. It is also lost with the process that has removed it.
+    /// [`Queue::claim`] has neither risk. An item is delivered twice only after a lost response,
+    /// and only if the client is also disconnected for its TTL or may not write claims.
     ///
     /// # Errors
     /// `PermissionDenied`: the user may not read and write the items.
@@ -196,13 +201,15 @@ impl Queue {
     /// Like [`Queue::dequeue`], with a time limit as for [`Queue::claim_within`].
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. With the outcome `Unknown` an
-    /// item may have been removed, which the client returns in the background. Otherwise see [`Queue::dequeue`].
+    /// `Unavailable`: the cluster did not respond in time, so the queue may have items. With the
+    /// outcome `Unknown` an item may have been removed, which the client returns in the background.
+    /// Otherwise see [`Queue::dequeue`].
     pub async fn dequeue_within(&self, limit: Duration) -> Result<Option<Bytes>> {
         Ok(self.delivery(Some(limit)).await?.map(Delivery::accept))
     }
 
-    /// Like [`Queue::dequeue_within`], for a wrapper whose own caller may be cancelled before it gets the result.
+    /// Like [`Queue::dequeue_within`], for a wrapper whose own caller may be cancelled before it
+    /// gets the result.
     ///
     /// # Errors
     /// See [`Queue::dequeue_within`].

@@ -1,10 +1,13 @@
-//! Finds the oldest unclaimed items. Usually it transfers only a few keys and sorts only a part of the backlog.
+//! Finds the oldest unclaimed items. Usually it transfers only a few keys and sorts only a part of
+//! the backlog.
 //!
-//! Items are ordered by revision, and a server sorts every key of the range that a request specifies. The keys are
-//! times, so their order is almost the same. Two bounds use that to narrow the range, and neither relies on it:
+//! Items are ordered by revision, and a server sorts every key of the range that a request
+//! specifies. The keys are times, so their order is almost the same. Two bounds use that to narrow
+//! the range, and neither relies on it:
 //!
-//! - The *window* ends at the highest key of the oldest few hundred items. Later writes have higher revisions, so it
-//!   stays valid. It is stored, so that all consumers share one sort of the backlog.
+//! - The *window* ends at the highest key of the oldest few hundred items. Later writes have higher
+//!   revisions, so it stays valid. It is stored, so that all consumers share one sort of the
+//!   backlog.
 //! - The *floor* is an id near the highest claim. A search skips the items below it if they are as
 //!   many as their claims. Otherwise it consults the client's mirrors of both. It also does so to
 //!   confirm that no item is free, because the claim of a deleted item offsets a free one.
@@ -27,9 +30,11 @@ use crate::mutex::Mutex;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn, ranges};
 
-/// How many keys a search reads at first, and the factor by which that grows until it finds a free item.
+/// How many keys a search reads at first, and the factor by which that grows until it finds a free
+/// item.
 const PAGE: i64 = 8;
-/// The fewest items of a window. Sorting this many costs a server about as much as one more request.
+/// The fewest items of a window. Sorting this many costs a server about as much as one more
+/// request.
 const MIN_WINDOW: i64 = 256;
 /// A search also updates mirrors that lack this many claims. So a client that sees the delayed
 /// items accumulate reads them in small steps, and not all at once when the queue runs empty.
@@ -40,11 +45,13 @@ pub(super) struct Search<'a> {
     store: &'a Store,
     /// The number of clients in the line.
     pub(super) waiting: usize,
-    /// The claims with the highest ids, and the number of all. `None` if the user may not read claims.
+    /// The claims with the highest ids, and the number of all. `None` if the user may not read
+    /// claims.
     claims: Option<RangeResult>,
     /// The key of an item. `None` if `claims` has all claims.
     floor: Option<Bytes>,
-    /// The first items in key order. They are not read if a window is stored, because etcd would count the backlog.
+    /// The first items in key order. They are not read if a window is stored, because etcd would
+    /// count the backlog.
     items: Option<RangeResult>,
     /// No item of this revision or older has a higher key.
     window: Option<ItemRef>,
@@ -202,7 +209,8 @@ impl<'a> Search<'a> {
             return Ok(any);
         }
 
-        // This size balances the sort of the window for each item against the sort of the backlog for each window.
+        // This size balances the sort of the window for each item against the sort of the backlog
+        // for each window.
         let size = any.keys.max(0).saturating_mul(2).isqrt().max(MIN_WINDOW);
         let window = self
             .move_window(&any.free[0], size + claims.min(size))
@@ -240,7 +248,8 @@ impl<'a> Search<'a> {
         Ok(window)
     }
 
-    /// Deletes what other kinds of consumers leave behind in a queue that had no item at `revision`.
+    /// Deletes what other kinds of consumers leave behind in a queue that had no item at
+    /// `revision`.
     async fn remove_leftovers(&self, revision: i64) -> Result<()> {
         let layout = &self.store.layout;
         let none_added = Compare::mod_revision(Bytes::new(), Relation::Less, revision + 1);
@@ -339,7 +348,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The reads of the items and the claims from the item `floor` on, and of their numbers below it.
+    /// The reads of the items and the claims from the item `floor` on, and of their numbers below
+    /// it.
     fn reads(&self, items: Range, floor: Option<&Bytes>, limit: i64) -> Vec<Range> {
         let layout = &self.store.layout;
         let [mut items, mut claims] =

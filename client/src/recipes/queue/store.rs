@@ -1,7 +1,7 @@
 //! The requests behind a queue: claim an item, and remove it, delay it or put it back.
 //!
-//! A claim is a lock on one item. It also serves as a receipt: a write and its claim change in one transaction, so
-//! after a lost response the claim shows whether that write was applied.
+//! A claim is a lock on one item. It also serves as a receipt: a write and its claim change in one
+//! transaction, so after a lost response the claim shows whether that write was applied.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -114,8 +114,8 @@ impl Store {
         Ok(current.filter(|kv| kv.mod_revision == item.revision))
     }
 
-    /// Claims an item and reads it. `None` if another consumer was faster. The claim's own transaction counts the
-    /// delivery, so that a crash cannot prevent that.
+    /// Claims an item and reads it. `None` if another consumer was faster. The claim's own
+    /// transaction counts the delivery, so that a crash cannot prevent that.
     pub(super) async fn claim(
         &self,
         item: &ItemRef,
@@ -191,9 +191,9 @@ impl Store {
         acquire_and_read(&self.client, &self.session_source, request).await
     }
 
-    /// Ends the claim on `item`, and returns whether this call decided its fate. It retries until it knows. If the
-    /// response was lost and no claim is left to show who removed the item, it returns true: the item is then delivered
-    /// twice rather than never.
+    /// Ends the claim on `item`, and returns whether this call decided its fate. It retries until
+    /// it knows. If the response was lost and no claim is left to show who removed the item, it
+    /// returns true: the item is then delivered twice rather than never.
     pub(super) async fn finish(
         &self,
         item: &KeyValue,
@@ -267,7 +267,8 @@ impl Store {
         }
     }
 
-    /// The transaction of [`Store::finish`]. If its conditions fail, it reads the item and the claim.
+    /// The transaction of [`Store::finish`]. If its conditions fail, it reads the item and the
+    /// claim.
     async fn finish_txn(
         &self,
         item: &KeyValue,
@@ -315,7 +316,8 @@ impl Store {
         Ok(txn)
     }
 
-    /// Appends an item that was removed and reached no caller. It retries until the client is closed.
+    /// Appends an item that was removed and reached no caller. It retries until the client is
+    /// closed.
     pub(super) async fn put_back(mut self, item: KeyValue) {
         // The caller's own session may have ended with the call.
         self.session_source = SessionSource::default();
