@@ -126,6 +126,12 @@ impl Driver {
 
     /// Checks the connection at every tick. Ready when the server is considered gone.
     fn poll_liveness(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        let has_news =
+            self.activity.awaits_response() || self.activity.reads() != self.liveness.reads;
+        if has_news && self.liveness.quiet_for.take().is_some() {
+            self.liveness.last_check = Instant::now();
+            self.timer = Some(Box::pin(sleep(TICK)));
+        }
         loop {
             let timer = match &mut self.timer {
                 Some(timer) => timer,
@@ -161,7 +167,8 @@ impl Driver {
                 Next::Ping => drop(pings.send_ping(Ping::opaque())),
                 Next::GiveUp => return Poll::Ready(()),
             }
-            self.timer = Some(Box::pin(sleep(TICK)));
+            let pause = self.liveness.quiet_for.map_or(TICK, |it| it.max(TICK));
+            self.timer = Some(Box::pin(sleep(pause)));
         }
     }
 }
@@ -235,6 +242,10 @@ struct Liveness {
     silent_since: Instant,
     /// The silence began with a response, and not with a stream that stopped delivering.
     follows_response: bool,
+    /// The first check of this silence at which a response was missing.
+    awaited_since: Option<Instant>,
+    /// How long no check is needed, unless the connection reads or writes.
+    quiet_for: Option<Duration>,
     /// When the unanswered ping was sent.
     pinged: Option<Instant>,
     last_ping: Option<Instant>,
@@ -248,6 +259,8 @@ impl Liveness {
             round_trips: 0,
             silent_since: now,
             follows_response: false,
+            awaited_since: None,
+            quiet_for: None,
             pinged: None,
             last_ping: None,
         }
@@ -264,9 +277,11 @@ impl Liveness {
     }
 
     fn check(&mut self, now: Instant, observation: Observation, keepalive: Keepalive) -> Next {
-        if observation.reads != self.reads || now - self.last_check > PAUSE {
+        let was_paused = self.quiet_for.take().is_none() && now - self.last_check > PAUSE;
+        if observation.reads != self.reads || was_paused {
             self.follows_response = observation.round_trips != self.round_trips;
             (self.reads, self.round_trips) = (observation.reads, observation.round_trips);
+            self.awaited_since = None;
             self.silent_since = now;
         }
         self.last_check = now;
@@ -289,11 +304,18 @@ impl Liveness {
         let due = self
             .last_ping
             .is_none_or(|last| now - last >= keepalive.interval);
-        let allowed = match self.follows_response && !observation.awaits_response {
-            true => keepalive.interval,
-            false => SILENCE.min(keepalive.interval),
-        };
-        if due && now - self.silent_since >= allowed {
+        let silence = now - self.silent_since;
+        if self.follows_response && silence < keepalive.interval {
+            if !observation.awaits_response {
+                self.quiet_for = Some(keepalive.interval - silence);
+                return Next::Wait;
+            }
+            // Pings must not add to the load of a server that is merely slow.
+            if now - *self.awaited_since.get_or_insert(now) < SILENCE {
+                return Next::Wait;
+            }
+        }
+        if due && silence >= SILENCE.min(keepalive.interval) {
             self.pinged = Some(now);
             self.last_ping = Some(now);
             return Next::Ping;
@@ -395,7 +417,7 @@ mod tests {
     fn renewals_replace_pings_until_one_gets_no_response() {
         let (begin, secs) = (Instant::now(), Duration::from_secs);
         // A renewal leaves every 3 s. The server dies after the one at 27 s.
-        let results = run(&mut Liveness::new(begin), begin, secs(33), |at| {
+        let results = run(&mut Liveness::new(begin), begin, secs(34), |at| {
             let responses = 1 + at.as_secs().min(27) / 3;
             Observation {
                 reads: responses,
@@ -404,7 +426,7 @@ mod tests {
                 ..silent()
             }
         });
-        assert_eq!(results, [(secs(30), Next::Ping), (secs(33), Next::GiveUp)]);
+        assert_eq!(results, [(secs(31), Next::Ping), (secs(34), Next::GiveUp)]);
     }
 
     #[test]
