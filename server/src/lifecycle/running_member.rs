@@ -40,6 +40,7 @@ use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
+use crate::member::shedding::Shedding;
 use crate::member::{auth, lag, stream_end};
 use crate::metrics::Metrics;
 use crate::net::{
@@ -64,7 +65,7 @@ const CLIENT_PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
 
 /// A running member. Call [`RunningMember::shutdown`] to stop it. Dropping it is like killing the member.
 pub struct RunningMember {
-    consensus: Consensus,
+    member: Arc<LocalMember>,
     runtime: Runtime,
     shards: Shards,
     background: JoinHandle<()>,
@@ -303,6 +304,7 @@ impl RunningMember {
             hash_limit: ConcurrencyLimit::for_hashes(),
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
             was_removed: was_removed.clone(),
+            shedding: Shedding::default(),
             leaderless: watch::Sender::default(),
             is_behind: watch::Sender::default(),
             backlog: parking_lot::Mutex::default(),
@@ -325,9 +327,9 @@ impl RunningMember {
         })?;
         let background = start_background(member.clone(), lessor.clone(), queued_changes)?;
         probes.pause();
-        let shards = start_shards(member, lessor, hub_queues, ports, client_tls)?;
+        let shards = start_shards(member.clone(), lessor, hub_queues, ports, client_tls)?;
         Ok(Self {
-            consensus,
+            member,
             runtime,
             shards,
             background,
@@ -361,11 +363,15 @@ impl RunningMember {
     /// Stops the member. It accepts no further calls, gives open ones some time to end, and flushes
     /// the applied writes.
     pub fn shutdown(mut self) {
+        let consensus = &self.member.consensus;
         if *self.was_removed.borrow() {
             record_removal(&self.data_dir);
+        } else if consensus.members().len() > 1 {
+            self.runtime.block_on(self.member.shedding.run());
         }
+
         // Transfer the leadership while clients are still served, so that they hardly notice.
-        self.runtime.block_on(self.consensus.transfer_leadership());
+        self.runtime.block_on(consensus.transfer_leadership());
         self.stop.send_replace(true);
         if let Err(error) = self.probes.serve("the member is stopping") {
             tracing::warn!(%error, "health checks get no response while the member stops");
@@ -374,7 +380,7 @@ impl RunningMember {
         if self.background.join().is_err() {
             tracing::error!("the background thread panicked");
         }
-        self.runtime.block_on(self.consensus.shutdown());
+        self.runtime.block_on(consensus.shutdown());
     }
 }
 

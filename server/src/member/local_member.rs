@@ -20,6 +20,7 @@ use tokio::sync::watch;
 
 use super::backlog::Backlog;
 use super::header::Headers;
+use super::shedding::Shedding;
 use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
 use crate::budget::Budget;
 use crate::certificates::Certificates;
@@ -95,6 +96,8 @@ pub struct LocalMember {
     pub(crate) backlog: Mutex<Backlog>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,
+    /// Ends streams gradually before that.
+    pub(crate) shedding: Shedding,
 }
 
 impl LocalMember {

@@ -7,4 +7,5 @@ pub(crate) mod header;
 pub(crate) mod lag;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
+pub(crate) mod shedding;
 pub(crate) mod stream_end;

@@ -19,6 +19,7 @@ impl LocalMember {
         let mut leaderless = self.leaderless.subscribe();
         let refusal = tokio::select! {
             _ = stopping.wait_for(|stopping| *stopping) => Refusal::Stopped,
+            () = self.shedding.turn_of(metadata.address) => Refusal::Stopped,
             _ = leaderless.changed(), if metadata.require_leader => Refusal::NoLeader,
             refusal = self.user_deleted(metadata) => refusal,
         };
