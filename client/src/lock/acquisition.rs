@@ -28,7 +28,7 @@ use crate::txn::{Op, OpResult, Txn, TxnResult};
 use crate::wait_queue::turns::Turn;
 
 /// A shorter wait for a permit costs no watch of its own.
-const LONG_WAIT: Duration = Duration::from_secs(2);
+const LONG_WAIT: Duration = Duration::from_secs(1);
 
 /// What to do when the lock is held.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
