@@ -213,6 +213,28 @@ fn the_delay_of_a_deleted_item_hides_no_other_item() {
 }
 
 #[test]
+fn a_deleted_item_costs_no_returned_item_its_turn_and_leaves_no_counter() {
+    without_faults(async |cluster| {
+        let (shared, queue) = (&cluster.shared, Cluster::client(0).queue("jobs"));
+        shared.write(|store| (0..32).for_each(|it| store.set(item_key(it), "")));
+        let mut held = Vec::new();
+        for _ in 0..30 {
+            held.push(queue.claim().await.expect("no faults"));
+        }
+
+        shared.write(|store| store.unset(item_key(1)));
+        held[0].unlock().await.expect("no faults");
+        let returned = queue.claim().await.expect("no faults");
+        assert_eq!(returned.id(), held[0].id());
+
+        held[1].unlock().await.expect("no faults");
+        let _next = queue.claim().await.expect("no faults");
+        let is_orphan = |key: &Bytes| key.windows(19).any(|it| it == held[1].id().as_bytes());
+        assert!(!cluster.store().keys.keys().any(is_orphan));
+    });
+}
+
+#[test]
 fn a_queue_is_empty_only_without_a_free_item_whatever_was_deleted() {
     const IDS: usize = 400;
     without_faults(async |cluster| {

@@ -139,6 +139,17 @@ impl Layout {
         KeyRange::prefix(self.counter_of(&self.items))
     }
 
+    /// The counters of the items below this one.
+    pub(super) fn counters_below(&self, item: &[u8]) -> KeyRange {
+        KeyRange::between(self.counters().key, self.counter_of(item))
+    }
+
+    /// The item that a counter or a refund belongs to.
+    pub(super) fn counted_item(&self, key: &[u8]) -> Bytes {
+        let id = &key[self.counters().key.len()..];
+        self.item(id.strip_suffix(b"/-").unwrap_or(id))
+    }
+
     /// The prefix of the tickets.
     pub(super) fn line(&self) -> Bytes {
         self.below_claims(b"waiting", b"/")

@@ -9,8 +9,9 @@
 //!   revisions, so it stays valid. It is stored, so that all consumers share one sort of the
 //!   backlog.
 //! - The *floor* is an id near the highest claim. A search skips the items below it if they are as
-//!   many as their claims. Otherwise it consults the client's mirrors of both. It also does so to
-//!   confirm that no item is free, because the claim of a deleted item offsets a free one.
+//!   many as their claims, and no counter shows that one has returned. Otherwise it consults the
+//!   client's mirrors of both. It also does so to confirm that no item is free, because the claim
+//!   of a deleted item offsets a free one.
 
 use std::collections::HashSet;
 use std::sync::{Arc, Once};
@@ -259,6 +260,30 @@ impl<'a> Search<'a> {
         self.write_if_allowed(txn).await
     }
 
+    /// Deletes the counters below `floor` that have neither an item nor a claim. They would make
+    /// every search look for a returned item.
+    async fn remove_orphans(&self, claims: &Mirror, floor: &[u8]) -> Result<()> {
+        let Store { client, layout, .. } = self.store;
+        let claimed = self.claimed_in(claims);
+        let counters = client
+            .range(keys_only(layout.counters_below(floor)))
+            .await?;
+        let counted = counters.kvs.iter().map(|kv| layout.counted_item(&kv.key));
+
+        // A few in each search, because its caller waits.
+        let orphans = Vec::from_iter(
+            counted
+                .filter(|it| !claimed.contains(it))
+                .take(PAGE as usize),
+        );
+        for item in orphans {
+            let delete = Op::Delete(Delete::new(layout.counter_and_refund_of(&item)));
+            let txn = Txn::when([Compare::missing(item)]).then([delete]);
+            self.write_if_allowed(txn).await?;
+        }
+        Ok(())
+    }
+
     async fn write_if_allowed(&self, txn: Txn) -> Result<()> {
         match self.store.client.txn(txn).await {
             Err(error) if !prevents_claims(&error) => Err(error),
@@ -297,7 +322,7 @@ impl<'a> Search<'a> {
             let reads = self.reads(items.clone(), floor.as_ref(), limit);
             let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
             let done = client.txn(txn).await?;
-            let [page, claims, items_below, claims_below] = ranges(done.results);
+            let [page, claims, items_below, claims_below, counters_below] = ranges(done.results);
             // A backlog is never mirrored.
             if items_below.count > 2 * claims_below.count {
                 floor = None;
@@ -320,7 +345,9 @@ impl<'a> Search<'a> {
                 continue;
             }
 
-            let needs_mirrors = items_below.count != claims_below.count
+            let has_returned = counters_below.count > claims_below.count;
+            let needs_mirrors = has_returned
+                || items_below.count != claims_below.count
                 || (found.free.is_empty() && goal.confirms_empty && end_of_window.is_none())
                 || CATCH_UP.contains(&(claims_below.count - mirrors.1.entries.len() as i64));
             let Some(floor) = floor.as_ref().filter(|_| needs_mirrors) else {
@@ -334,6 +361,9 @@ impl<'a> Search<'a> {
                 updated => Arc::new(updated?),
             };
             *memory.mirrors.lock() = mirrors.clone();
+            if has_returned && self.free_in(&mirrors).next().is_none() {
+                Box::pin(self.remove_orphans(&mirrors.1, floor)).await?;
+            }
 
             // An item that is newer than the page or the window might overtake one beyond it.
             let last = found.free.last().filter(|_| !is_complete);
@@ -348,8 +378,8 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// The reads of the items and the claims from the item `floor` on, and of their numbers below
-    /// it.
+    /// The reads of the items and the claims from the item `floor` on, and of the numbers of
+    /// items, claims and counters below it.
     fn reads(&self, items: Range, floor: Option<&Bytes>, limit: i64) -> Vec<Range> {
         let layout = &self.store.layout;
         let [mut items, mut claims] =
@@ -361,7 +391,11 @@ impl<'a> Search<'a> {
                 let (items_below, claims_below);
                 (items_below, items.keys) = split(&items.keys, floor);
                 (claims_below, claims.keys) = split(&claims.keys, &layout.lock_of(floor));
-                vec![items, claims, count(items_below), count(claims_below)]
+                let below = [items_below, claims_below, layout.counters_below(floor)];
+                [items, claims]
+                    .into_iter()
+                    .chain(below.map(count))
+                    .collect()
             }
         }
     }
@@ -387,12 +421,16 @@ impl<'a> Search<'a> {
     }
 
     fn free_in(&self, (items, claims): &(Mirror, Mirror)) -> impl Iterator<Item = ItemRef> {
-        let (layout, claims) = (&self.store.layout, claims.entries.iter());
-        let claimed: HashSet<_> = claims.filter_map(|it| layout.claimed_item(&it.0)).collect();
+        let (layout, claimed) = (&self.store.layout, self.claimed_in(claims));
         let items = items.entries.iter();
         let free = items.filter(move |(key, _)| layout.id(key).is_some() && !claimed.contains(key));
         free.cloned()
             .map(|(key, revision)| ItemRef { key, revision })
+    }
+
+    fn claimed_in(&self, claims: &Mirror) -> HashSet<Bytes> {
+        let (layout, claims) = (&self.store.layout, claims.entries.iter());
+        claims.filter_map(|it| layout.claimed_item(&it.0)).collect()
     }
 
     fn unclaimed(&self, kvs: &[KeyValue], claims: &RangeResult, goal: Goal) -> Found {
