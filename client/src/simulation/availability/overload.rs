@@ -1,7 +1,8 @@
 //! Checks that a load which the cluster carried before an event is carried again after it.
 //!
 //! Invariants, for clients with default settings:
-//! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded dials and bytes.
+//! - With the CPU for one packet per client and second, of which a calm cluster uses about half,
+//!   registrations and caches recover after each event, with bounded dials and bytes.
 //! - Data arrives over a link of any speed, and is sent once.
 
 use std::time::Duration;
@@ -16,11 +17,17 @@ use crate::simulation::{SETTLE, in_virtual_time, millis, secs};
 use crate::{Endpoint, KeyRange, Kind, Notice, Scan, Watch};
 
 const CLIENTS: usize = 30;
+/// The CPU time of a packet: one per client and second.
+const BUSY: Duration = Duration::from_millis(1000 / CLIENTS as u64);
 const MAX_DIALS_PER_CLIENT: usize = 40;
 const MAX_BYTES_PER_CLIENT: usize = 10_000;
 
 /// Returns the dials per client that reached a member.
-async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Output = ()>) -> usize {
+async fn recover(
+    deployment: &Deployment,
+    packet_time: Duration,
+    event: impl Future<Output = ()>,
+) -> usize {
     let start = async |number| {
         sleep(millis(6000)).await;
         let client = deployment.client();
@@ -35,13 +42,12 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
     };
     let applications = join_all((0..CLIENTS).map(start)).await;
 
-    // The CPU becomes so slow that the load of a calm period uses `percent` of it.
     let (costs, period) = (&deployment.costs, secs(12));
-    sleep(secs(2)).await;
-    costs.cpus[0].take_count();
-    sleep(period).await;
-    let time = period * percent / 100 / costs.cpus[0].take_count();
-    costs.cpus.iter().for_each(|it| it.set_time_per_unit(time));
+    sleep(secs(2) + period).await;
+    costs
+        .cpus
+        .iter()
+        .for_each(|it| it.set_time_per_unit(packet_time));
     costs.link.take_count();
     deployment.change(|state| state.accepted = 0);
 
@@ -94,7 +100,7 @@ fn a_busy_cluster_recovers_from_every_event() {
             println!("{topology:?}, {login:?}, {event:?}");
             in_virtual_time(async {
                 let deployment = network::deploy(topology, login, WAN);
-                recover(&deployment, 80, event.happen(&deployment)).await;
+                recover(&deployment, BUSY, event.happen(&deployment)).await;
             });
         }
     }
@@ -103,10 +109,10 @@ fn a_busy_cluster_recovers_from_every_event() {
 #[test]
 fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
     fastrand::seed(0);
-    for (health, percent, max_dials) in [
-        (Health::Down, 50, 2),
-        (Health::Down, 80, 5),
-        (Health::Silent, 80, 5),
+    for (health, packet_time, max_dials) in [
+        (Health::Down, BUSY * 5 / 8, 2),
+        (Health::Down, BUSY, 5),
+        (Health::Silent, BUSY, 5),
     ] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
@@ -116,9 +122,24 @@ fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
                 sleep(secs(3)).await;
                 deployment.set_health(0, Health::Up);
             };
-            assert!(recover(&deployment, percent, event).await <= max_dials);
+            assert!(recover(&deployment, packet_time, event).await <= max_dials);
         });
     }
+}
+
+#[test]
+fn an_idle_lock_holder_sends_only_the_packets_of_its_renewals() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::None, WAN);
+        let client = deployment.client();
+        let _guard = client.lock("own").lock().await.expect("it is healthy");
+        deployment.costs.cpus[0].take_count();
+
+        // Renewals are about 3 s apart. Pings and separate probes would add 100 packets each.
+        sleep(secs(600)).await;
+        let packets = deployment.costs.cpus[0].take_count();
+        assert!((180..260).contains(&packets), "{packets}");
+    });
 }
 
 #[test]
