@@ -39,6 +39,7 @@ storage:
   # Defaults to the cluster's default storage class. Network file systems are unsuitable.
   className: ""
 
+# For 1,000 clients that rarely write; docs/production.md has the sizing rule. A CPU limit would slow their reconnections.
 # A member derives its memory budget from the limit.
 resources:
   requests: { cpu: 100m, memory: 1Gi }
