@@ -10,6 +10,8 @@ pub(super) struct InnerNode {
     pub children: Vec<NodeId>,
     /// The number of live keys in each child's subtree.
     pub live: Vec<u64>,
+    /// No key of the subtree was written after this revision.
+    pub written: i64,
 }
 
 impl InnerNode {
@@ -56,6 +58,7 @@ impl InnerNode {
             separators,
             children: self.children.split_off(at),
             live: self.live.split_off(at),
+            written: self.written,
         };
         (separator, right)
     }
@@ -66,6 +69,7 @@ impl InnerNode {
         self.separators.tighten();
         self.children.extend(right.children);
         self.live.extend(right.live);
+        self.written = self.written.max(right.written);
     }
 
     /// The pairs of adjacent children that `slot` is part of, given by the position of the left one.

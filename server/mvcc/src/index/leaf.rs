@@ -15,6 +15,8 @@ const ENTRIES_STEP: usize = 8;
 pub(super) struct Leaf {
     pub keys: PackedKeys,
     entries: Vec<Entry>,
+    /// No key was written after this revision.
+    pub written: i64,
     /// The memory that the entries have allocated.
     rare_bytes: usize,
 }
@@ -31,8 +33,10 @@ impl Leaf {
     /// A leaf from sorted keys and their entries.
     pub fn of(keys: PackedKeys, entries: Vec<Entry>) -> Self {
         let rare_bytes = entries.iter().map(Entry::heap_bytes).sum();
+        let written = entries.iter().map(|entry| entry.revision().main).max();
         Self {
             keys,
+            written: written.unwrap_or(0),
             entries,
             rare_bytes,
         }
@@ -73,6 +77,7 @@ impl Leaf {
         self.rare_bytes -= entry.heap_bytes();
         let response = change(entry);
         self.rare_bytes += entry.heap_bytes();
+        self.written = self.written.max(entry.revision().main);
         response
     }
 
@@ -82,6 +87,7 @@ impl Leaf {
             self.entries.reserve_exact(ENTRIES_STEP);
         }
         self.rare_bytes += entry.heap_bytes();
+        self.written = self.written.max(entry.revision().main);
         self.keys.insert(i, key);
         self.entries.insert(i, entry);
     }
@@ -110,6 +116,7 @@ impl Leaf {
         self.entries.reserve_exact(right.entries.len());
         self.entries.extend(right.entries);
         self.rare_bytes += right.rare_bytes;
+        self.written = self.written.max(right.written);
     }
 
     /// Frees unused memory, when no more inserts are expected.

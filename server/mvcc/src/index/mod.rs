@@ -94,8 +94,8 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         if previous.is_none() {
             self.change_log.record(revision.main, key, Change::Created);
         }
+        self.mark_written(&path, revision);
         self.path = path;
-        self.newest = self.newest.max(revision.main);
         previous
     }
 
@@ -113,7 +113,7 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         if previous.is_some() {
             self.tree.count(&path, false);
             self.change_log.record(revision.main, key, Change::Deleted);
-            self.newest = self.newest.max(revision.main);
+            self.mark_written(&path, revision);
         }
         self.path = path;
         previous
@@ -141,8 +141,8 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
                 self.tree.insert(id, i, key, entry, &mut path);
             }
         }
+        self.mark_written(&path, revision);
         self.path = path;
-        self.newest = self.newest.max(revision.main);
         self.change_log.forget_upto(revision.main);
     }
 
@@ -182,6 +182,11 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
     /// The memory that the index has allocated. Visits every node.
     pub fn heap_bytes(&self) -> usize {
         self.tree.heap_bytes() + self.change_log.heap_bytes()
+    }
+
+    fn mark_written(&mut self, path: &Path, revision: Revision) {
+        self.newest = self.newest.max(revision.main);
+        self.tree.mark_written(path, self.newest);
     }
 
     /// Creates an index from a tree. `newest` is the newest revision in the tree.

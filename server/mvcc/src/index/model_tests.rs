@@ -248,15 +248,17 @@ fn check_read<const F: usize>(
     chunk: usize,
 ) {
     let expected = model.live(range, at);
-    let mut found = Vec::new();
-    let mut cursor = Cursor::new();
-    while !cursor.is_done() {
-        index.scan(range, at, &mut cursor, chunk, |key, revision| {
-            found.push((key.to_vec(), revision));
-            found.len() % 5 != 0
-        });
+    for since in [0, at * 3 / 4, at] {
+        let (mut found, mut cursor) = (Vec::new(), Cursor::since(since));
+        while !cursor.is_done() {
+            index.scan(range, at, &mut cursor, chunk, |key, revision| {
+                found.extend((revision.main >= since).then(|| (key.to_vec(), revision)));
+                found.len() % 5 != 0
+            });
+        }
+        let recent = expected.iter().filter(|it| it.1.main >= since).cloned();
+        assert_eq!(found, Vec::from_iter(recent), "{range:?}, {since}..={at}");
     }
-    assert_eq!(found, expected, "{range:?} at {at}");
     let (mut walked, mut cursor) = (0, Cursor::new());
     while !cursor.is_done() {
         walked += index.count_chunk(range, at, &mut cursor, chunk);
@@ -411,4 +413,15 @@ fn a_scan_at_a_recent_revision_skips_deleted_keys() {
     let mut cursor = Cursor::new();
     let steps = [(); 2].map(|()| index.count_chunk(KeyRange::ALL, 1998, &mut cursor, 8));
     assert_eq!((steps, cursor.is_done()), ([0, 1], true));
+}
+
+#[test]
+fn a_scan_for_recent_writes_visits_only_their_leaves() {
+    let mut index = KeyIndex::<4>::new();
+    for (main, key) in (1..).zip((1..=1000_i64).chain([500])) {
+        index.put(&key.to_be_bytes(), Revision::new(main, 0), 0);
+    }
+    let visited =
+        |since| index.count_chunk(KeyRange::ALL, 1001, &mut Cursor::since(since), usize::MAX);
+    assert_eq!([0, 1001, 1002].map(visited), [1000, 4, 0]);
 }

@@ -51,12 +51,23 @@ pub struct Cursor {
     after: Vec<u8>,
     begun: bool,
     done: bool,
+    /// The scan skips the subtrees that were last written before this revision.
+    pub(super) since: i64,
 }
 
 impl Cursor {
     /// A cursor at the start of the range that it will be used with.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Like [`new`](Self::new), for a scan that needs only the keys written at `revision` or later. It also visits their
+    /// neighbours, so the caller must still filter.
+    pub fn since(revision: i64) -> Self {
+        Self {
+            since: revision,
+            ..Self::default()
+        }
     }
 
     /// Whether the scan has reached the end of the range.

@@ -218,6 +218,10 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
             Some(after) if after.as_slice() >= range.key => Bound::Excluded(after.as_slice()),
             _ => Bound::Included(range.key),
         };
+        let skip = Skip {
+            deleted: live_only,
+            written_before: cursor.since,
+        };
         let mut left = max;
         let mut paused = false;
         let mut run = |leaf: &Leaf, first: usize| {
@@ -233,11 +237,20 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
             end == leaf.len() && !range.is_single()
         };
         self.tree
-            .runs(self.tree.root, self.tree.height, from, live_only, &mut run);
+            .runs(self.tree.root, self.tree.height, from, skip, &mut run);
         if !paused {
             cursor.finish();
         }
     }
+}
+
+/// The subtrees that a walk does not enter.
+#[derive(Clone, Copy)]
+struct Skip {
+    /// Those without live keys.
+    deleted: bool,
+    /// Those whose last write was before this revision.
+    written_before: i64,
 }
 
 impl<const FANOUT: usize> Tree<FANOUT> {
@@ -248,9 +261,12 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         node: NodeId,
         height: usize,
         from: Bound<&[u8]>,
-        live_only: bool,
+        skip: Skip,
         run: &mut dyn FnMut(&Leaf, usize) -> bool,
     ) -> bool {
+        if self.written(node, height) < skip.written_before {
+            return true;
+        }
         if height == 0 {
             let leaf = self.leaves.get(node);
             return run(leaf, first_place(leaf, from));
@@ -266,8 +282,8 @@ impl<const FANOUT: usize> Tree<FANOUT> {
             } else {
                 Bound::Unbounded
             };
-            (live_only && inner.live[slot] == 0)
-                || self.runs(inner.children[slot], height - 1, from, live_only, run)
+            (skip.deleted && inner.live[slot] == 0)
+                || self.runs(inner.children[slot], height - 1, from, skip, run)
         })
     }
 }

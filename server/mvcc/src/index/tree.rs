@@ -1,7 +1,7 @@
 //! The B+ tree of the index: inner nodes with counts of live keys above packed leaves, and how nodes split and merge.
 //!
-//! Two invariants: the separators lead every key to its leaf, and each inner node knows the number of live keys below
-//! each child.
+//! Three invariants: the separators lead every key to its leaf, each inner node knows the number of live keys below
+//! each child, and no key is newer than the `written` revision of the nodes above it.
 //!
 //! ```text
 //!              inner:  live   [ 90 | 64 | 71 ]
@@ -56,6 +56,7 @@ impl<const FANOUT: usize> Tree<FANOUT> {
             return Self::new();
         }
         let (mut arena, mut inners) = (Arena::new(), Arena::new());
+        let mut written: Vec<i64> = leaves.iter().map(|leaf| leaf.written).collect();
         let mut level: Vec<(NodeId, u64)> = leaves
             .into_iter()
             .map(|leaf| {
@@ -66,10 +67,13 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         let live = level.iter().map(|(_, live)| live).sum();
         let mut height = 0;
         while level.len() > 1 {
-            let parents = level.chunks(FANOUT).zip(lows.chunks(FANOUT));
+            let newest = |children: &[i64]| children.iter().copied().max();
+            written = written.chunks(FANOUT).filter_map(newest).collect();
+            let parents = level.chunks(FANOUT).zip(lows.chunks(FANOUT)).zip(&written);
             level = parents
-                .map(|(children, lows)| {
-                    let inner = InnerNode::of(children, &lows[1..]);
+                .map(|((children, lows), &written)| {
+                    let mut inner = InnerNode::of(children, &lows[1..]);
+                    inner.written = written;
                     let below = inner.live.iter().sum();
                     (inners.add(inner), below)
                 })
@@ -133,6 +137,22 @@ impl<const FANOUT: usize> Tree<FANOUT> {
             adjust(&mut self.inners.get_mut(step.node).live[step.slot]);
         }
         adjust(&mut self.live);
+    }
+
+    /// Records a write in the nodes along `path`. `newest` must be the newest revision of the whole tree, because a new
+    /// root has none yet.
+    pub fn mark_written(&mut self, path: &Path, newest: i64) {
+        for step in path {
+            self.inners.get_mut(step.node).written = newest;
+        }
+    }
+
+    /// No key below `node` was written after this revision.
+    pub fn written(&self, node: NodeId, height: usize) -> i64 {
+        match height {
+            0 => self.leaves.get(node).written,
+            _ => self.inners.get(node).written,
+        }
     }
 
     /// Inserts a new key at position `i` of leaf `id`, which is at the end of `path`.
@@ -331,6 +351,7 @@ impl<const FANOUT: usize> Tree<FANOUT> {
                 leaf.keys.read(i, &mut key);
                 assert!(within(&key), "{key:?} is in the wrong leaf");
                 assert_eq!(leaf.keys.search(&key), Ok(i));
+                assert!(leaf.entry(i).revision().main <= leaf.written);
             }
             return leaf.live_in(0, leaf.len());
         }
@@ -348,6 +369,7 @@ impl<const FANOUT: usize> Tree<FANOUT> {
             let high = bounds.get(slot + 1).map(Vec::as_slice).or(high);
             let live = self.check_node(*child, height - 1, &bounds[slot], high);
             assert_eq!(live, inner.live[slot], "live keys below a child");
+            assert!(self.written(*child, height - 1) <= inner.written);
         }
         inner.live.iter().sum()
     }

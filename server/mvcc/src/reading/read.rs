@@ -34,7 +34,7 @@ pub trait Read {
         each: &mut dyn FnMut(&[u8], &Meta) -> bool,
     ) -> Result<(), ReadError> {
         let scan = self.scan(key, end, self.current());
-        scan.metas(|key, meta| Ok(each(key, meta)))
+        scan.metas(0, |key, meta| Ok(each(key, meta)))
     }
 
     /// The latest revision that this reader sees.

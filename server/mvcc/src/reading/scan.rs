@@ -21,16 +21,18 @@ pub struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// Calls `each` for the keys in order, until it returns false. The metadata come from the index; only a key that has
-    /// changed since the scan's revision needs its row.
+    /// Calls `each` in order for the keys with a mod revision of at least `since`, until it returns false. Subtrees of
+    /// older keys are not visited. The metadata come from the index; only a key that has changed since the scan's
+    /// revision needs its row.
     ///
     /// # Errors
     /// Those of `each`, and every kind of [`ReadError`] but `Future`.
     pub fn metas(
         &self,
+        since: i64,
         mut each: impl FnMut(&[u8], &Meta) -> Result<bool, ReadError>,
     ) -> Result<(), ReadError> {
-        let (mut cursor, mut visited) = (Cursor::new(), 0);
+        let (mut cursor, mut visited) = (Cursor::since(since), 0);
         let mut step = self.options().chunk_size(FIRST_STEP_KEYS);
         while !cursor.is_done() {
             if visited >= QUICK_KEYS {
@@ -38,9 +40,11 @@ impl Scan<'_> {
             }
             let (mut found, mut replaced) = (Vec::new(), Vec::new());
             let state = self.view.lock_at(self.revision)?;
-            let note = |key: &[u8], revision, meta: Option<Meta>| {
-                replaced.extend(meta.is_none().then_some(revision));
-                found.push((key.to_vec(), meta));
+            let note = |key: &[u8], revision: Revision, meta: Option<Meta>| {
+                if revision.main >= since {
+                    replaced.extend(meta.is_none().then_some(revision));
+                    found.push((key.to_vec(), meta));
+                }
             };
             let index = &state.index;
             index.scan_metas(self.range, self.revision, &mut cursor, step, note);

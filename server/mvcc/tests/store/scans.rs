@@ -114,7 +114,7 @@ fn a_scan_fails_if_a_compaction_passes_it_between_two_chunks() {
         };
 
         let scanned = match method {
-            "metas" => scan.metas(|_, _| compact()),
+            "metas" => scan.metas(0, |_, _| compact()),
             "revisions" => scan.revisions(0, |_| compact()),
             _ => scan.rows(&revisions, |_| compact()).map(drop),
         };

@@ -185,7 +185,7 @@ fn filtered(
     response_budget: &mut ResponseBudget,
 ) -> Result<(Vec<Row>, usize), ReadError> {
     let (mut collector, mut matches) = (Collector::new(scan, response_budget), 0);
-    scan.metas(|key, meta| {
+    scan.metas(request.min_mod_revision, |key, meta| {
         if !passes(request, meta.mod_revision.main, meta.create_revision) {
             return Ok(true);
         }
@@ -246,7 +246,7 @@ fn rank_by_meta(
     room_bytes: usize,
     ranking: &mut Ranking,
 ) -> Result<(), ReadError> {
-    scan.metas(|key, meta| {
+    scan.metas(request.min_mod_revision, |key, meta| {
         if !passes(request, meta.mod_revision.main, meta.create_revision) {
             return Ok(true);
         }
