@@ -107,7 +107,7 @@ impl Lock {
     /// [`Lock::try_lock_for`].
     pub async fn lock_within(&self, limit: Duration) -> Result<LockGuard> {
         self.try_lock_for(limit).await?.ok_or_else(|| {
-            let message = format!("the lock was not free within {limit:?}");
+            let message = format!("timed out after {limit:?} waiting for the lock");
             Error::local(Kind::DeadlineExceeded, Code::DeadlineExceeded, message)
         })
     }

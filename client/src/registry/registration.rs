@@ -104,9 +104,8 @@ impl Client {
 
     /// Registers an endpoint for as long as `check` passes. While it fails, the registry has the reason instead.
     ///
-    /// This method waits for the first run of the check, which alone decides whether the registration begins as
-    /// [`Registered`](RegistrationState::Registered) or as [`Failing`](RegistrationState::Failing). The thresholds
-    /// apply from then on.
+    /// This method waits for the first run of the check. Regardless of the thresholds, its result makes the
+    /// registration [`Registered`](RegistrationState::Registered) or [`Failing`](RegistrationState::Failing).
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
