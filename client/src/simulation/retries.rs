@@ -12,9 +12,10 @@ use std::num::NonZeroU32;
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::event::EventType;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::cluster::{Cluster, Faults, HOSTS};
+use super::line::blocked_queue;
 use super::queues::{delay_key, item_key};
 use super::store::Store;
 use super::{SETTLE, cancellable, millis, secs, simulate, together, without_faults};
@@ -198,18 +199,20 @@ fn add_delayed(store: &mut Store, number: usize) {
 
 #[test]
 fn the_delay_of_a_deleted_item_hides_no_other_item() {
-    without_faults(async |cluster| {
-        let shared = &cluster.shared;
-        shared.write(|store| (1..30).for_each(|it| add_delayed(store, it)));
-        let queue = Cluster::client(0).queue("jobs");
+    for dead_consumers in [0, 3] {
+        without_faults(async |cluster| {
+            let shared = &cluster.shared;
+            shared.write(|store| (1..30).for_each(|it| add_delayed(store, it)));
+            let queue = blocked_queue(cluster, dead_consumers, 0);
 
-        let (item, ()) = tokio::join!(queue.dequeue(), async {
-            sleep(secs(1)).await;
-            shared.write(|store| store.unset(item_key(1)));
-            shared.write(|store| store.set(item_key(0), "old id"));
+            let (item, ()) = tokio::join!(timeout(secs(5), queue.dequeue()), async {
+                sleep(secs(2)).await;
+                shared.write(|store| store.unset(item_key(1)));
+                shared.write(|store| store.set(item_key(0), "old id"));
+            });
+            assert_eq!(item, Ok(Ok("old id".into())));
         });
-        assert_eq!(item, Ok("old id".into()));
-    });
+    }
 }
 
 #[test]

@@ -208,7 +208,7 @@ async fn until_stalled(store: &Store, checks_at_once: bool) -> Result<()> {
         let goal = Goal {
             items: 1,
             may_sort: suspect.lock().is_some(),
-            confirms_empty: false,
+            confirms_empty: true,
         };
         let found = Search::start(store, true).await?.find(goal).await?;
         let patience = patience(began);

@@ -1,11 +1,11 @@
-//! A client's copy of the keys in a range, without their values. `search` keeps one of the items
-//! and one of the claims, so that it downloads only what has changed since its last call.
+//! A client's copy of the keys in a range, without their values. An update downloads only what
+//! has changed.
 //!
 //! A filter by revision returns the keys that were written. With these the copy has every key that
 //! exists, so any part of it is exact if the server counts as many keys there. A watch would
 //! instead send every change of a busy queue to every client.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 
 use bytes::Bytes;
 
@@ -29,38 +29,89 @@ type Entry = (Bytes, i64);
 pub(super) struct Mirror {
     range: KeyRange,
     revision: i64,
-    pub(super) entries: Vec<Entry>,
+    pub(super) entries: BTreeMap<Bytes, i64>,
+    /// The entry with the highest revision.
+    newest: Option<Entry>,
+}
+
+/// What turns a mirror into that of `range` at `revision`. Reading it leaves the mirror unchanged,
+/// so a call may be cancelled at any time.
+pub(super) struct Delta {
+    range: KeyRange,
+    revision: i64,
+    deleted: Vec<Bytes>,
+    written: Vec<Entry>,
+}
+
+impl Delta {
+    pub(super) fn keys(&self) -> impl Iterator<Item = &Bytes> {
+        self.written.iter().map(|it| &it.0).chain(&self.deleted)
+    }
 }
 
 impl Mirror {
-    /// The mirror of `range` at `revision`. The range must always begin at the same key.
+    /// Reads the changes up to `revision`. The range must always begin at the same key.
     ///
     /// # Errors
     /// `Compacted`, `FutureRevision`: the store lacks `revision` or that of this mirror.
-    pub(super) async fn at(
+    pub(super) async fn delta(
         &self,
         client: &Client,
         range: KeyRange,
         revision: i64,
-    ) -> Result<Mirror> {
-        if (self.revision, &self.range) == (revision, &range) {
-            return Ok(self.clone());
-        }
+    ) -> Result<Delta> {
         let reader = Reader { client, revision };
-        let entries = self.updated(reader, range.clone()).await?;
-        Ok(Mirror {
+        let (deleted, written) = match self.changes(reader, &range).await? {
+            Some(changes) => changes,
+            None => {
+                let all = reader.read(range.clone()).await?;
+                (self.entries.keys().cloned().collect(), all)
+            }
+        };
+        Ok(Delta {
             range,
             revision,
-            entries,
+            deleted,
+            written,
         })
     }
 
-    async fn updated(&self, reader: Reader<'_>, range: KeyRange) -> Result<Vec<Entry>> {
-        let Some(newest) = self.entries.iter().max_by_key(|(_, revision)| revision) else {
-            return reader.read(range).await;
+    pub(super) fn apply(&mut self, delta: &Delta) {
+        for key in &delta.deleted {
+            self.entries.remove(key);
+            self.newest.take_if(|it| it.0 == key);
+        }
+        self.entries.extend(delta.written.iter().cloned());
+        (self.range, self.revision) = (delta.range.clone(), delta.revision);
+
+        self.newest = match &self.newest {
+            Some(old) => delta
+                .written
+                .iter()
+                .chain([old])
+                .max_by_key(|it| it.1)
+                .cloned(),
+            None => {
+                let newest = self.entries.iter().max_by_key(|it| it.1);
+                newest.map(|(key, revision)| (key.clone(), *revision))
+            }
+        };
+    }
+
+    /// The deleted and the written keys. `None` if the whole range must be read.
+    async fn changes(
+        &self,
+        reader: Reader<'_>,
+        range: &KeyRange,
+    ) -> Result<Option<(Vec<Bytes>, Vec<Entry>)>> {
+        if (self.revision, &self.range) == (reader.revision, range) {
+            return Ok(Some(Default::default()));
+        }
+        let Some(newest) = &self.newest else {
+            return Ok(None);
         };
 
-        let (known, beyond) = split(&range, (&self.range.end).min(&range.end));
+        let (known, beyond) = split(range, (&self.range.end).min(&range.end));
         let written = Range {
             min_mod_revision: self.revision + 1,
             ..keys_only(known)
@@ -78,16 +129,23 @@ impl Mirror {
 
         // After a restore, the revision of this mirror may belong to another history.
         if before.count as usize != self.entries.len() || !entries(&sample).eq([newest.clone()]) {
-            return reader.read(range).await;
+            return Ok(None);
         }
 
-        let kept = self.entries.iter().filter(|(key, _)| *key < range.end);
-        let mut candidates = BTreeMap::from_iter(kept.cloned());
-        candidates.extend(entries(&written).chain(entries(&beyond)));
         let existing = (written.count + beyond.count) as usize;
-        reader
-            .bisect(range, &Vec::from_iter(candidates), existing)
-            .await
+        let written = Vec::from_iter(entries(&written).chain(entries(&beyond)));
+        let created = written.iter().map(|it| &it.0);
+        let created = Vec::from_iter(created.filter(|key| !self.entries.contains_key(*key)));
+        let outside = self.entries.range(range.end.clone()..);
+        let mut deleted = Vec::from_iter(outside.map(|it| it.0.clone()));
+
+        let kept = self.entries.len() - deleted.len();
+        if kept + created.len() != existing {
+            let mut candidates = Vec::from_iter(self.entries.keys().take(kept).chain(created));
+            candidates.sort();
+            deleted.extend(reader.bisect(range.clone(), &candidates, existing).await?);
+        }
+        Ok(Some((deleted, written)))
     }
 }
 
@@ -104,24 +162,27 @@ impl<'a> Reader<'a> {
         Ok(entries(&read.await?).collect())
     }
 
-    /// Finds the `existing` keys of `range`, which are all among the `candidates`.
+    /// Finds the deleted `candidates`. The others are all the `existing` keys of `range`.
     fn bisect(
         self,
         range: KeyRange,
-        candidates: &'a [Entry],
+        candidates: &'a [&'a Bytes],
         existing: usize,
-    ) -> Boxed<'a, Result<Vec<Entry>>> {
+    ) -> Boxed<'a, Result<Vec<Bytes>>> {
         Box::pin(async move {
-            let deleted = candidates.len().abs_diff(existing);
+            let deleted = candidates.len().saturating_sub(existing);
             if deleted == 0 {
-                return Ok(candidates.to_vec());
+                return Ok(Vec::new());
             }
             if deleted > MAX_DELETIONS || existing <= deleted * KEYS_PER_DELETION {
-                return self.read(range).await;
+                let existing = self.read(range).await?;
+                let existing: HashSet<_> = existing.iter().map(|it| &it.0).collect();
+                let deleted = candidates.iter().filter(|key| !existing.contains(**key));
+                return Ok(deleted.copied().cloned().collect());
             }
 
             let (first, second) = candidates.split_at(candidates.len() / 2);
-            let (low, high) = split(&range, &second[0].0);
+            let (low, high) = split(&range, second[0]);
             let counted = self.client.range(at(self.revision, count(low.clone())));
             let in_low = counted.await?.count as usize;
             let (first, second) = tokio::try_join!(

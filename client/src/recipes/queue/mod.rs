@@ -12,6 +12,7 @@ mod line;
 mod mirror;
 mod search;
 mod store;
+mod view;
 
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -10,7 +10,7 @@
 //!   backlog.
 //! - The *floor* is an id near the highest claim. A search skips the items below it if they are as
 //!   many as their claims, and no counter shows that one has returned. Otherwise it consults the
-//!   client's mirrors of both. It also does so to confirm that no item is free, because the claim
+//!   client's view of both. It also does so to confirm that no item is free, because the claim
 //!   of a deleted item offsets a free one.
 
 use std::collections::HashSet;
@@ -20,8 +20,9 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 
 use super::layout::ItemRef;
-use super::mirror::{Mirror, split};
+use super::mirror::split;
 use super::store::{Store, prevents_claims};
+use super::view::View;
 use crate::error::{Kind, Result, lacks_history};
 use crate::key_range::KeyRange;
 use crate::kv::delete::Delete;
@@ -37,7 +38,7 @@ const PAGE: i64 = 8;
 /// The fewest items of a window. Sorting this many costs a server about as much as one more
 /// request.
 const MIN_WINDOW: i64 = 256;
-/// A search also updates mirrors that lack this many claims. So a client that sees the delayed
+/// A search also updates a view that lacks this many claims. So a client that sees the delayed
 /// items accumulate reads them in small steps, and not all at once when the queue runs empty.
 const CATCH_UP: std::ops::Range<i64> = 64..256;
 
@@ -66,8 +67,24 @@ struct Memory {
     /// The last floor, if there were many claims. The server visits all keys of a range to find
     /// the highest, so the next search begins there.
     floor: Mutex<Option<Bytes>>,
-    /// The items and the claims below a floor.
-    mirrors: Mutex<Arc<(Mirror, Mirror)>>,
+    view: Mutex<Arc<View>>,
+}
+
+impl Memory {
+    /// Advances `view` to `revision` and keeps it. It is copied only if another search uses it.
+    async fn update(
+        &self,
+        store: &Store,
+        view: Arc<View>,
+        floor: &Bytes,
+        revision: i64,
+    ) -> Result<Arc<View>> {
+        let deltas = view.deltas(store, floor, revision).await?;
+        let mut kept = self.view.lock();
+        *kept = view;
+        Arc::make_mut(&mut kept).apply(&store.layout, &deltas);
+        Ok(kept.clone())
+    }
 }
 
 /// What a search must achieve.
@@ -77,7 +94,7 @@ pub(super) struct Goal {
     pub(super) items: usize,
     /// It may sort a long backlog. Only one consumer at a time should.
     pub(super) may_sort: bool,
-    /// An empty result must be exact, for which the server visits all claimed and delayed items.
+    /// An empty result must be exact, which takes an update of the view.
     pub(super) confirms_empty: bool,
 }
 
@@ -262,9 +279,8 @@ impl<'a> Search<'a> {
 
     /// Deletes the counters below `floor` that have neither an item nor a claim. They would make
     /// every search look for a returned item.
-    async fn remove_orphans(&self, claims: &Mirror, floor: &[u8]) -> Result<()> {
+    async fn remove_orphans(&self, view: &View, floor: &[u8]) -> Result<()> {
         let Store { client, layout, .. } = self.store;
-        let claimed = self.claimed_in(claims);
         let counters = client
             .range(keys_only(layout.counters_below(floor)))
             .await?;
@@ -273,7 +289,7 @@ impl<'a> Search<'a> {
         // A few in each search, because its caller waits.
         let orphans = Vec::from_iter(
             counted
-                .filter(|it| !claimed.contains(it))
+                .filter(|it| !view.is_claimed(layout, it))
                 .take(PAGE as usize),
         );
         for item in orphans {
@@ -317,8 +333,8 @@ impl<'a> Search<'a> {
 
         let mut limit = PAGE + goal.items as i64;
         loop {
-            // Before the request, so that they are not newer than its response.
-            let mirrors = memory.mirrors.lock().clone();
+            // Before the request, so that it is not newer than its response.
+            let view = memory.view.lock().clone();
             let reads = self.reads(items.clone(), floor.as_ref(), limit);
             let txn = Txn::when([]).then(reads.into_iter().map(Op::Range));
             let done = client.txn(txn).await?;
@@ -346,29 +362,29 @@ impl<'a> Search<'a> {
             }
 
             let has_returned = counters_below.count > claims_below.count;
-            let needs_mirrors = has_returned
+            let needs_view = has_returned
                 || items_below.count != claims_below.count
                 || (found.free.is_empty() && goal.confirms_empty && end_of_window.is_none())
-                || CATCH_UP.contains(&(claims_below.count - mirrors.1.entries.len() as i64));
-            let Some(floor) = floor.as_ref().filter(|_| needs_mirrors) else {
+                || CATCH_UP.contains(&(claims_below.count - view.claims()));
+            let Some(floor) = floor.as_ref().filter(|_| needs_view) else {
                 return Ok(found);
             };
-            let mirrors = match Box::pin(self.update(&mirrors, floor, found.revision)).await {
+            let update = memory.update(self.store, view, floor, found.revision);
+            let view = match Box::pin(update).await {
                 Err(error) if lacks_history(&error) => {
-                    *memory.mirrors.lock() = Arc::default();
+                    *memory.view.lock() = Arc::default();
                     continue;
                 }
-                updated => Arc::new(updated?),
+                updated => updated?,
             };
-            *memory.mirrors.lock() = mirrors.clone();
-            if has_returned && self.free_in(&mirrors).next().is_none() {
-                Box::pin(self.remove_orphans(&mirrors.1, floor)).await?;
+            if has_returned && view.free().next().is_none() {
+                Box::pin(self.remove_orphans(&view, floor)).await?;
             }
 
             // An item that is newer than the page or the window might overtake one beyond it.
             let last = found.free.last().filter(|_| !is_complete);
             let newest = last.map_or(items.max_mod_revision, |it| it.revision);
-            let below = self.free_in(&mirrors).take_while(|it| it.key < floor);
+            let below = view.free().take_while(|it| it.key < floor);
             found
                 .free
                 .splice(..0, below.filter(|it| newest == 0 || it.revision <= newest));
@@ -398,39 +414,6 @@ impl<'a> Search<'a> {
                     .collect()
             }
         }
-    }
-
-    /// The mirrors at `revision`. They reach `floor`, and keep the claims that they have beyond it.
-    async fn update(
-        &self,
-        (items, claims): &(Mirror, Mirror),
-        floor: &Bytes,
-        revision: i64,
-    ) -> Result<(Mirror, Mirror)> {
-        let Store { client, layout, .. } = self.store;
-        let last = claims.entries.last();
-        let last = last.and_then(|(key, _)| layout.claimed_item(key));
-        let end = last.unwrap_or_default().max(floor.clone());
-
-        let (items_below, _) = split(&layout.items(), &end);
-        let (claims_below, _) = split(&layout.claims(), &layout.lock_of(&end));
-        tokio::try_join!(
-            items.at(client, items_below, revision),
-            claims.at(client, claims_below, revision)
-        )
-    }
-
-    fn free_in(&self, (items, claims): &(Mirror, Mirror)) -> impl Iterator<Item = ItemRef> {
-        let (layout, claimed) = (&self.store.layout, self.claimed_in(claims));
-        let items = items.entries.iter();
-        let free = items.filter(move |(key, _)| layout.id(key).is_some() && !claimed.contains(key));
-        free.cloned()
-            .map(|(key, revision)| ItemRef { key, revision })
-    }
-
-    fn claimed_in(&self, claims: &Mirror) -> HashSet<Bytes> {
-        let (layout, claims) = (&self.store.layout, claims.entries.iter());
-        claims.filter_map(|it| layout.claimed_item(&it.0)).collect()
     }
 
     fn unclaimed(&self, kvs: &[KeyValue], claims: &RangeResult, goal: Goal) -> Found {
