@@ -63,4 +63,10 @@ async fn offline_commands_keep_the_owner_of_the_directory() {
         linked.map(|it| it.metadata().expect("a file").uid()),
         [0, 0]
     );
+
+    let ca_key = site.path("authority/ca.key");
+    chown(&ca_key, Some(SERVICE), None).expect("root may do that");
+    site.run("cert rotate-ca cluster prepare");
+    site.run("cert rotate-ca cluster switch");
+    assert_eq!(ca_key.metadata().expect("replaced").uid(), SERVICE);
 }

@@ -62,10 +62,11 @@ fn keep_access(path: &Path, new: &File) -> io::Result<()> {
     new.set_permissions(Permissions::from_mode(mode))
 }
 
-/// Gives a file the name `to` in one step, which replaces the file with that name.
-pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
-    let renamed = fs::rename(from, to).and_then(|()| sync_dir(parent(to)));
-    renamed.map_err(Error::at(to))
+/// Replaces the text of `to` with that of `from`, and removes `from`. A rename would lose the owner of `to`.
+pub(crate) fn move_into(from: &Path, to: &Path) -> Result<()> {
+    replace(to, &read(from)?)?;
+    let removed = fs::remove_file(from).and_then(|()| sync_dir(parent(from)));
+    removed.map_err(Error::at(from))
 }
 
 pub(crate) fn refuse_existing(path: &Path) -> Result<()> {

@@ -89,7 +89,7 @@ impl ClusterDir {
         for ca in cas.iter().filter(|ca| ca.next_key.exists()) {
             // The old key must not be lost to an unusable one.
             CertificateAuthority::read(&ca.bundle, &ca.next_key)?;
-            files::rename(&ca.next_key, &ca.key)?;
+            files::move_into(&ca.next_key, &ca.key)?;
         }
         Ok(())
     }
