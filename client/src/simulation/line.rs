@@ -8,7 +8,9 @@ use super::cluster::Cluster;
 use super::queues::item_key;
 use super::{secs, together, without_faults};
 use crate::error::Kind;
+use crate::kv::put::Put;
 use crate::recipes::queue::Queue;
+use crate::txn::{Op, Txn};
 
 fn ticket(number: usize) -> String {
     format!("#claims/jobs/waiting/dead{number}")
@@ -88,6 +90,30 @@ fn any_number_of_dead_consumers_delays_a_waiting_one_by_at_most_three_seconds() 
             }
         });
     }
+}
+
+#[test]
+fn a_client_notices_that_the_ticket_ahead_left_before_its_watch_began() {
+    without_faults(async |cluster| {
+        let queue = blocked_queue(cluster, 2, 1);
+        let offers = Txn::when([]).then([0, 1].map(|it| Op::Put(Put::new(ticket(it), ""))));
+        Cluster::client(1).txn(offers).await.expect("no faults");
+
+        let before_join = cluster.store().keys.len();
+        let both_leave = async {
+            while cluster.store().keys.len() == before_join {
+                sleep(Duration::from_millis(1)).await;
+            }
+            for number in [1, 0] {
+                cluster.shared.write(|store| store.unset(ticket(number)));
+                sleep(secs(1) / 4).await;
+            }
+        };
+        tokio::select! {
+            () = both_leave => panic!("the client waits although it is first"),
+            item = queue.claim() => assert!(item.is_ok()),
+        }
+    });
 }
 
 #[test]

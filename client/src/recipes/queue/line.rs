@@ -152,8 +152,10 @@ impl Ticket {
         };
         let read = client.range(place).await?;
 
-        let revisions = |kvs: &[KeyValue]| Vec::from_iter(kvs.iter().map(|kv| kv.mod_revision));
-        let has_changed = revisions(&self.place) != revisions(&read.kvs);
+        // One transaction makes many offers, so different tickets can have the same mod revision.
+        let identity = |kv: &KeyValue| (kv.create_revision, kv.mod_revision);
+        let [old, new] = [&self.place, &read.kvs].map(|kvs| kvs.iter().map(identity));
+        let has_changed = old.ne(new);
         (self.place, self.revision) = (read.kvs, read.header.revision);
         Ok(has_changed)
     }
