@@ -357,6 +357,13 @@ async fn add_member(
             "Warning: the certificate of {old} stays valid, because a standby cannot store a revocation."
         ));
     }
+    if changed.has_default_settings {
+        report(&format!(
+            "Warning: {} has no member's {CONFIGURATION} to copy, so the new member has default settings and does not compact. \
+             Before you start it, add the other members' settings, such as `auto-compaction-retention`.",
+            quoted(path)
+        ));
+    }
     let names = changed.added.iter().map(|it| it.name.as_str());
     printer.line(&format!(
         "Added the learner {}{place}. It is promoted to a voting member when it has caught up.\n{}",
@@ -413,8 +420,8 @@ async fn change_site(
 
 fn relocate(path: &Path, hosts: &[Host], printer: &Printer) -> Result<()> {
     let changed = Changed {
-        added: Vec::new(),
         updated: ClusterDir::open(path)?.relocate(hosts)?,
+        ..Changed::default()
     };
     let text = format!(
         "Wrote the new addresses. The cluster uses them once it is restored or recovered there.\n{}",

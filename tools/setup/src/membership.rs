@@ -10,7 +10,7 @@ use keystead_client::{Client, Member};
 
 use crate::ca::check_validity;
 use crate::cluster_dir::{ClusterDir, NewMember, name_of, prefix};
-use crate::configuration::{self, Configuration, InitialCluster, SETTINGS};
+use crate::configuration::{self, Configuration, InitialCluster};
 use crate::error::{Error, Result};
 use crate::files;
 use crate::host::{Host, REMOVED, checked_name};
@@ -86,7 +86,7 @@ impl ClusterDir {
             .into_iter()
             .chain(left)
             .find_map(|it| it.dir.as_ref());
-        let settings = model.map_or(SETTINGS, |(_, it)| &it.settings).to_owned();
+        let settings = model.map_or_else(configuration::for_joining, |(_, it)| it.settings.clone());
         if let Some(primary) = &joining.primary {
             // Only a primary responds to this.
             primary.users().await?;
@@ -129,8 +129,11 @@ impl ClusterDir {
         updated.retain(|dir| *dir != new.dir);
         updated.sort();
         updated.dedup();
-        let added = vec![new];
-        Ok(Changed { added, updated })
+        Ok(Changed {
+            added: vec![new],
+            updated,
+            has_default_settings: model.is_none(),
+        })
     }
 
     /// Pairs the members of a site with their directories. A member that has never run has no name in the cluster yet.

@@ -32,6 +32,8 @@ pub struct Changed {
     pub added: Vec<NewMember>,
     /// The directories of the other members whose files have changed.
     pub updated: Vec<PathBuf>,
+    /// Whether the added member has default settings, because there was no configuration to copy.
+    pub has_default_settings: bool,
 }
 
 impl ClusterDir {
@@ -98,7 +100,11 @@ impl ClusterDir {
         }
         let mut updated = self.link_sites(primary, validity).await?;
         updated.retain(|dir| !added.iter().any(|it| it.dir == *dir));
-        Ok(Changed { added, updated })
+        Ok(Changed {
+            added,
+            updated,
+            has_default_settings: false,
+        })
     }
 
     /// Revokes the members of a site, and removes it from the profiles and from the other sites. `primary` has the
@@ -129,8 +135,8 @@ impl ClusterDir {
             self.put_away(&profile)?;
         }
         Ok(Changed {
-            added: Vec::new(),
             updated: self.link_sites(primary, validity).await?,
+            ..Changed::default()
         })
     }
 
