@@ -14,7 +14,7 @@ from pathlib import Path
 
 from gateway import Json
 from ledger import PREFIX, PROGRESS, BrokenRule
-from programs import FAKETIME, Machine, keystead, run
+from programs import FAKETIME, Machine, http, keystead, run
 from testbed import free_port
 
 USER = "app"
@@ -114,6 +114,11 @@ class Host:
     @property
     def peer_url(self) -> str:
         return f"https://{self.ip}:{self.ports[1]}"
+
+    def is_starting(self) -> bool:
+        """Whether only the metrics port responds. Calls would hang, as at a new address without a quorum."""
+        _, body = http(self.ports[2], "/", ip=self.ip)
+        return body.startswith("[-]serving failed")
 
     def initial_members(self) -> list[str]:
         """The member names in `initial-cluster` of this host's configuration file."""

@@ -89,7 +89,8 @@ class Histories(Observer):
             # On a loaded machine, a new member may give up joining. A service manager would start it again.
             if "cannot fetch cluster info" in reason and self.serving:
                 host.start()
-        response = host.call("kv/range", **prefixed(PREFIX)) if host.runs and not host.is_frozen else None
+        can_respond = host.runs and not host.is_frozen and (host in self.serving or not host.is_starting())
+        response = host.call("kv/range", **prefixed(PREFIX)) if can_respond else None
         if response is None:
             self.serving.discard(host)
             return None

@@ -104,9 +104,9 @@ def run(command: list[str]) -> subprocess.CompletedProcess[str]:
     return subprocess.run(command, capture_output=True, text=True, timeout=2 * TIMEOUT_SECS)
 
 
-def http(port: int, path: str, body: str | None = None) -> tuple[int, str]:
+def http(port: int, path: str, body: str | None = None, ip: str = "127.0.0.1") -> tuple[int, str]:
     """Returns the status and the body, or the status 0 if there was no response."""
-    with contextlib.closing(HTTPConnection("127.0.0.1", port, timeout=TIMEOUT_SECS)) as connection:
+    with contextlib.closing(HTTPConnection(ip, port, timeout=TIMEOUT_SECS)) as connection:
         try:
             connection.request("POST" if body else "GET", path, body)
             response = connection.getresponse()
