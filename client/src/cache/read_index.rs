@@ -1,5 +1,6 @@
-//! Asks for the store's revision with one linearizable read for all concurrent callers. A caller that arrives during a
-//! read waits for the next one, because the running read may miss writes that the caller must see.
+//! Asks for the store's revision with one linearizable read for all concurrent callers. A caller
+//! that arrives during a read waits for the next one, because the running read may miss writes that
+//! the caller must see.
 
 use super::reflector::Reflector;
 use crate::client::Client;
@@ -41,8 +42,8 @@ impl StoreRevision {
 }
 
 impl ReadIndex {
-    /// Returns the result of a read that started after this call. Also asks the server for progress when the cache is
-    /// behind.
+    /// Returns the result of a read that started after this call. Also asks the server for progress
+    /// when the cache is behind.
     ///
     /// # Errors
     /// The read failed. Only the caller that made it gets the error; the others start another read.

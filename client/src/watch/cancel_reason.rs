@@ -1,12 +1,12 @@
-//! Interprets the reason with which a server cancels a watch: the status code it stands for, and whether to try again.
-//! The stream task acts on the result.
+//! Interprets the reason with which a server cancels a watch: the status code it stands for, and
+//! whether to try again. The stream task acts on the result.
 
 use tonic::Code;
 
 use crate::error::{Error, Kind};
 
-/// Turns etcd's reason into a code and a message. The reason is a gRPC status as text or an error of the store. Without
-/// either the watch was merely interrupted.
+/// Turns etcd's reason into a code and a message. The reason is a gRPC status as text or an error
+/// of the store. Without either the watch was merely interrupted.
 pub(crate) fn reason(text: &str, at_creation: bool) -> (Code, String) {
     const CODES: [(&str, Code); 6] = [
         ("PermissionDenied", Code::PermissionDenied),

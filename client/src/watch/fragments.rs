@@ -1,6 +1,6 @@
-//! Reassembles the fragments of a watch response into whole revisions. A fragment may end within a revision, so the
-//! newest revision is held back until it is complete. A revision that grows too large is released in chunks. This file
-//! does no I/O; one value serves one watch on one stream.
+//! Reassembles the fragments of a watch response into whole revisions. A fragment may end within a
+//! revision, so the newest revision is held back until it is complete. A revision that grows too
+//! large is released in chunks. This file does no I/O; one value serves one watch on one stream.
 
 use keystead_proto::mvccpb;
 
@@ -15,8 +15,8 @@ pub(super) struct Chunk {
     pub last: bool,
 }
 
-/// How many events of a revision were already released. A server repeats a revision's events in the same order, so the
-/// count is enough to skip them.
+/// How many events of a revision were already released. A server repeats a revision's events in the
+/// same order, so the count is enough to skip them.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PartialRevision {
     pub revision: i64,
@@ -31,7 +31,8 @@ pub(super) struct Reassembler {
     open_bytes: usize,
     /// The newest revision is released in chunks when it grows beyond this size.
     limit_bytes: usize,
-    /// Events that an earlier stream delivered already. The server repeats them, and they are skipped.
+    /// Events that an earlier stream delivered already. The server repeats them, and they are
+    /// skipped.
     repeated: PartialRevision,
 }
 
@@ -52,7 +53,8 @@ impl Reassembler {
         self.revision == 0
     }
 
-    /// Adds one message. Returns the complete revisions, and chunks of a revision that is too large to buffer.
+    /// Adds one message. Returns the complete revisions, and chunks of a revision that is too large
+    /// to buffer.
     pub(super) fn push(&mut self, events: Vec<mvccpb::Event>, fragment: bool) -> Vec<Chunk> {
         let mut chunks = Vec::new();
         for event in events {

@@ -6,8 +6,9 @@
 //!      └── Resync: reads the current state in pages when the history is gone
 //! ```
 //!
-//! `stream/` is the only part that talks to the server. `feed.rs` buffers one watch between the stream task and its
-//! watcher, and `fragments.rs` reassembles revisions. The public handle, which also closes gaps, is in `watcher/`.
+//! `stream/` is the only part that talks to the server. `feed.rs` buffers one watch between the
+//! stream task and its watcher, and `fragments.rs` reassembles revisions. The public handle, which
+//! also closes gaps, is in `watcher/`.
 
 pub(crate) mod cancel_reason;
 pub(crate) mod delay;
@@ -28,8 +29,8 @@ use crate::namespace::Namespace;
 
 /// Default for `Watch::buffer_bytes`: room for a burst of tens of thousands of small events.
 const BUFFER_BYTES: usize = 4 << 20;
-/// Limit for the first key and the range end together. A server closes the stream when a message exceeds its limit (2
-/// MiB by default), which would interrupt every watch that shares the stream.
+/// Limit for the first key and the range end together. A server closes the stream when a message
+/// exceeds its limit (2 MiB by default), which would interrupt every watch that shares the stream.
 const MAX_KEY_BYTES: usize = 1 << 20;
 
 /// Which keys to watch, and what to report.
@@ -48,8 +49,8 @@ pub struct Watch {
     pub keys: KeyRange,
     /// The first revision to report; 0 reports only changes made after the watch was created.
     pub start_revision: i64,
-    /// Begin with the current keys and values, as a [`Notice::Reset`](crate::Notice::Reset). They are read when the
-    /// first notice is requested. `start_revision` must be 0.
+    /// Begin with the current keys and values, as a [`Notice::Reset`](crate::Notice::Reset). They
+    /// are read when the first notice is requested. `start_revision` must be 0.
     pub state_first: bool,
     /// Include each key's previous value in its event.
     pub prev_kv: bool,
@@ -57,27 +58,30 @@ pub struct Watch {
     pub no_put: bool,
     /// Do not report deletions.
     pub no_delete: bool,
-    /// Report [`Notice::Progress`](crate::Notice::Progress): revisions up to which there are no further changes.
+    /// Report [`Notice::Progress`](crate::Notice::Progress): revisions up to which there are no
+    /// further changes.
     pub progress: bool,
-    /// Approximate limit for events that wait to be read, in bytes; 0 means 4 MiB. When the buffer is full the watch
-    /// leaves its stream; once all its notices have been read, it continues where it stopped. A large revision that
-    /// arrives in fragments may take half as much again.
+    /// Approximate limit for events that wait to be read, in bytes; 0 means 4 MiB. When the buffer
+    /// is full the watch leaves its stream; once all its notices have been read, it continues where
+    /// it stopped. A large revision that arrives in fragments may take half as much again.
     pub buffer_bytes: usize,
     /// What to do when part of the history is missing.
     pub on_gap: OnGap,
 }
 
-/// What a watch does when the next revision was compacted, or no longer exists because the cluster was restored from a
-/// snapshot.
+/// What a watch does when the next revision was compacted, or no longer exists because the cluster
+/// was restored from a snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum OnGap {
-    /// Report the current state of all keys, then continue from there: see [`Notice::Reset`](crate::Notice::Reset).
+    /// Report the current state of all keys, then continue from there: see
+    /// [`Notice::Reset`](crate::Notice::Reset).
     #[default]
     Reset,
-    /// Remember the reported keys and report only the differences: see [`Notice::Diff`](crate::Notice::Diff). Requires
-    /// `state_first`.
+    /// Remember the reported keys and report only the differences: see
+    /// [`Notice::Diff`](crate::Notice::Diff). Requires `state_first`.
     Diff {
-        /// The maximum number of keys to remember. With more keys the watch behaves as with `Reset`.
+        /// The maximum number of keys to remember. With more keys the watch behaves as with
+        /// `Reset`.
         most_keys: u32,
     },
     /// End with an error of kind `Compacted`, or `FutureRevision` after a restore.
@@ -103,7 +107,8 @@ impl Watch {
     }
 
     /// # Errors
-    /// `InvalidArgument`: the options contradict each other. `TooLarge`: the keys' names exceed [`MAX_KEY_BYTES`].
+    /// `InvalidArgument`: the options contradict each other. `TooLarge`: the keys' names exceed
+    /// [`MAX_KEY_BYTES`].
     pub(crate) fn check(&self) -> Result<()> {
         if self.start_revision < 0 {
             return Err(Error::invalid(
@@ -146,8 +151,8 @@ impl Watch {
             key: keys.key,
             range_end: keys.end,
             start_revision: self.start_revision,
-            // Always requested: progress moves the start revision of a quiet watch ahead, so that compaction does not
-            // overtake it.
+            // Always requested: progress moves the start revision of a quiet watch ahead, so that
+            // compaction does not overtake it.
             progress_notify: true,
             filters: filters.collect(),
             prev_kv: self.prev_kv,

@@ -17,8 +17,8 @@ pub enum Notice {
         revision: i64,
         /// The changes, in the order in which the transaction made them.
         events: Vec<Event>,
-        /// No further events of this revision follow. It is false only for a revision larger than half the buffer,
-        /// which is delivered in parts.
+        /// No further events of this revision follow. It is false only for a revision larger than
+        /// half the buffer, which is delivered in parts.
         last: bool,
     },
     /// There are no further changes up to this revision.
@@ -26,7 +26,8 @@ pub enum Notice {
         /// The revision.
         revision: i64,
     },
-    /// The connection was lost. The watch reconnects by itself and then reports `Resumed`, `Reset` or `Diff`.
+    /// The connection was lost. The watch reconnects by itself and then reports `Resumed`, `Reset`
+    /// or `Diff`.
     Disconnected {
         /// Why the connection was lost.
         error: Error,
@@ -36,7 +37,8 @@ pub enum Notice {
         /// All changes up to this revision have been delivered.
         revision: i64,
     },
-    /// A page of the current keys and values. At page 0, discard any copy of the keys and rebuild it from these pages.
+    /// A page of the current keys and values. At page 0, discard any copy of the keys and rebuild
+    /// it from these pages.
     Reset {
         /// Why the history is not available.
         cause: ResetCause,
@@ -53,7 +55,8 @@ pub enum Notice {
     Diff {
         /// Why the history is not available.
         cause: ResetCause,
-        /// The revision of the current state. Deletions carry it too, because their own revision is not known.
+        /// The revision of the current state. Deletions carry it too, because their own revision is
+        /// not known.
         revision: i64,
         /// The changes, in key order.
         events: Vec<Event>,
@@ -81,9 +84,11 @@ pub enum ResetCause {
 pub struct Event {
     /// Whether the key was written or deleted.
     pub kind: EventKind,
-    /// The key after the change. For a deletion it has only the key and the revision of the deletion.
+    /// The key after the change. For a deletion it has only the key and the revision of the
+    /// deletion.
     pub kv: KeyValue,
-    /// The key before the change, if the watch asked for it, the key existed and that revision is not compacted.
+    /// The key before the change, if the watch asked for it, the key existed and that revision is
+    /// not compacted.
     pub prev_kv: Option<KeyValue>,
 }
 
@@ -156,7 +161,8 @@ impl Notice {
 pub struct Lag {
     /// All changes up to this revision have been delivered; 0 while that is unknown.
     pub revision: i64,
-    /// Time since the delivered changes were last known to be complete, as far as the connected member knew.
+    /// Time since the delivered changes were last known to be complete, as far as the connected
+    /// member knew.
     pub staleness: Duration,
     /// The size of the notices that wait to be read.
     pub buffered_bytes: usize,

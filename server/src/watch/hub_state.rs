@@ -18,7 +18,8 @@ use super::shared_events::SharedEvents;
 use super::wait::Waits;
 use crate::budget::Share;
 
-/// The hub's state. Its methods are in `create.rs`, `live.rs`, `catch_up.rs`, `progress.rs` and `send_buffer.rs`.
+/// The hub's state. Its methods are in `create.rs`, `live.rs`, `catch_up.rs`, `progress.rs` and
+/// `send_buffer.rs`.
 pub(super) struct Core<H> {
     pub(super) published: i64,
     pub(super) history: H,
@@ -42,7 +43,8 @@ pub(super) struct Core<H> {
     pub(super) metrics: Arc<WatchMetrics>,
 }
 
-/// A row whose key is in the range of a group of watchers. Sorted matches are in the order of delivery.
+/// A row whose key is in the range of a group of watchers. Sorted matches are in the order of
+/// delivery.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Match {
     pub(super) group: u32,
@@ -64,9 +66,11 @@ pub(super) struct StreamState {
     pub(super) reading: Option<oneshot::Receiver<(Round, Option<RoundMemory>)>>,
     /// The watcher whose next revision needs more memory than a round has by itself.
     pub(super) stuck: Option<Stuck>,
-    /// A live watcher fell behind for a previous version or for memory, and some watcher has been behind since.
+    /// A live watcher fell behind for a previous version or for memory, and some watcher has been
+    /// behind since.
     pub(super) waits_for_disk: bool,
-    /// The published revisions at the oldest and the newest progress request that wait for a response.
+    /// The published revisions at the oldest and the newest progress request that wait for a
+    /// response.
     pub(super) owed_progress: Option<(i64, i64)>,
     /// The newest revision of a queued event, or of a queued message without events.
     pub(super) newest_sent: i64,
@@ -123,7 +127,8 @@ pub struct Limits {
     /// The size from which a message is split for watchers that accept fragments: etcd's
     /// `max-request-bytes` + 512 KiB.
     pub fragment_bytes: usize,
-    /// From this size on, a watcher's events of one revision are shared with other watchers instead of copied.
+    /// From this size on, a watcher's events of one revision are shared with other watchers instead
+    /// of copied.
     pub shared_bytes: usize,
     /// The most previous values of one revision. A watcher that needs more is cancelled.
     pub previous_bytes: usize,

@@ -28,8 +28,8 @@ impl KeyRange {
     /// end means the single key, and the end `\0` means every key from `key` on.
     ///
     /// # Errors
-    /// [`EmptyRange`] when the end is not above the key. etcd returns no keys for such a Range request, but refuses
-    /// such a watch.
+    /// [`EmptyRange`] when the end is not above the key. etcd returns no keys for such a Range
+    /// request, but refuses such a watch.
     pub fn parse(key: &[u8], range_end: &[u8]) -> Result<KeyRange, EmptyRange> {
         let key = if key.is_empty() { b"\0" } else { key };
         let start = Bytes::copy_from_slice(key);

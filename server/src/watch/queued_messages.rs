@@ -1,10 +1,12 @@
-//! The queued messages of one stream: its own bytes, and between them the events that it shares with other streams.
+//! The queued messages of one stream: its own bytes, and between them the events that it shares
+//! with other streams.
 
 use bytes::Bytes;
 
 use crate::budget::Pool;
 
-/// Taken bytes up to this size are not counted. A stream has at most one such chunk beyond its client's window.
+/// Taken bytes up to this size are not counted. A stream has at most one such chunk beyond its
+/// client's window.
 const UNCOUNTED_BYTES: usize = 16 << 10;
 
 /// Whole messages in order, each with gRPC's prefix.
@@ -24,8 +26,8 @@ impl Messages {
         self.own_bytes() + self.shared_bytes
     }
 
-    /// Returns the messages in pairs: bytes that begin with a message, and the rest of the last message in them. The own
-    /// bytes count in `pool` until they are dropped.
+    /// Returns the messages in pairs: bytes that begin with a message, and the rest of the last
+    /// message in them. The own bytes count in `pool` until they are dropped.
     pub fn into_chunks(self, pool: &Pool) -> impl Iterator<Item = (Bytes, Bytes)> {
         let last = (!self.open.is_empty()).then(|| (self.open.into(), Bytes::new()));
         let chunks = self.earlier.into_iter().chain(last);

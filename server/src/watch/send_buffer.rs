@@ -12,7 +12,8 @@ use super::message::{Head, PREFIX_LEN, fragments};
 use super::queued_messages::Messages;
 use super::shared_events::{Block, Selection};
 
-/// The send buffers count in the budget in steps of this size, so that small events cost it nothing.
+/// The send buffers count in the budget in steps of this size, so that small events cost it
+/// nothing.
 const COUNTED_STEP_BYTES: usize = 64 << 10;
 
 /// The rows that are being delivered.
@@ -40,8 +41,9 @@ impl<H: History> Core<H> {
         self.header.revision = None;
     }
 
-    /// Queues a watcher's events among its group's `matches`, as messages of whole revisions while its stream has room.
-    /// Returns the first revision that did not fit, or that needs a previous version from the disk, or memory.
+    /// Queues a watcher's events among its group's `matches`, as messages of whole revisions while
+    /// its stream has room. Returns the first revision that did not fit, or that needs a previous
+    /// version from the disk, or memory.
     pub(super) fn deliver(
         &mut self,
         slot: u32,
@@ -99,7 +101,8 @@ impl<H: History> Core<H> {
         None
     }
 
-    /// Returns the number and the size of the first events that make one message of small revisions.
+    /// Returns the number and the size of the first events that make one message of small
+    /// revisions.
     fn copied_revisions(
         &mut self,
         hits: &[u32],
@@ -134,7 +137,8 @@ impl<H: History> Core<H> {
         (count, size)
     }
 
-    /// Finds or encodes the block with the events of one revision. None if previous versions or memory are missing.
+    /// Finds or encodes the block with the events of one revision. None if previous versions or
+    /// memory are missing.
     fn block_of(
         &mut self,
         hits: &[u32],
@@ -227,7 +231,8 @@ impl<H: History> Core<H> {
         self.note_queued(stream, before, revision);
     }
 
-    /// Counts a message of `revision`, before which the stream had queued `before` bytes of its own.
+    /// Counts a message of `revision`, before which the stream had queued `before` bytes of its
+    /// own.
     fn note_queued(&mut self, stream: u32, before: usize, revision: i64) {
         let stream = &mut self.streams[stream as usize];
         stream.newest_sent = stream.newest_sent.max(revision);

@@ -72,8 +72,8 @@ impl<H: History> Stream<H> {
     }
 
     /// Takes the queued messages, each with gRPC's prefix. If there are none, it reads one round of
-    /// history for the watchers that are behind. If none is behind or the round waits for the disk or for memory,
-    /// the task sleeps until there is more to do.
+    /// history for the watchers that are behind. If none is behind or the round waits for the disk
+    /// or for memory, the task sleeps until there is more to do.
     pub fn poll_take(&self, cx: &mut Context<'_>) -> Poll<Messages> {
         let mut core = self.hub.core.borrow_mut();
         if let Some(messages) = core.take(self.slot) {
