@@ -1,5 +1,5 @@
 //! Combines queued proposals into log entries. Each entry holds what arrived while the previous one
-//! was being synced.
+//! was being synced, here or by a quorum of the others, whichever is faster.
 //!
 //! `Consensus::propose` queues requests from any thread, and one task on the core thread takes them
 //! out. If no entry is in flight, it proposes at once. If another member leads, the requests are
@@ -15,6 +15,7 @@ use bytes::Bytes;
 use keystead_proto::internal::Record;
 use keystead_proto::peer::{self, Reason, peer_request, peer_response};
 use keystead_state::{Outcome, Refusal};
+use keystead_storage::wal::Wal;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
 use parking_lot::Mutex;
@@ -29,11 +30,11 @@ use crate::leading::leadership::{Leader, Leadership};
 use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
 use crate::proposing::priority::Priority;
-use crate::proposing::queue::{Batch, EntryDraft, ProposalQueue, oldest};
+use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue, oldest};
 use crate::raft_handle::Raft;
 use crate::task::spawn;
 use crate::types::encoding;
-use crate::types::type_config::{Callback, InFlightPermit, Proposal, TypeConfig};
+use crate::types::type_config::{Callback, Proposal, TypeConfig};
 
 /// The most unanswered messages to the leader. With two, one can be processed while the next is
 /// collected. A third may carry only requests above bulk priority, because the other two may be
@@ -62,6 +63,7 @@ pub(crate) struct Proposer {
     /// behind which every retry times out too.
     overdue: Weak<Replies>,
     member_state: Arc<MemberState>,
+    wal: Arc<Wal>,
     unflushed_limit_bytes: u64,
     returned: mpsc::UnboundedReceiver<Returned>,
     returns: mpsc::UnboundedSender<Returned>,
@@ -108,10 +110,11 @@ impl Proposer {
         peers: Peers,
         forwards: Arc<ForwardedWrites>,
         leading: watch::Receiver<Leadership>,
-        member_state: Arc<MemberState>,
+        wal: Arc<Wal>,
         unflushed_limit_bytes: u64,
     ) -> Self {
         let (returns, returned) = mpsc::unbounded_channel();
+        let member_state = peers.shared.member_state.clone();
         Self {
             queue,
             raft,
@@ -122,6 +125,7 @@ impl Proposer {
             proposed_bytes: 0,
             overdue: Weak::new(),
             member_state,
+            wal,
             unflushed_limit_bytes,
             returned,
             returns,
@@ -318,7 +322,7 @@ impl Proposer {
             self.disconnected = Some(Instant::now());
         }
 
-        let nowhere = match response {
+        let refusal = match response {
             Err(ConnectionError::Lost(_)) if failpoint!(ForwardLost) => None,
             // The batch may be in the leader's log. This member learns its result when it applies
             // the entry, or when a later term begins.
@@ -336,7 +340,7 @@ impl Proposer {
         let Some(replies) = self.forwards.take_back(number) else {
             return;
         };
-        if let Some(refusal) = nowhere {
+        if let Some(refusal) = refusal {
             replies.refuse(&refusal);
         } else if !replies.are_delivered() {
             // The batches still hold these waiters. Left in `replies`, they would be refused when
@@ -352,7 +356,7 @@ impl Proposer {
         self.queue.is_done() && self.forwards_in_flight == 0 && self.proposed.is_empty()
     }
 
-    async fn propose(&mut self, term: u64, draft: EntryDraft, permit: InFlightPermit) {
+    async fn propose(&mut self, term: u64, draft: EntryDraft, permit: Arc<InFlight>) {
         let EntryDraft {
             since,
             mut records,
@@ -365,6 +369,12 @@ impl Proposer {
         set_times(&mut records);
         let stored = encoding::command(records, origins);
         self.note_proposed(since, stored.len(), &replies);
+        // The log's queue bounds how far the commits may run ahead of a slow disk.
+        let limit_bytes = self
+            .unflushed_limit_bytes
+            .min(self.wal.queue_limit_bytes() as u64 / 2);
+        let may_run_ahead = (self.wal.queued_bytes() as u64) < limit_bytes;
+        let unsynced = may_run_ahead.then(|| Arc::downgrade(&permit));
         let proposal = Proposal {
             stored: stored.clone(),
             permit: Some(permit),
@@ -372,7 +382,12 @@ impl Proposer {
 
         let returns = self.returns.clone();
         let callback = Callback::new(move |result: ClientWriteResult<TypeConfig>| match result {
-            Ok(applied) => replies.deliver(applied.data),
+            Ok(applied) => {
+                replies.deliver(applied.data);
+                if let Some(permit) = unsynced.and_then(|it| it.upgrade()) {
+                    permit.release();
+                }
+            }
             Err(ClientWriteError::ForwardToLeader(_)) => {
                 // If the proposer has ended, dropping the message responds to the waiters.
                 drop(returns.send(Returned::Entry {

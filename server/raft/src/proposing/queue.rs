@@ -19,7 +19,6 @@ use crate::callbacks::ReplySink;
 use crate::config::ENTRY_BYTES;
 use crate::proposing::priority::Priority;
 use crate::status::{QueueDepth, Unit};
-use crate::types::type_config::InFlightPermit;
 
 /// Requests in one log entry. The limit bounds the time that applying an entry takes on the core thread.
 const ENTRY_REQUESTS: usize = 512;
@@ -31,7 +30,7 @@ const WAITING_BYTES: usize = 32 << 20;
 /// The queue of proposals.
 pub(crate) struct ProposalQueue {
     waiting: Mutex<Queued>,
-    /// Set while an entry is on its way to this member's disk. The next entry is proposed only after that.
+    /// Set while the last entry is neither on this member's disk nor committed. The next one waits.
     in_flight: AtomicBool,
     /// Notified when the queue has work, or when the next entry may be proposed.
     pub(crate) wake: Notify,
@@ -202,13 +201,13 @@ impl ProposalQueue {
         self.wake.notify_one();
     }
 
-    /// Takes the requests for one entry, of priority `least` or more. Returns `None` until the permits of the previous
-    /// entry are dropped.
+    /// Takes the requests for one entry, of priority `least` or more. Returns `None` until the permit of the previous
+    /// entry is released.
     pub(crate) fn take(
         self: &Arc<Self>,
         term: u64,
         least: Priority,
-    ) -> Option<(EntryDraft, InFlightPermit)> {
+    ) -> Option<(EntryDraft, Arc<InFlight>)> {
         if self.in_flight.load(Ordering::SeqCst) {
             return None;
         }
@@ -220,7 +219,7 @@ impl ProposalQueue {
         let requests = batches.iter().map(|batch| batch.requests.len());
         draft.records.reserve_exact(requests.sum());
         batches.into_iter().for_each(|batch| draft.add(batch));
-        Some((draft, Arc::new(InFlight(self.clone()))))
+        Some((draft, Arc::new(InFlight(Mutex::new(Some(self.clone()))))))
     }
 
     /// Takes the requests for one message to the leader. Requests that only this member may propose are refused.
@@ -498,16 +497,26 @@ impl EntryDraft {
     }
 }
 
-/// Lets the proposer go on when it is dropped.
-struct InFlight(Arc<ProposalQueue>);
+/// Holds back the next entry until it is released or dropped.
+pub(crate) struct InFlight(Mutex<Option<Arc<ProposalQueue>>>);
+
+impl InFlight {
+    /// Only the first call has an effect, because the next entry has a permit of its own.
+    pub(crate) fn release(&self) {
+        let Some(queue) = self.0.lock().take() else {
+            return;
+        };
+        queue.in_flight.store(false, Ordering::SeqCst);
+        // A push after this check wakes the proposer itself.
+        if queue.has_work() {
+            queue.wake.notify_one();
+        }
+    }
+}
 
 impl Drop for InFlight {
     fn drop(&mut self) {
-        self.0.in_flight.store(false, Ordering::SeqCst);
-        // A push after this check wakes the proposer itself.
-        if self.0.has_work() {
-            self.0.wake.notify_one();
-        }
+        self.release();
     }
 }
 

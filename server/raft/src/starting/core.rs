@@ -251,7 +251,7 @@ impl Core {
             peers.clone(),
             forwards,
             leading,
-            self.member_state.clone(),
+            self.wal.clone(),
             self.config.unflushed_limit_bytes,
         );
         let proposer = spawn(proposer.run());

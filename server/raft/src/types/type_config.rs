@@ -55,7 +55,7 @@ pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<Type
 pub(crate) type InFlightPermit = Arc<dyn Send + Sync>;
 
 /// The payload of a normal log entry: its encoded bytes (see `encoding::command`). On the member that proposed it, it also
-/// holds the permit that delays the next proposal until this one is on disk.
+/// holds the permit that delays the next proposal until this one is on disk or committed.
 #[derive(Clone)]
 pub(crate) struct Proposal {
     pub(crate) stored: Bytes,

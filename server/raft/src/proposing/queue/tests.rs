@@ -80,6 +80,21 @@ fn the_next_entry_waits_until_the_last_permit_is_dropped() {
 }
 
 #[test]
+fn a_permit_that_was_released_at_the_commit_does_not_release_the_next_one() {
+    let queue = ProposalQueue::new(Duration::from_secs(1));
+    let sink: Arc<dyn ReplySink> = Arc::new(RecordingSink::default());
+    let next = || {
+        queue.push(&sink, vec![(0, record(1))]);
+        queue.take(1, Priority::Bulk).map(|(_, permit)| permit)
+    };
+    let first = next().unwrap();
+    first.release();
+    let _second = next().unwrap();
+    drop(first);
+    assert!(next().is_none());
+}
+
+#[test]
 fn a_leaders_own_requests_are_proposed_in_its_term_or_refused() {
     for (term, refused) in [(3, false), (4, true)] {
         let queue = ProposalQueue::new(Duration::from_secs(1));
