@@ -117,6 +117,11 @@ impl Session {
                     if let Err(refusal) = self.role.check() {
                         return GrpcStatus::reopen(refusal);
                     }
+                    // A cancelled watcher is final, whereas a client resumes a stream elsewhere.
+                    if self.stream.has_failed_read() && self.member.consensus.members().len() > 1 {
+                        let text = "etcdserver: this member cannot read its history";
+                        return GrpcStatus::new(Code::Unavailable, text.to_owned());
+                    }
 
                     let large = messages.size_bytes() >= YIELD_BYTES;
                     for (own, shared) in messages.into_chunks(&self.member.budget.events) {

@@ -296,6 +296,7 @@ impl<H: History> Core<H> {
     /// Cancels the watchers that need revisions which cannot be read.
     fn cancel_unreadable(&mut self, stream: u32, from: i64, error: &ReadError) {
         tracing::error!(revision = from, %error, "watchers cancelled: history cannot be read");
+        self.streams[stream as usize].has_failed_read = true;
         let reason = error.to_string();
         for slot in self.slots_behind(stream, from) {
             self.cancel_for(stream, slot, &reason);

@@ -53,7 +53,8 @@ impl Events {
     }
 
     /// Returns the encoded size of row `index`. None if its previous version is not among
-    /// `versions`, and would have to come from the disk or is one too many.
+    /// `versions`, and would have to come from the disk, is one too many or cannot be read. A round
+    /// of catch-up then reads it, or reports the error.
     pub(super) fn measure(
         &mut self,
         history: &impl History,
@@ -75,7 +76,7 @@ impl Events {
                 Some(version) => version.clone(),
                 None if self.read_bytes >= READ_BYTES => return None,
                 None => {
-                    let version = history.now(|history| previous(history, row))?;
+                    let version = history.now(|history| previous(history, row))?.ok()?;
                     self.read_bytes += version.as_ref().map_or(0, Bytes::len);
                     version
                 }

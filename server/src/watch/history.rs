@@ -114,17 +114,16 @@ pub(super) type PreviousVersions = HashMap<Revision, Option<Bytes>>;
 
 /// Returns the version of the key that `row` replaced, for watchers with `prev_kv`: the key's value
 /// one revision earlier. None when `row` created the key or when that revision is compacted.
-pub(super) fn previous(history: &dyn History, row: &Row) -> Option<Bytes> {
+pub(super) fn previous(history: &dyn History, row: &Row) -> Result<Option<Bytes>, ReadError> {
     let before = row.revision.main - 1;
-    if before < history.compacted() {
-        return None;
-    }
-    let mut revision = row.previous?;
-    loop {
-        let earlier = history.row(revision).ok()??;
+    let mut next = row.previous.filter(|_| before >= history.compacted());
+    while let Some(revision) = next
+        && let Some(earlier) = history.row(revision)?
+    {
         if revision.main <= before {
-            return Some(earlier.payload);
+            return Ok(Some(earlier.payload));
         }
-        revision = earlier.previous?;
+        next = earlier.previous;
     }
+    Ok(None)
 }

@@ -69,6 +69,8 @@ pub(super) struct StreamState {
     /// A live watcher fell behind for a previous version or for memory, and some watcher has been
     /// behind since.
     pub(super) waits_for_disk: bool,
+    /// A watcher was cancelled because its history cannot be read.
+    pub(super) has_failed_read: bool,
     /// The published revisions at the oldest and the newest progress request that wait for a
     /// response.
     pub(super) owed_progress: Option<(i64, i64)>,

@@ -63,12 +63,16 @@ pub(super) struct RoundMemory {
 impl RoundRead {
     pub(super) fn run(&self, history: &dyn History) -> Round {
         let mut rows = history.events(self.from, self.upto, ROUND_BYTES, self.rows_bytes);
-        let (previous, missing_bytes) = match &mut rows {
+        let read = match &mut rows {
             Ok(Some(rows)) if !self.with_previous.is_empty() => {
                 self.previous_versions(history, rows)
             }
-            _ => (PreviousVersions::new(), 0),
+            _ => Ok((PreviousVersions::new(), 0)),
         };
+        let (previous, missing_bytes) = read.unwrap_or_else(|error| {
+            rows = Err(error);
+            (PreviousVersions::new(), 0)
+        });
 
         Round {
             from: self.from,
@@ -85,7 +89,7 @@ impl RoundRead {
         &self,
         history: &dyn History,
         rows: &mut Vec<Row>,
-    ) -> (PreviousVersions, usize) {
+    ) -> Result<(PreviousVersions, usize), ReadError> {
         let needs_previous = |row: &&Row| {
             let mut is_watched = false;
             self.with_previous
@@ -118,7 +122,7 @@ impl RoundRead {
                 let next = needing[at..].iter().take(PREVIOUS_AHEAD);
                 history.read_ahead(&next.filter_map(|row| row.previous).collect::<Vec<_>>());
             }
-            let version = previous(history, row);
+            let version = previous(history, row)?;
             let version_bytes = version.as_ref().map_or(0, Bytes::len);
             previous_bytes += version_bytes;
             bytes += row.payload.len() + version_bytes;
@@ -129,6 +133,6 @@ impl RoundRead {
         }
 
         rows.retain(|row| row.revision.main <= last);
-        (versions, missing_bytes)
+        Ok((versions, missing_bytes))
     }
 }

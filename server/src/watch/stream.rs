@@ -65,6 +65,11 @@ impl<H: History> Stream<H> {
         core.streams[self.slot as usize].watchers.len()
     }
 
+    /// Whether a watcher was cancelled because this member cannot read its history.
+    pub fn has_failed_read(&self) -> bool {
+        self.hub.core.borrow().streams[self.slot as usize].has_failed_read
+    }
+
     /// Whether the stream has room for the response to another request. The service stops reading
     /// requests from a client that does not read its responses.
     pub fn has_room(&self) -> bool {
