@@ -232,6 +232,10 @@ impl From<Refusal> for GrpcStatus {
             Refusal::BadTransferee => {
                 Self::of(FailedPrecondition, "etcdserver: bad leader transferee")
             }
+            Refusal::UnfitTransferee(_) => Self::new(
+                FailedPrecondition,
+                format!("etcdserver: bad leader transferee: {refusal}"),
+            ),
             // etcd's constant has FAILED_PRECONDITION, but its server sends UNKNOWN.
             Refusal::NotEnoughStarted => Self::of(
                 Code::Unknown,

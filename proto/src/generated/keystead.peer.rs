@@ -235,6 +235,9 @@ pub struct Ping {
     /// Ignored. A probe sends its bytes here.
     #[prost(bytes = "bytes", tag = "3")]
     pub padding: ::prost::bytes::Bytes,
+    /// The sender's condition or connections have changed, so the receiver should ping it.
+    #[prost(bool, tag = "4")]
+    pub changed: bool,
 }
 /// A test of the links from the receiver to other members.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -270,6 +273,15 @@ pub struct Pong {
     /// The history that the sender keeps when it leads. 0 if it has no periodic compaction, and from earlier releases.
     #[prost(uint64, tag = "8")]
     pub retention_ms: u64,
+    /// The number of the sender's condition. 0 from earlier releases.
+    #[prost(uint32, tag = "9")]
+    pub condition: u32,
+    /// The AlarmType that the sender needs while the cluster cannot do without it.
+    #[prost(int32, tag = "10")]
+    pub alarm: i32,
+    /// The round trip to each member in `connected`.
+    #[prost(uint64, repeated, tag = "11")]
+    pub round_trips_us: ::prost::alloc::vec::Vec<u64>,
 }
 /// A voter's report that its leader has closed all connections and refuses new ones.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -277,9 +289,11 @@ pub struct LeaderLoss {
     /// The vote of that leader.
     #[prost(message, optional, tag = "1")]
     pub leader: ::core::option::Option<Vote>,
-    /// The voter's last log id at that time.
+    /// The voter's last log id and condition at that time.
     #[prost(message, optional, tag = "2")]
     pub last: ::core::option::Option<LogId>,
+    #[prost(uint32, tag = "3")]
+    pub condition: u32,
 }
 /// How fast a member's disks are.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -292,7 +306,7 @@ pub struct Disks {
     /// A sync of the log has just ended, so `log_ms` is not low merely because the log is idle.
     #[prost(bool, tag = "3")]
     pub synced: bool,
-    /// One of the disks is slow, does not respond or has a fault, so the sender should not lead.
+    /// The sender should not lead. Earlier releases have this field and the next three instead of a condition.
     #[prost(bool, tag = "4")]
     pub slow: bool,
     /// The faults: space has run out, or a read has found damage in the store.

@@ -11,9 +11,10 @@
 //! | `applying` | The committed entry changes the state, and the client gets its response. |
 //! | `flushing` | Later, the store gets the change and the log is purged. |
 //!
-//! `reading`, `leading`, `membership`, `checks`, `disks` and `alarms` work alongside this path, and
-//! `starting` puts everything together. Imports run one way: `types < log_storage < applying, disks
-//! < peers < leading, checks < proposing, reading < serving, alarms < starting`.
+//! `reading`, `leading`, `membership`, `checks` and `monitoring` work alongside this path, `health`
+//! decides which members are fit, and `starting` puts everything together. Imports run one way:
+//! `types, disks < health < log_storage < applying < peers < leading, checks < proposing, reading <
+//! serving, monitoring < starting`.
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -22,7 +23,6 @@
 extern crate keystead_failpoints;
 
 pub mod advice;
-mod alarms;
 mod applying;
 mod cadence;
 mod callbacks;
@@ -31,11 +31,13 @@ mod config;
 mod consensus;
 mod disks;
 mod flushing;
+mod health;
 mod leading;
 mod log_storage;
 mod member_state;
 mod membership;
 pub mod metrics;
+mod monitoring;
 mod peers;
 mod proposing;
 mod raft_handle;
@@ -57,9 +59,10 @@ pub use config::{Config, PeerTls};
 pub use consensus::Consensus;
 pub use consensus::tail::{AppliedEntry, Tail, TailError};
 pub use disks::{Disk, DiskProblem};
+pub use health::assessment::Health;
+pub use health::condition::Condition;
 pub use keystead_state::{Format, NewerFormat};
 pub use keystead_storage::data_dir::Identity;
-pub use member_state::faults::DiskFault;
 pub use member_state::tails::Head;
 pub use membership::MemberChange;
 pub use peers::batching::Urgency;

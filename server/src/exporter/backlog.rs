@@ -5,15 +5,15 @@ use keystead_metrics::Families;
 use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {
-    let backlog = member.backlog.lock();
+    let (uncommitted, unapplied) = member.consensus.backlog_ages();
     families.gauge(
         "keystead_oldest_uncommitted_entry_age_seconds",
         "How long the oldest uncommitted entry in this member's log has waited for a quorum. 0 if there is none.",
-        backlog.uncommitted.age().as_secs_f64(),
+        uncommitted.as_secs_f64(),
     );
     families.gauge(
         "keystead_oldest_unapplied_entry_age_seconds",
         "How long this member has known of a committed entry without applying it. 0 if there is none.",
-        backlog.unapplied.age().as_secs_f64(),
+        unapplied.as_secs_f64(),
     );
 }

@@ -1,13 +1,25 @@
-//! The metrics `keystead_disk_*`. etcd's histograms get a sample only when a sync completes, so they do not reveal a
-//! stalled disk.
+//! The member's condition and the metrics `keystead_disk_*`. etcd's histograms get a sample only
+//! when a sync completes, so they do not reveal a stalled disk.
 
 use keystead_metrics::Families;
-use keystead_raft::Disk;
+use keystead_raft::{Condition, Disk};
 
 use crate::member::local_member::LocalMember;
 
 pub(super) fn collect(member: &LocalMember, families: &mut Families) {
     let consensus = &member.consensus;
+    let current = consensus.condition();
+    families.gauges(
+        "keystead_member_condition",
+        "1 for the condition that this member is in, and 0 for the others.",
+        Condition::ALL.map(|it| {
+            (
+                [("condition", it.name().to_owned())],
+                f64::from(u8::from(it == current)),
+            )
+        }),
+    );
+
     let labels = |disk: Disk| [("disk", disk.name().to_owned())];
     families.gauges(
         "keystead_disk_wait_seconds",

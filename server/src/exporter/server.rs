@@ -141,12 +141,17 @@ fn identity(member: &LocalMember, families: &mut Families) {
         "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
         gates,
     );
-    let mut alarms = member.reader.alarms();
+    let mut alarms = member.alarms();
     // Alert rules on this metric must also fire for a fault that stops only this member.
-    let own = member.consensus.withdrawn().map(|fault| AlarmMember {
-        member_id: member.headers.member_id(),
-        alarm: fault.alarm().into(),
-    });
+    let health = member.consensus.health().borrow().clone();
+    let own = health
+        .condition
+        .alarm()
+        .filter(|_| health.is_withdrawn)
+        .map(|alarm| AlarmMember {
+            member_id: member.headers.member_id(),
+            alarm: alarm.into(),
+        });
     alarms.extend(own.filter(|own| !alarms.contains(own)));
     let alarms = alarms.into_iter().map(|alarm| {
         let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());

@@ -5,7 +5,7 @@ use http::{Response, StatusCode, header};
 use keystead_proto::internal::Role;
 use serde::Serialize;
 
-use super::readiness::read;
+use super::readiness::{read, unready_condition};
 use super::{HttpResponse, PLAIN_TEXT, query, refuse_other_than_get, text};
 use crate::member::local_member::LocalMember;
 
@@ -45,7 +45,7 @@ pub(super) async fn respond(member: &LocalMember, head: &Parts) -> HttpResponse 
 
 /// Returns why the member is unhealthy, with etcd's text. None if it is healthy.
 async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
-    let alarms = member.reader.alarms();
+    let alarms = member.alarms();
     let alarm = alarms
         .iter()
         .map(|alarm| alarm.alarm().as_str_name())
@@ -71,6 +71,9 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     }
     if !serializable && member.consensus.status().leader == 0 {
         return Some("RAFT NO LEADER".to_owned());
+    }
+    if !serializable && let Some(condition) = unready_condition(member) {
+        return Some(condition.name().to_uppercase());
     }
     let read = read(member, serializable).await;
     read.err()

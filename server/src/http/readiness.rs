@@ -5,6 +5,7 @@ use http::StatusCode;
 use http::request::Parts;
 use keystead_proto::etcdserverpb::{AlarmType, RangeRequest};
 use keystead_proto::internal::Role;
+use keystead_raft::Condition;
 use keystead_state::{Refusal, range};
 use tokio::time::timeout;
 
@@ -137,13 +138,13 @@ impl Check {
         match self {
             Self::Disk => {
                 if let Some(fault) = member.consensus.withdrawn() {
-                    return Err(fault.to_string());
+                    return Err(fault);
                 }
                 let checked = member.consensus.check_disks().await;
                 checked.map_err(|problem| problem.to_string())
             }
             Self::DataCorruption => {
-                let mut alarms = member.reader.alarms().into_iter();
+                let mut alarms = member.alarms().into_iter();
                 match alarms.any(|alarm| alarm.alarm == corrupt) {
                     true => Err("alarm activated: CORRUPT".to_owned()),
                     false => Ok(()),
@@ -165,6 +166,9 @@ impl Check {
                 if member.role_status().is_superseded {
                     return Err("another cluster has taken over".to_owned());
                 }
+                if let Some(condition) = unready_condition(member) {
+                    return Err(format!("the member is {}", condition.name()));
+                }
                 read(member, false).await.map_err(text)
             }
             Self::NonLearner if member.consensus.is_learner() => {
@@ -179,6 +183,13 @@ impl Check {
             },
         }
     }
+}
+
+/// The member's condition, if it makes the member unready and the check of the disks does not
+/// report it.
+pub(super) fn unready_condition(member: &LocalMember) -> Option<Condition> {
+    Some(member.consensus.condition())
+        .filter(|it| matches!(it, Condition::Behind | Condition::Stopping))
 }
 
 /// Makes a test read. It is linearizable unless `serializable` is true.

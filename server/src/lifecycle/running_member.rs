@@ -41,7 +41,7 @@ use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
 use crate::member::shedding::Shedding;
-use crate::member::{auth, lag, stream_end};
+use crate::member::{auth, stream_end};
 use crate::metrics::Metrics;
 use crate::net::{
     Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
@@ -306,8 +306,6 @@ impl RunningMember {
             was_removed: was_removed.clone(),
             shedding: Shedding::default(),
             leaderless: watch::Sender::default(),
-            is_behind: watch::Sender::default(),
-            backlog: parking_lot::Mutex::default(),
             stopping,
         });
         let standby = Standby::new(&member, lessor.clone())?;
@@ -364,6 +362,7 @@ impl RunningMember {
     /// the applied writes.
     pub fn shutdown(mut self) {
         let consensus = &self.member.consensus;
+        consensus.announce_stop();
         if *self.was_removed.borrow() {
             record_removal(&self.data_dir);
         } else if consensus.members().len() > 1 {
@@ -465,7 +464,6 @@ fn start_background(
         lease::reap(lessor.clone(), revocations, cadence).boxed(),
         lease::monitor_leader(lessor.clone(), member.consensus.clone()).boxed(),
         stream_end::monitor_leader(member.clone()).boxed(),
-        lag::monitor(member.clone()).boxed(),
         lease::checkpoint(lessor, checkpoints, cadence).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
         token_upkeep::run(member.clone()).boxed(),

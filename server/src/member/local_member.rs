@@ -9,16 +9,16 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{AlarmRequest, AlarmType, RangeRequest, ResponseHeader};
+use keystead_proto::etcdserverpb::{
+    AlarmMember, AlarmRequest, AlarmType, RangeRequest, ResponseHeader,
+};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::{Consensus, ReplySink};
 use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
-use parking_lot::Mutex;
 use prost::Message;
 use tokio::sync::watch;
 
-use super::backlog::Backlog;
 use super::header::Headers;
 use super::shedding::Shedding;
 use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
@@ -88,12 +88,8 @@ pub struct LocalMember {
     pub(crate) interruptions: watch::Receiver<()>,
     /// Whether another member has reported the removal of this one.
     pub(crate) was_removed: watch::Receiver<bool>,
-    /// Whether the member lags far behind the cluster, so that clients should use another one.
-    pub(crate) is_behind: watch::Sender<bool>,
     /// Notified each time the leader has been missing for so long that streams end.
     pub(crate) leaderless: watch::Sender<()>,
-    /// How long entries have waited to be committed and applied.
-    pub(crate) backlog: Mutex<Backlog>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,
     /// Ends streams gradually before that.
@@ -110,6 +106,14 @@ impl LocalMember {
             return Err(Refusal::NoLeader);
         }
         Ok(())
+    }
+
+    /// The alarms in force: the stored ones, and those that follow from the members' conditions.
+    pub(crate) fn alarms(&self) -> Vec<AlarmMember> {
+        let mut alarms = [self.reader.alarms(), self.consensus.derived_alarms()].concat();
+        alarms.sort_unstable_by_key(|it| (it.member_id, it.alarm));
+        alarms.dedup();
+        alarms
     }
 
     /// A response header with the current revision.

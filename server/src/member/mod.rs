@@ -1,10 +1,8 @@
 //! The state and the rules that all services and background tasks of a member share.
 
 pub(crate) mod auth;
-pub(crate) mod backlog;
 pub(crate) mod cluster_role;
 pub(crate) mod header;
-pub(crate) mod lag;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
 pub(crate) mod shedding;

@@ -1,5 +1,5 @@
 //! Terminates streams that would otherwise run for ever: when the member stops, when their user is
-//! deleted, or when the leader is missing and the client requires one.
+//! deleted, when the member falls behind, or when the leader is missing and the client requires one.
 
 use std::sync::Arc;
 
@@ -24,6 +24,28 @@ impl LocalMember {
             refusal = self.user_deleted(metadata) => refusal,
         };
         refusal.into()
+    }
+
+    /// Returns when the member lags or has withdrawn. To a client that waits for events, it would
+    /// look like a cluster without writes.
+    pub(crate) async fn behind(&self) -> Refusal {
+        // It cannot fail, because the member holds the sender.
+        self.consensus
+            .health()
+            .wait_for(|it| it.closes_streams)
+            .await
+            .ok();
+        Refusal::Behind
+    }
+
+    /// Returns when the member next falls behind.
+    pub(crate) async fn falls_behind(&self) -> Refusal {
+        self.consensus
+            .health()
+            .wait_for(|it| !it.closes_streams)
+            .await
+            .ok();
+        self.behind().await
     }
 }
 

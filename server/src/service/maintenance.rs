@@ -13,7 +13,7 @@ use keystead_proto::etcdserverpb::{
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
 use keystead_proto::internal::{RecordKind, Role};
-use keystead_raft::Disk;
+use keystead_raft::{Condition, Disk};
 use keystead_state::{Refusal, Reply};
 use prost::Message;
 
@@ -175,13 +175,7 @@ impl Maintenance {
     async fn alarms(&self, kind: i32) -> Result<AlarmResponse, GrpcStatus> {
         self.member.consensus.read_barrier().await?;
         let matches = |alarm: &AlarmMember| kind == AlarmType::None as i32 || alarm.alarm == kind;
-        let alarms = self
-            .member
-            .reader
-            .alarms()
-            .into_iter()
-            .filter(matches)
-            .collect();
+        let alarms = self.member.alarms().into_iter().filter(matches).collect();
         Ok(AlarmResponse {
             header: Some(self.member.headers.at(self.revision())),
             alarms,
@@ -193,6 +187,9 @@ impl Maintenance {
         caller: &Caller,
         request: &AlarmRequest,
     ) -> Result<AlarmResponse, GrpcStatus> {
+        let (member_id, alarm) = (request.member_id, request.alarm);
+        let subject = AlarmMember { member_id, alarm };
+        let is_derived = self.member.consensus.derived_alarms().contains(&subject);
         match self
             .member
             .propose_for(caller, RecordKind::Alarm, request.encode_to_vec().into())
@@ -200,17 +197,20 @@ impl Maintenance {
         {
             Reply::Alarm(mut response) => {
                 self.member.headers.complete(&mut response.header);
+                if is_derived && request.action() == AlarmAction::Deactivate {
+                    response.alarms = vec![subject];
+                }
                 Ok(response)
             }
             other => Err(GrpcStatus::mismatched(&other)),
         }
     }
 
-    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and the state of its disks.
+    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its condition.
     fn errors(&self, leader: u64) -> Vec<String> {
         let no_leader =
             (leader == 0).then(|| GrpcStatus::from(Refusal::NoLeader).message.into_owned());
-        let alarms = self.member.reader.alarms().into_iter().map(|alarm| {
+        let alarms = self.member.alarms().into_iter().map(|alarm| {
             let kind = alarm.alarm().as_str_name();
             // Protobuf's text format, which omits zeros.
             match alarm.member_id {
@@ -220,18 +220,37 @@ impl Maintenance {
         });
         let role = self.member.role();
         let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
-        let problems = Disk::ALL.map(|disk| self.member.consensus.disk_problem(disk));
-        let withdrawn = self.member.consensus.withdrawn();
-        // A full disk also stalls the log, but needs another remedy.
-        let stalled = problems
-            .into_iter()
-            .flatten()
-            .filter(|_| withdrawn.is_none());
-        let stalled = stalled.map(|problem| format!("stalled:{} ", problem.disk.name()));
-        let withdrawn =
-            withdrawn.map(|fault| format!("withdrawn:{} ", fault.alarm().as_str_name()));
         let errors = no_leader.into_iter().chain(alarms).chain(role);
-        errors.chain(stalled).chain(withdrawn).collect()
+        errors.chain(self.condition()).collect()
+    }
+
+    /// Empty if the member is fit.
+    fn condition(&self) -> Vec<String> {
+        let consensus = &self.member.consensus;
+        let health = consensus.health().borrow().clone();
+        let mut errors = match health.condition.alarm().filter(|_| health.is_withdrawn) {
+            // A full disk also stalls the log, but needs another remedy.
+            Some(alarm) => vec![format!("withdrawn:{} ", alarm.as_str_name())],
+            None => {
+                let stalled = Disk::ALL
+                    .into_iter()
+                    .filter_map(|it| consensus.disk_problem(it));
+                stalled
+                    .map(|it| format!("stalled:{} ", it.disk.name()))
+                    .collect()
+            }
+        };
+        match (
+            health.condition,
+            consensus.metrics().flusher.missing_bytes.get(),
+        ) {
+            (Condition::Fit, _) => {}
+            (Condition::Full, bytes @ 1..) => {
+                errors.push(format!("condition:full missingBytes:{bytes} "))
+            }
+            (other, _) => errors.push(format!("condition:{} ", other.name())),
+        }
+        errors
     }
 }
 

@@ -217,7 +217,7 @@ impl Services {
         if let (Some(route), Some(fault)) = (route, consensus.withdrawn()) {
             if !route.while_withdrawn {
                 return Err(withdrawn::refusal(
-                    fault,
+                    &fault,
                     &call.metadata,
                     route.rpc.streaming,
                 ));

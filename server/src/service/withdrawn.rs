@@ -1,7 +1,7 @@
 //! Refuses the calls that a member does not serve while it is out of service because of its disk, so that clients repeat
 //! them at another member.
 
-use keystead_raft::{Consensus, DiskFault};
+use keystead_raft::Consensus;
 use keystead_state::Refusal;
 
 use crate::error::{Code, GrpcStatus};
@@ -12,7 +12,7 @@ use crate::rpc::Streaming;
 pub(super) fn require_log(consensus: &Consensus, metadata: &Metadata) -> Result<(), GrpcStatus> {
     match consensus.withdrawn() {
         Some(fault) if consensus.applied() < consensus.leader_committed() => {
-            Err(refusal(fault, metadata, Streaming::Neither))
+            Err(refusal(&fault, metadata, Streaming::Neither))
         }
         _ => Ok(()),
     }
@@ -20,7 +20,7 @@ pub(super) fn require_log(consensus: &Consensus, metadata: &Metadata) -> Result<
 
 /// Clients repeat a write elsewhere only after etcd's error for a learner. Go's client needs exactly that error, except for
 /// its streams; Keystead's clients look for its text within the message.
-pub(super) fn refusal(fault: DiskFault, metadata: &Metadata, streaming: Streaming) -> GrpcStatus {
+pub(super) fn refusal(fault: &str, metadata: &Metadata, streaming: Streaming) -> GrpcStatus {
     let learner = GrpcStatus::from(Refusal::LearnerUnsupported);
     match metadata.is_grpc_go && streaming != Streaming::Both {
         true => learner,

@@ -414,7 +414,7 @@ async fn propose(
     };
     // The state applies the source's records in spite of the standby's alarms, so they are enforced here. Its quota is not:
     // the source has admitted the records, and the compaction that frees space comes after them.
-    if let Some(alarm) = member.reader.alarms().first() {
+    if let Some(alarm) = member.alarms().first() {
         return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));
     }
     // A load holds the old state and the new one. If it needs more, the quota is too small for this source.

@@ -72,7 +72,7 @@ impl LocalMember {
         if self.consensus.status().leader == 0 {
             return Some(NO_LEADER.to_owned());
         }
-        let alarm = self.reader.alarms().first()?.alarm();
+        let alarm = self.alarms().first()?.alarm();
         Some(StandbyError::Alarm(alarm.as_str_name()).to_string())
     }
 }

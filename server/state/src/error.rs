@@ -7,7 +7,7 @@ use crate::nesting::Undecodable;
 use crate::table::MalformedEntry;
 use crate::{Conflict, Refusal};
 
-/// The member must stop, because its state would differ from that of the others. The entry was not sealed.
+/// The member must stop applying, because its state would differ from that of the others. The entry was not sealed.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
     /// This version does not know the kind of a record.
@@ -35,6 +35,19 @@ pub enum Fatal {
     /// This member cannot read its store.
     #[error("the store can't be read: {0}")]
     Read(#[from] ReadError),
+}
+
+impl Fatal {
+    /// Whether the cause is damage in this member's store, which a restart would meet again.
+    pub fn is_damage(&self) -> bool {
+        use keystead_mvcc::StorageError::{DamagedPage, DamagedTable};
+        matches!(
+            self,
+            Self::Read(
+                ReadError::Corrupt(_) | ReadError::Storage(DamagedPage(_) | DamagedTable { .. })
+            )
+        )
+    }
 }
 
 /// Why the state could not be opened.

@@ -83,6 +83,9 @@ pub enum Refusal {
     /// The target of a leadership transfer is not a voting member.
     #[error("the member cannot become the leader")]
     BadTransferee,
+    /// The next leader would hand over again. The field says why.
+    #[error("the member would give up the leadership, because {0}")]
+    UnfitTransferee(&'static str),
 
     // Errors of users and roles.
     /// The request has no user. Also: the name of a new user is empty.

@@ -2,6 +2,7 @@
 //! member and stops all writes until it is disarmed. `false_alarms` tests that healthy members raise no alarm.
 
 mod false_alarms;
+mod found_by;
 
 use std::fs;
 use std::os::unix::fs::FileExt;

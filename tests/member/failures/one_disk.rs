@@ -139,6 +139,10 @@ async fn first_reports_full_disk(cluster: &Cluster) {
         let refusal = put(cluster.channel(0), "k", "v").await.err()?;
         let is_explained = readiness.contains("its disk is full")
             && refusal.message().contains("its disk is full");
+        let errors = cluster.status(0).await.ok()?.errors.concat();
+        let is_explained = is_explained
+            && errors.contains("condition:full")
+            && metrics.contains("condition{condition=\"full\"} 1");
         (is_explained && metrics.contains("alarms{alarm_type=\"NOSPACE\"")).then_some(())
     })
     .await;

@@ -4,7 +4,7 @@
 //! It runs on the core thread, but entries that are long or may read from the disk are applied on a
 //! blocking thread. It never waits for a write: the flusher makes the applied state durable later.
 //! An entry that cannot be decoded or applied is returned to openraft as an error, which stops the
-//! member.
+//! member. If the cause is damage in the store, the member stays up and applies nothing more.
 
 use std::io;
 use std::sync::Arc;
@@ -12,8 +12,12 @@ use std::time::Duration;
 
 use futures::{Stream, StreamExt as _};
 use keystead_mvcc::{Read as _, Store};
-use keystead_proto::internal::Record;
-use keystead_state::{Applied, Format, Outcome, Reader, Requests, State, loggable, stored_rows};
+use keystead_proto::etcdserverpb::AlarmRequest;
+use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
+use keystead_proto::internal::{Origin, Record, RecordKind};
+use keystead_state::{
+    Applied, Format, Outcome, Reader, Refusal, Requests, State, loggable, stored_rows,
+};
 use keystead_storage::blocking::{drop_blocking, run_blocking, simulated};
 use keystead_storage::data_dir::Incarnation;
 use keystead_storage::flusher;
@@ -22,6 +26,7 @@ use keystead_storage::wal::Wal;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use parking_lot::Mutex;
+use prost::Message as _;
 use tokio::time::Instant;
 
 use crate::applying::forwarded_writes::ForwardedWrites;
@@ -112,6 +117,11 @@ impl Machine {
             }
         };
 
+        if self.context.member_state.cannot_apply() {
+            return Ok(self.skip(&entry.log_id, &origins, records.len()));
+        }
+        self.note_disarmed(&records);
+
         self.applied_state.last = Some(entry.log_id);
         let position = position_after(entry.log_id.index);
         let (applied_state, state) = (self.applied_state.encode(format), self.state.clone());
@@ -130,7 +140,16 @@ impl Machine {
         } else {
             apply()
         };
-        let applied = applied.map_err(io::Error::other)?;
+        let applied = match applied {
+            Err(error) if error.is_damage() => {
+                tracing::error!(%error, "this member applies no more entries; replace it");
+                self.context
+                    .member_state
+                    .report(|it| it.cannot_apply = true);
+                return Ok(self.skip(&entry.log_id, &origins, records.len()));
+            }
+            applied => applied.map_err(io::Error::other)?,
+        };
         self.measure(&records, &applied, began.elapsed());
 
         // The observer runs before the position is published, so that a caller that waits for the
@@ -154,6 +173,37 @@ impl Machine {
             drop_blocking(sealed);
         }
         Ok(outcomes)
+    }
+
+    /// Passes over an entry. The store and the applied position stay before it, so the log keeps it.
+    fn skip(&self, id: &LogId, origins: &[Origin], records: usize) -> Vec<Outcome> {
+        // A single voter has acknowledged nothing newer, and serves reads as the leader. Any
+        // other must not act as a leader, for example on leases that it does not know.
+        let is_alone = self
+            .applied_state
+            .membership()
+            .membership()
+            .voter_ids()
+            .count()
+            == 1;
+        let term = if is_alone { id.leader_id.term } else { 0 };
+        self.context.member_state.set_applied_term(term);
+
+        // The entry is committed, so the refusal must leave its outcome open.
+        let mut outcomes = Vec::from_iter((0..records).map(|_| Err(Refusal::Timeout)));
+        self.context.forwards.applied(origins, &mut outcomes);
+        outcomes
+    }
+
+    /// Lets `alarm disarm` end this member's alarm, whether it is stored or derived.
+    fn note_disarmed(&self, records: &[Record]) {
+        let state = &self.context.member_state;
+        let alarms = records.iter().filter(|it| it.kind() == RecordKind::Alarm);
+        for request in alarms.filter_map(|it| AlarmRequest::decode(it.payload.clone()).ok()) {
+            if request.action() == AlarmAction::Deactivate && request.member_id == state.member_id {
+                state.report(|faults| faults.disarm(request.alarm()));
+            }
+        }
     }
 
     fn may_wait_for_disk(&self, requests: &Requests) -> bool {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use keystead_state::{Outcome, Refusal};
 use parking_lot::Mutex;
+use tokio::sync::oneshot;
 
 use crate::callbacks::ReplySink;
 
@@ -81,5 +82,29 @@ impl Replies {
 impl Drop for Replies {
     fn drop(&mut self) {
         self.refuse(&Refusal::Stopped);
+    }
+}
+
+/// The sink of a caller that awaits a single proposal.
+pub(crate) struct OneReply(Mutex<Option<oneshot::Sender<Outcome>>>);
+
+impl OneReply {
+    /// Returns the result of the record that `propose` proposes with the sink.
+    pub(crate) async fn to(propose: impl FnOnce(&Arc<dyn ReplySink>)) -> Outcome {
+        let (response, responded) = oneshot::channel();
+        let sink: Arc<dyn ReplySink> = Arc::new(Self(Mutex::new(Some(response))));
+        propose(&sink);
+        drop(sink);
+        responded.await.unwrap_or(Err(Refusal::Stopped))
+    }
+}
+
+impl ReplySink for OneReply {
+    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
+        let response = self.0.lock().take();
+        if let (Some(response), Some((_, outcome))) = (response, replies.into_iter().next()) {
+            // The caller may have stopped waiting.
+            response.send(outcome).ok();
+        }
     }
 }

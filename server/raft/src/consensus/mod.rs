@@ -2,6 +2,7 @@
 
 mod connectivity;
 mod hashes;
+mod health;
 mod leader_calls;
 mod retention;
 mod start;
@@ -24,13 +25,13 @@ use openraft::{Instant as _, LogIdOptionExt as _, RaftMetrics, ServerState};
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 
+use crate::applying::replies::OneReply;
 use crate::cadence::Cadence;
 use crate::callbacks::ReplySink;
-use crate::disks::{Disk, DiskProblem, Disks};
+use crate::disks::Disks;
 use crate::leading::leadership::Leadership;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
-use crate::member_state::faults::DiskFault;
 use crate::membership::{MemberChange, Members};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -118,20 +119,12 @@ impl Consensus {
 
     /// Like [`propose_in_term`](Self::propose_in_term) for one record. Returns its result.
     pub async fn propose_one_in_term(&self, record: Record, term: u64) -> Outcome {
-        let (response, responded) = oneshot::channel();
-        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(response))));
-        self.propose_in_term(&sink, vec![(0, record)], term);
-        drop(sink);
-        responded.await.unwrap_or(Err(Refusal::Stopped))
+        OneReply::to(|sink| self.propose_in_term(sink, vec![(0, record)], term)).await
     }
 
     /// Proposes one record and returns its result.
     pub async fn propose_one(&self, record: Record) -> Outcome {
-        let (response, responded) = oneshot::channel();
-        let sink: Arc<dyn ReplySink> = Arc::new(OneReply(Mutex::new(Some(response))));
-        self.propose(&sink, vec![(0, record)]);
-        drop(sink);
-        responded.await.unwrap_or(Err(Refusal::Stopped))
+        OneReply::to(|sink| self.propose(sink, vec![(0, record)])).await
     }
 
     /// Returns `Some` if a linearizable read may use the applied state at once. Otherwise await
@@ -187,13 +180,13 @@ impl Consensus {
     /// leader. Writes during the transfer are refused with [`Refusal::NoLeader`] or forwarded.
     ///
     /// # Errors
-    /// [`Refusal::NotLeader`], [`Refusal::BadTransferee`]: no transfer was started. [`Refusal::TransferTimeout`]: the target
-    /// does not lead yet; it may still become the leader.
+    /// [`Refusal::NotLeader`], [`Refusal::BadTransferee`], [`Refusal::UnfitTransferee`]: no transfer was started.
+    /// [`Refusal::TransferTimeout`]: the target does not lead yet; it may still become the leader.
     pub async fn move_leader(&self, target: u64) -> Result<(), Refusal> {
         self.0.leadership_transfer.to(target).await
     }
 
-    /// Transfers the leadership to the most up-to-date voter before this member stops. Returns at once if this member does
+    /// Transfers the leadership to the best voter before this member stops. Returns at once if this member does
     /// not lead, or if no other member can.
     pub async fn transfer_leadership(&self) {
         self.0.leadership_transfer.before_stop().await;
@@ -300,29 +293,6 @@ impl Consensus {
         self.0.flusher.defragment().await
     }
 
-    /// Checks that this member can sync a write. An idle log is synced for this, at most twice a second.
-    ///
-    /// # Errors
-    /// A disk is unresponsive, or is much slower than those of a majority. It may take seconds to find that out.
-    pub async fn check_disks(&self) -> Result<(), DiskProblem> {
-        self.0.disks.check().await
-    }
-
-    /// The trouble of a disk, as far as the member's own work has shown it. Returns at once.
-    pub fn disk_problem(&self, disk: Disk) -> Option<DiskProblem> {
-        self.0.disks.problem(disk)
-    }
-
-    /// The fault because of which this member leaves its clients to a healthy majority, if it does. Reads atomics.
-    pub fn withdrawn(&self) -> Option<DiskFault> {
-        self.0.member_state.faults.withdrawn()
-    }
-
-    /// How long the operation in progress on a disk has taken; zero if there is none.
-    pub fn disk_wait(&self, disk: Disk) -> Duration {
-        self.0.disks.speed(disk).waiting
-    }
-
     /// The metrics of the member.
     pub fn metrics(&self) -> &Metrics {
         &self.0.member_state.metrics
@@ -385,18 +355,6 @@ impl Drop for Inner {
         // An observer on the core thread may hold the last handle. The core then ends after this returns.
         if !core.join() {
             tracing::warn!("the core thread panicked");
-        }
-    }
-}
-
-struct OneReply(Mutex<Option<oneshot::Sender<Outcome>>>);
-
-impl ReplySink for OneReply {
-    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-        let response = self.0.lock().take();
-        if let (Some(response), Some((_, outcome))) = (response, replies.into_iter().next()) {
-            // The caller may have stopped waiting.
-            response.send(outcome).ok();
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::leading::leadership::Leadership;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::{LogReader, LogStorage};
 use crate::member_state::MemberState;
-use crate::member_state::faults::DiskFault;
+use crate::monitoring::markers;
 use crate::peers;
 use crate::proposing::queue::ProposalQueue;
 use crate::reading::reads;
@@ -80,10 +80,10 @@ impl Consensus {
         let member_id = identity.member_id;
         let member_state = Arc::new(MemberState::of(member_id));
         member_state.incarnation.open(&config.data_dir)?;
-        member_state.faults.set(
-            DiskFault::Damaged,
-            Marker::Damaged.is_set(&config.data_dir)?,
-        );
+        let mut faults = markers::load(&config.data_dir)?;
+        // A single member has stored its alarm, unless an operator has disarmed it.
+        faults.has_new_damage = faults.is_damaged && reader.members().len() > 1;
+        member_state.report(|it| *it = faults);
         let log = LogStorage::new(
             wal.clone(),
             &recovered,
@@ -131,8 +131,7 @@ impl Consensus {
             reader.clone(),
             log.reader(),
         );
-        let disks = Disks::new(wal.clone(), store.clone(), member_state.clone(), &config);
-        let disks = Arc::new(disks);
+        let disks = Arc::new(Disks::new(wal.clone(), config.election_timeout));
         let (leadership, leading) = watch::channel(Leadership::default());
         let (reads, rounds) = reads::channel();
         let unflushed_limit_bytes = config.unflushed_limit_bytes;
@@ -166,7 +165,7 @@ impl Consensus {
         .await?;
         let core = Mutex::new(Some((stop, ends)));
         let flusher = handle;
-        let leadership_transfer = LeadershipTransfer::new(raft.clone(), &config);
+        let leadership_transfer = LeadershipTransfer::new(raft.clone(), peers.clone(), &config);
         let member = Inner {
             queue,
             member_state,

@@ -1,4 +1,4 @@
-//! The member as the flusher sees it: how far it has applied and synced, and its alarm NOSPACE.
+//! The member as the flusher sees it: how far it has applied and synced, and whether it is full.
 
 use std::sync::Arc;
 
@@ -10,7 +10,6 @@ use keystead_storage::{Position, flusher, position_after};
 use crate::config::Config;
 use crate::log_storage;
 use crate::member_state::MemberState;
-use crate::member_state::faults::DiskFault;
 
 /// The parts of the member that the flusher reaches.
 pub(crate) struct FlusherHost {
@@ -51,18 +50,15 @@ impl flusher::Host for FlusherHost {
         self.config.ballast_bytes(self.wal.next_segment_bytes())
     }
 
-    fn alarm_is_raised(&self) -> bool {
-        self.reader.alarms().contains(&AlarmMember {
+    fn is_out_of_space(&self) -> bool {
+        let alarm = AlarmMember {
             member_id: self.config.identity.member_id,
             alarm: AlarmType::Nospace.into(),
-        })
+        };
+        self.reader.alarms().contains(&alarm) || self.member_state.faults.borrow().is_full
     }
 
     fn set_full(&self, is_full: bool) {
-        self.member_state.faults.set(DiskFault::Full, is_full);
-    }
-
-    fn request_alarm(&self) {
-        self.member_state.faults.request_alarm(DiskFault::Full);
+        self.member_state.report(|it| it.is_full = is_full);
     }
 }

@@ -1,8 +1,8 @@
 //! Elects a new leader without the election timeout, once a majority has seen the leader's process exit.
 //!
 //! 1. A voter has seen that if the leader has closed all its connections and its peer URLs refuse new ones. Silence never counts.
-//! 2. It reports the loss, with the end of its log, in its ping responses. It stops when the leader connects again.
-//! 3. It pings the other voters. If those that report the same loss are a quorum, the one with the longest log campaigns. They
+//! 2. It reports the loss, with its condition and the end of its log, in its pongs. It stops when the leader connects again.
+//! 3. It pings the other voters. If those that report the same loss are a quorum, the one that ranks best campaigns. They
 //!    all compare the same reports, so the vote is not split.
 //!
 //! Connections that the voter has dialled back pass through the leader's peer port, so a restart of a proxy there closes them
@@ -26,6 +26,8 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
+use crate::health::condition::{Condition, Grade};
+use crate::health::ranking::Rank;
 use crate::leading::leadership::{Leader, Leadership};
 use crate::peers::{Peers, Shared, connect, translate};
 use crate::raft_handle::Raft;
@@ -54,8 +56,8 @@ struct Follower {
     voters: Vec<BTreeSet<u64>>,
 }
 
-/// The last log id of each voter that reports the loss.
-type Reports = BTreeMap<u64, Option<LogId>>;
+/// The voters that report the loss.
+type Reports = BTreeMap<u64, LeaderLoss>;
 
 impl Failover {
     pub(crate) fn new(raft: Raft, peers: Peers, config: &Config) -> Self {
@@ -119,8 +121,13 @@ impl Failover {
             leader = leader_id,
             "the leader has closed its connections and refuses new ones"
         );
-        let _report = Report::publish(&self.peers.shared, &follower);
-        if self.is_candidate(&follower, leader).await {
+        let loss = LeaderLoss {
+            leader: Some(translate::vote(&follower.vote)),
+            last: follower.last.as_ref().map(translate::log_id),
+            condition: self.peers.shared.member_state.health.borrow().condition as u32,
+        };
+        let _report = Report::publish(&self.peers.shared, loss);
+        if self.is_candidate(&follower, leader, loss).await {
             tracing::info!(
                 leader = leader_id,
                 "a majority has lost the leader; starting an election"
@@ -135,7 +142,7 @@ impl Failover {
     }
 
     /// Waits until it is certain whether this member must campaign.
-    async fn is_candidate(&self, follower: &Follower, leader: u64) -> bool {
+    async fn is_candidate(&self, follower: &Follower, leader: u64, loss: LeaderLoss) -> bool {
         let began = Instant::now();
         let voters = follower.voters.iter().flatten().copied();
         let others: BTreeSet<u64> = voters
@@ -144,14 +151,12 @@ impl Failover {
         loop {
             let mut reports = self.collect_reports(&others, follower.vote).await;
             let is_complete = reports.len() == others.len() || began.elapsed() >= self.max_wait;
-            reports.insert(self.me, follower.last);
-            if best(&reports) != Some(self.me) && !failpoint!(CampaignTogether) {
-                return false;
-            }
-            let reporting: Vec<u64> = reports.into_keys().collect();
+            reports.insert(self.me, loss);
+            let reporting = Vec::from_iter(reports.keys().copied());
             if is_complete && (is_quorum(&follower.voters, &reporting) || failpoint!(CampaignAlone))
             {
-                return true;
+                return best(&reports, &follower.voters) == Some(self.me)
+                    || failpoint!(CampaignTogether);
             }
             sleep(PAUSE).await;
         }
@@ -163,7 +168,6 @@ impl Failover {
         let losses = responses.into_iter().flatten();
         losses
             .filter(|(_, loss)| loss.leader == Some(translate::vote(&vote)))
-            .map(|(voter, loss)| (voter, loss.last.map(translate::parse_log_id)))
             .collect()
     }
 
@@ -174,10 +178,21 @@ impl Failover {
     }
 }
 
-/// The voter with the longest log, for which all others can vote. The higher id breaks a tie.
-fn best(reports: &Reports) -> Option<u64> {
-    let best = reports.iter().max_by_key(|(id, last)| (**last, **id));
-    best.map(|(id, _)| *id)
+/// The voter that ranks best among those that can vote for it, whose logs are no longer than its own.
+fn best(reports: &Reports, voters: &[BTreeSet<u64>]) -> Option<u64> {
+    let last = |id: &u64| reports[id].last.map(translate::parse_log_id);
+    let condition = |id: &u64| Condition::numbered(reports[id].condition);
+    // An earlier release chooses the longest log and the highest id, as the ranking does if all are fit.
+    let is_known = reports.keys().all(|id| condition(id).is_some());
+    let grade = |id| {
+        condition(&id)
+            .filter(|_| is_known)
+            .map_or(Grade::Fit, Condition::grade)
+    };
+    reports.keys().copied().max_by_key(|id| {
+        let voting = reports.keys().copied().filter(|it| last(it) <= last(id));
+        (Rank::of(*id, &Vec::from_iter(voting), voters, &grade), *id)
+    })
 }
 
 impl Follower {
@@ -198,11 +213,8 @@ impl Follower {
 struct Report<'a>(&'a Shared);
 
 impl<'a> Report<'a> {
-    fn publish(shared: &'a Shared, follower: &Follower) -> Self {
-        *shared.leader_loss.lock() = Some(LeaderLoss {
-            leader: Some(translate::vote(&follower.vote)),
-            last: follower.last.as_ref().map(translate::log_id),
-        });
+    fn publish(shared: &'a Shared, loss: LeaderLoss) -> Self {
+        *shared.leader_loss.lock() = Some(loss);
         Self(shared)
     }
 }
@@ -210,5 +222,33 @@ impl<'a> Report<'a> {
 impl Drop for Report<'_> {
     fn drop(&mut self) {
         *self.0.leader_loss.lock() = None;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_healthiest_voter_that_can_be_elected_campaigns() {
+        let (fit, full, earlier) = (Condition::Fit as u32, Condition::Full as u32, 0);
+        // The last index and the condition of each voter but the lost leader.
+        for (survivors, expected) in [
+            (&[(7, fit), (7, fit)][..], 2),
+            (&[(8, fit), (7, fit)], 1),
+            (&[(7, fit), (7, full)], 1),
+            (&[(7, fit), (8, full)], 2),
+            (&[(7, earlier), (7, full)], 2),
+            (&[(7, fit), (6, fit), (6, fit), (8, full)], 1),
+        ] {
+            let losses = survivors.iter().map(|&(index, condition)| LeaderLoss {
+                leader: None,
+                last: Some(translate::log_id(&LogId::new_term_index(1, index))),
+                condition,
+            });
+            let voters = [BTreeSet::from_iter(0..=survivors.len() as u64)];
+            let chosen = best(&(1..).zip(losses).collect(), &voters);
+            assert_eq!(chosen, Some(expected), "{survivors:?}");
+        }
     }
 }

@@ -2,10 +2,8 @@
 
 pub(crate) mod election_backoff;
 pub(crate) mod failover;
+pub(crate) mod handover;
 pub(crate) mod incarnation;
 pub(crate) mod leadership;
-pub(crate) mod placement;
-pub(crate) mod slow_disk;
-pub(crate) mod slow_link;
 pub(crate) mod step_down;
 pub(crate) mod transfer;

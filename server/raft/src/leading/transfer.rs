@@ -1,28 +1,36 @@
-//! Transfers the leadership to another member, on request, because of a slow disk, or before this member stops.
+//! Transfers the leadership to another member, on request, for `handover.rs`, or before this member stops.
 //!
 //! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if the target responded
 //! recently and has almost the whole log. If the target does not take over in time, an election ends the term. If this
 //! member wins it, the transfer starts again.
 
+use std::cell::LazyCell;
 use std::time::Duration;
 
+use keystead_proto::peer::peer_request;
 use keystead_state::Refusal;
-use keystead_storage::position_after;
 use openraft::async_runtime::WatchReceiver as _;
-use openraft::{Instant as _, RaftMetrics};
+use openraft::raft::TransferLeaderRequest;
+use openraft::{Instant as _, LogIdOptionExt as _, LogIndexOptionExt as _, RaftMetrics};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
+use crate::health::condition::Condition;
+use crate::peers::{Peers, translate};
 use crate::raft_handle::Raft;
-use crate::types::type_config::TypeConfig;
+use crate::types::type_config::{TypeConfig, Vote};
 
 /// Entries that the target may lack: about as many as are in flight under load.
 const LAG_ENTRIES: u64 = 64;
 /// The target must have responded within this many heartbeat intervals.
 const SILENT_HEARTBEATS: u32 = 3;
+/// How long a request waits for a target that has only just started or recovered.
+const SETTLING: Duration = Duration::from_secs(2);
 
 /// Transfers the leadership away from this member.
 pub(crate) struct LeadershipTransfer {
     raft: Raft,
+    peers: Peers,
     heartbeat: Duration,
     election_timeout: Duration,
     deadline: Duration,
@@ -39,9 +47,10 @@ enum Progress {
 }
 
 impl LeadershipTransfer {
-    pub(crate) fn new(raft: Raft, config: &Config) -> Self {
+    pub(crate) fn new(raft: Raft, peers: Peers, config: &Config) -> Self {
         Self {
             raft,
+            peers,
             heartbeat: config.heartbeat,
             election_timeout: config.election_timeout,
             deadline: config.proposal_deadline(),
@@ -53,15 +62,34 @@ impl LeadershipTransfer {
     /// # Errors
     /// See `Consensus::move_leader`.
     pub(crate) async fn to(&self, target: u64) -> Result<(), Refusal> {
-        let transfer = self.transfer(target);
-        let moved = tokio::time::timeout(self.deadline, transfer).await;
+        let began = Instant::now();
+        while let Some(objection) = self.objection_to(target) {
+            if began.elapsed() >= SETTLING {
+                return Err(Refusal::UnfitTransferee(objection));
+            }
+            sleep(self.heartbeat).await;
+        }
+        let moved = timeout(self.deadline, self.transfer(target)).await;
         moved.unwrap_or(Err(Refusal::TransferTimeout))
     }
 
-    /// Transfers the leadership to the most up-to-date voter that can lead. Gives up soon, because stopping without a
-    /// transfer only costs an election.
+    /// Why `target` would give up the leadership that this member has.
+    fn objection_to(&self, target: u64) -> Option<&'static str> {
+        let is_move = self.raft.is_leader() && target != self.peers.shared.me.member_id;
+        let table = self.peers.shared.member_state.table.lock();
+        let (_, reason) = table.better_leaders(target).pop_first()?;
+        is_move.then(|| match table.condition(target) {
+            Condition::Fit => reason.text(),
+            unfit => unfit.cause(),
+        })
+    }
+
+    /// Transfers the leadership to the best voter that is ready. Gives up soon, because stopping without a transfer only
+    /// costs an election.
     pub(crate) async fn before_stop(&self) {
-        let Some(target) = self.successor(|_| true) else {
+        let metrics = self.raft.metrics().borrow_watched().clone();
+        let voters = metrics.membership_config.membership().voter_ids();
+        let Some(target) = self.successor(voters.filter(|id| self.is_ready(&metrics, *id))) else {
             return;
         };
         let to = format!("{target:016x}");
@@ -71,10 +99,23 @@ impl LeadershipTransfer {
         }
     }
 
-    /// Like [`to`](Self::to), but waits only as long as an election may take.
+    /// Transfers the leadership to `target`, and waits only as long as an election may take.
     pub(crate) async fn briefly_to(&self, target: u64) -> Result<(), Refusal> {
-        let moved = tokio::time::timeout(2 * self.election_timeout, self.transfer(target)).await;
+        let moved = timeout(2 * self.election_timeout, self.transfer(target)).await;
         moved.unwrap_or(Err(Refusal::TransferTimeout))
+    }
+
+    /// Makes `target` campaign without waiting for the entries that it lacks, whose clients get a
+    /// timeout. It does nothing if `vote` is no longer that of its leader.
+    pub(crate) async fn force(&self, vote: Vote, target: u64) {
+        let request = translate::transfer_request(&TransferLeaderRequest::new(vote, target, None));
+        let request = peer_request::Body::TransferLeader(request);
+        self.peers
+            .connections(target)
+            .calls
+            .call(request)
+            .await
+            .ok();
     }
 
     async fn transfer(&self, target: u64) -> Result<(), Refusal> {
@@ -96,7 +137,7 @@ impl LeadershipTransfer {
                 Progress::NotYet => {
                     // No metric changes when a response becomes too old, so the state is also checked after a heartbeat
                     // interval.
-                    let next = tokio::time::timeout(self.heartbeat, metrics.changed()).await;
+                    let next = timeout(self.heartbeat, metrics.changed()).await;
                     if let Ok(Err(_)) = next {
                         return Err(Refusal::Stopped);
                     }
@@ -127,14 +168,14 @@ impl LeadershipTransfer {
         if !membership.voter_ids().any(|voter| voter == target) {
             return Progress::Refused(Refusal::BadTransferee);
         }
-        if requested_term != Some(metrics.current_term) && self.is_fit(metrics, target) {
+        if requested_term != Some(metrics.current_term) && self.is_ready(metrics, target) {
             return Progress::Ready;
         }
         Progress::NotYet
     }
 
-    /// Whether a member is ready to lead.
-    fn is_fit(&self, metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
+    /// Whether a member could take over at once.
+    fn is_ready(&self, metrics: &RaftMetrics<TypeConfig>, id: u64) -> bool {
         let responded = metrics
             .heartbeat
             .as_ref()
@@ -143,30 +184,29 @@ impl LeadershipTransfer {
             Some(Some(at)) => at.elapsed() < SILENT_HEARTBEATS * self.heartbeat,
             _ => false,
         };
-        let last = metrics.last_log_index.map_or(0, position_after);
+        let last = metrics.last_log_index.next_index();
         is_responsive && last <= entries(metrics, id) + LAG_ENTRIES
     }
 
-    /// The most up-to-date voter that `is_wanted` and can lead. `None` also if this member does not lead.
-    pub(crate) fn successor(&self, is_wanted: impl Fn(u64) -> bool) -> Option<u64> {
+    /// The other voter among `candidates` that ranks best, and then has the longest log. It must
+    /// have almost all committed entries. `None` also if this member does not lead.
+    pub(crate) fn successor(&self, candidates: impl Iterator<Item = u64>) -> Option<u64> {
+        let table = self.peers.shared.member_state.table.lock();
         let metrics = self.raft.metrics();
         let metrics = &*metrics.borrow_watched();
-        if metrics.current_leader != Some(metrics.id) {
-            return None;
-        }
-        let membership = metrics.membership_config.membership();
-        let others = membership.voter_ids().filter(|voter| *voter != metrics.id);
-        others
-            .filter(|voter| is_wanted(*voter) && self.is_fit(metrics, *voter))
-            .max_by_key(|voter| entries(metrics, *voter))
+        let ranks = LazyCell::new(|| table.ranks());
+        candidates
+            .filter(|id| metrics.current_leader == Some(metrics.id) && *id != metrics.id)
+            .filter(|id| table.is_voter(*id))
+            .filter(|id| {
+                entries(metrics, *id) + LAG_ENTRIES >= metrics.local_committed.next_index()
+            })
+            .max_by_key(|id| (ranks.get(id).copied(), entries(metrics, *id)))
     }
 }
 
-/// The number of log entries that a member has on disk.
-fn entries(metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
+/// The number of log entries that a member has on disk, as far as its leader knows.
+pub(super) fn entries(metrics: &RaftMetrics<TypeConfig>, id: u64) -> u64 {
     let progress = metrics.replication.as_ref().and_then(|all| all.get(&id));
-    match progress {
-        Some(Some(last)) => position_after(last.index),
-        _ => 0,
-    }
+    progress.map_or(0, |last| last.next_index())
 }

@@ -4,7 +4,6 @@
 //! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
 
 mod confirmations;
-pub(crate) mod faults;
 pub(crate) mod incarnation;
 mod peer_urls;
 mod suspend;
@@ -23,10 +22,13 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::cadence::Cadence;
+use crate::health::assessment::Health;
+use crate::health::backlog::Backlog;
+use crate::health::faults::Faults;
+use crate::health::table::Table;
 use crate::metrics::Metrics;
 use crate::types::type_config::{LogId, Membership, TypeConfig};
 use confirmations::Confirmations;
-use faults::Faults;
 use incarnation::OwnIncarnation;
 use peer_urls::PeerUrls;
 use suspend::SuspendDetector;
@@ -35,7 +37,7 @@ use transfers::Transfers;
 
 /// The state that all threads share; see the module's documentation.
 pub(crate) struct MemberState {
-    member_id: u64,
+    pub(crate) member_id: u64,
     applied: AtomicU64,
     /// The term of the last applied entry.
     applied_term: AtomicU64,
@@ -52,7 +54,17 @@ pub(crate) struct MemberState {
     unflushed_bytes: AtomicU64,
     pub(crate) incarnation: OwnIncarnation,
     pub(crate) confirmations: Confirmations,
-    pub(crate) faults: Faults,
+    /// Changed through [`report`](Self::report).
+    pub(crate) faults: watch::Sender<Faults>,
+    pub(crate) backlog: Mutex<Backlog>,
+    pub(crate) table: Mutex<Table>,
+    /// Notifies the monitor of a change in the faults or the table.
+    pub(crate) facts_changed: Notify,
+    /// Notifies the monitor that another member has a new report.
+    pub(crate) peer_changed: Notify,
+    pub(crate) health: watch::Sender<Health>,
+    /// A copy from `health`, which every call reads.
+    pub(crate) is_withdrawn: AtomicBool,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
@@ -101,7 +113,13 @@ impl MemberState {
             unflushed_bytes: AtomicU64::new(0),
             incarnation: OwnIncarnation::default(),
             confirmations: Confirmations::default(),
-            faults: Faults::default(),
+            faults: watch::Sender::default(),
+            backlog: Mutex::default(),
+            table: Mutex::default(),
+            facts_changed: Notify::new(),
+            peer_changed: Notify::new(),
+            health: watch::Sender::default(),
+            is_withdrawn: AtomicBool::new(false),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
             retention: OnceLock::new(),
@@ -119,15 +137,31 @@ impl MemberState {
         }
     }
 
+    /// Changes this member's faults. Its condition follows at once.
+    pub(crate) fn report(&self, change: impl FnOnce(&mut Faults)) {
+        let is_news = self.faults.send_if_modified(|faults| {
+            let before = *faults;
+            change(faults);
+            *faults != before
+        });
+        if is_news {
+            self.facts_changed.notify_one();
+        }
+    }
+
+    pub(crate) fn cannot_apply(&self) -> bool {
+        self.faults.borrow().cannot_apply
+    }
+
     pub(crate) fn set_applied(&self, last: &LogId) {
         self.applied
             .store(position_after(last.index), Ordering::Release);
         self.applied_more.notify_one();
-        if self
-            .applied_term
-            .swap(last.leader_id.term, Ordering::AcqRel)
-            != last.leader_id.term
-        {
+        self.set_applied_term(last.leader_id.term);
+    }
+
+    pub(crate) fn set_applied_term(&self, term: u64) {
+        if self.applied_term.swap(term, Ordering::AcqRel) != term {
             self.term_applied.notify_one();
         }
     }
@@ -153,6 +187,11 @@ impl MemberState {
     /// vote, so with a disk that hangs they would show a leader long after another one was elected.
     pub(crate) fn is_leader(&self, state: ServerState, term: u64) -> bool {
         state.is_leader() && self.vote_term.load(Ordering::Acquire) <= term
+    }
+
+    /// Whether this member leads and has applied everything from earlier terms.
+    pub(crate) fn is_leading(&self) -> bool {
+        self.leading.load(Ordering::Acquire)
     }
 
     pub(crate) fn set_leading(&self, leading: bool) {
@@ -196,7 +235,7 @@ impl MemberState {
     /// Whether the applied state is current without asking another member: no other member can lead, and nothing that was
     /// acknowledged in an earlier term is missing. (An entry is applied here before it is acknowledged.)
     pub(crate) fn reads_are_current(&self) -> bool {
-        self.is_lone_voter() && self.leading.load(Ordering::Acquire)
+        self.is_lone_voter() && self.is_leading()
     }
 
     /// Records a message from the leader that this member follows.
@@ -219,7 +258,7 @@ impl MemberState {
 
     /// Whether this member leads, or has heard from its leader within the election `timeout`.
     pub(crate) fn has_leader(&self, timeout: Duration) -> bool {
-        self.leading.load(Ordering::Acquire) || self.leader_silence().is_some_and(|it| it < timeout)
+        self.is_leading() || self.leader_silence().is_some_and(|it| it < timeout)
     }
 
     /// Whether this member has led, or has heard from a leader, within `period`.

@@ -135,6 +135,15 @@ impl Members {
                 Some(Some(last)) => position_after(last.index),
                 _ => 0,
             },
+            grade: &|id| {
+                self.peers
+                    .shared
+                    .member_state
+                    .table
+                    .lock()
+                    .condition(id)
+                    .grade()
+            },
             leader: metrics.id,
             strict: self.strict,
             max_learners: self.max_learners,

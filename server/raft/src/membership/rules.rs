@@ -6,6 +6,8 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::Member;
 use keystead_state::Refusal;
 
+use crate::health::condition::Grade;
+
 /// A change of the cluster's members.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum MemberChange {
@@ -40,6 +42,8 @@ pub(super) struct Facts<'a> {
     pub(super) connected_for: &'a dyn Fn(u64) -> Option<Duration>,
     /// The number of log entries that a member has on disk.
     pub(super) entries: &'a dyn Fn(u64) -> u64,
+    /// What a member's condition makes it worth to a quorum.
+    pub(super) grade: &'a dyn Fn(u64) -> Grade,
     /// The leader's id.
     pub(super) leader: u64,
     /// Whether to refuse changes that could cost the cluster its quorum.
@@ -86,11 +90,12 @@ impl Facts<'_> {
         self.members.iter().filter(|member| !member.is_learner)
     }
 
-    /// The number of voters that have been connected for some time.
-    fn active(&self) -> usize {
+    /// The number of voters that have been connected for some time, and have the grade `least` or better.
+    fn active(&self, least: Grade) -> usize {
         let is_healthy = |id| (self.connected_for)(id).is_some_and(|it| it >= HEALTH_INTERVAL);
         let is_active = |member: &&Member| member.id == self.leader || is_healthy(member.id);
-        self.voters().filter(is_active).count()
+        let able = self.voters().filter(|it| (self.grade)(it.id) >= least);
+        able.filter(is_active).count()
     }
 
     /// A new voter counts for the quorum at once, although it cannot respond before it starts.
@@ -103,7 +108,13 @@ impl Facts<'_> {
         if !added.is_learner && started < quorum(voters + 1) {
             return Err(Refusal::NotEnoughStarted);
         }
-        if voters > 1 && self.active() < quorum(voters + 1) {
+        // A learner may be what replaces an unfit member, and it changes no quorum.
+        let least = if added.is_learner {
+            Grade::Out
+        } else {
+            Grade::Fit
+        };
+        if voters > 1 && self.active(least) < quorum(voters + 1) {
             return Err(Refusal::Unhealthy);
         }
         Ok(())
@@ -121,7 +132,8 @@ impl Facts<'_> {
         if id != self.leader && (self.connected_for)(id).is_none() {
             return Ok(());
         }
-        if self.active() <= quorum(stay().count()) {
+        // The quorum that stays must be as good as the member that leaves.
+        if self.active((self.grade)(id)) <= quorum(stay().count()) {
             return Err(Refusal::Unhealthy);
         }
         Ok(())
@@ -154,6 +166,9 @@ impl Facts<'_> {
     fn is_promotable(&self, id: u64) -> Result<(), Refusal> {
         let member = self.known(id)?;
         if (self.entries)(id) * 100 < (self.entries)(self.leader) * READY_PERCENT {
+            return Err(Refusal::LearnerNotReady);
+        }
+        if self.strict && member.is_learner && (self.grade)(id) == Grade::Out {
             return Err(Refusal::LearnerNotReady);
         }
         // The learner counts as started, because it has the log.
@@ -203,6 +218,7 @@ mod tests {
         /// Members that connected a moment ago.
         new: Vec<u64>,
         behind: Vec<u64>,
+        out: Vec<u64>,
         strict: bool,
     }
 
@@ -213,6 +229,7 @@ mod tests {
                 silent: Vec::new(),
                 new: Vec::new(),
                 behind: Vec::new(),
+                out: Vec::new(),
                 strict: true,
             }
         }
@@ -234,6 +251,13 @@ mod tests {
                     _ => Some(HEALTH_INTERVAL),
                 },
                 entries: &|id| if self.behind.contains(&id) { 899 } else { 1000 },
+                grade: &|id| {
+                    if self.out.contains(&id) {
+                        Grade::Out
+                    } else {
+                        Grade::Fit
+                    }
+                },
                 leader: 1,
                 strict: self.strict,
                 max_learners: 1,
@@ -293,6 +317,29 @@ mod tests {
         }
         let lone = Cluster::of(vec![member(1, "a")]);
         assert_eq!(lone.check(add(2)), Ok(()));
+    }
+
+    #[test]
+    fn no_change_makes_the_quorum_depend_on_a_member_that_is_out() {
+        let remove = MemberChange::Remove;
+        for out in [1, 3] {
+            let mut cluster = Cluster::of(three());
+            cluster.out = vec![out];
+            assert_eq!(cluster.check(add(4)), Err(Refusal::Unhealthy));
+            assert_eq!(cluster.check(remove(2)), Err(Refusal::Unhealthy));
+            assert_eq!(cluster.check(remove(out)), Ok(()));
+            assert_eq!(cluster.check(MemberChange::Add(learner(4, ""))), Ok(()));
+            assert_eq!(
+                cluster.silent(&[2]).check(remove(out)),
+                Err(Refusal::Unhealthy)
+            );
+        }
+        let mut cluster = Cluster::of(vec![member(1, "a"), learner(4, "d")]);
+        cluster.out = vec![4];
+        assert_eq!(
+            cluster.check(MemberChange::Promote(4)),
+            Err(Refusal::LearnerNotReady)
+        );
     }
 
     #[test]

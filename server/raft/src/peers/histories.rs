@@ -221,7 +221,7 @@ impl Histories {
     }
 
     /// Decides about the deferred claims. Call it when every member has responded to a ping, or has failed to.
-    pub(super) fn resolve_deferred(&self) {
+    pub(crate) fn resolve_deferred(&self) {
         let deferred = self.deferred.lock().take();
         for (peer, theirs) in deferred.unwrap_or_default() {
             if let Err(conflict) = self.compare(peer, theirs) {

@@ -1,4 +1,4 @@
-//! Finds out to which members this one could send log entries in time, for `leading/slow_link.rs`.
+//! Finds out to which members this one could send log entries in time, for `leading/handover.rs`.
 //!
 //! The probe is a series of padded pings. It uses the connections for the log, which a follower does not need, so a link
 //! that drops the padding blocks no vote.

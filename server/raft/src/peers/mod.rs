@@ -34,7 +34,6 @@ pub(crate) mod member_list;
 mod network;
 mod older_copy;
 mod outbox;
-mod pings;
 pub(crate) mod progress;
 mod revocable;
 mod snapshot_send;
@@ -56,7 +55,6 @@ use tokio::sync::Notify;
 pub(crate) use connection::ConnectionError;
 pub(crate) use member_list::is_from_etcd;
 pub use member_list::{MemberList, MemberListError, fetch_member_list};
-pub(crate) use pings::send as send_pings;
 
 use crate::callbacks::Observer;
 use crate::config::{Config, PeerTls};
@@ -97,8 +95,6 @@ pub(crate) struct Shared {
     /// Distinguishes this process from one that runs on a clone of its data.
     pub(crate) process: u64,
     pub(crate) inbound: Inbound,
-    /// The members that each member can call, according to its last response to a ping.
-    pub(crate) callees: Mutex<BTreeMap<u64, Vec<u64>>>,
     dialler: Dialler,
     /// What this member reports in its responses to pings; see `leading/failover.rs`.
     pub(crate) leader_loss: Mutex<Option<LeaderLoss>>,
@@ -137,7 +133,6 @@ impl Shared {
             agreement: Agreement::new(config.identity.member_id, reader),
             dial_backs: DialBacks::new(),
             inbound: Inbound::default(),
-            callees: Mutex::default(),
             dialler: Dialler::new(
                 config.tls.as_ref(),
                 DIAL_TIMEOUT.max(2 * config.election_timeout),

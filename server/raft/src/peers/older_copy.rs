@@ -50,7 +50,7 @@ impl OlderCopyCheck {
     }
 
     /// Remembers what `member` has reported.
-    pub(super) fn note(&self, member: u64, durable: Durable) {
+    pub(crate) fn note(&self, member: u64, durable: Durable) {
         let mut seen = self.seen.lock();
         let seen = seen.entry(member).or_default();
         seen.term = seen.term.max(durable.term);
@@ -58,7 +58,7 @@ impl OlderCopyCheck {
     }
 
     /// Forgets all but `members`.
-    pub(super) fn retain(&self, members: &[u64]) {
+    pub(crate) fn retain(&self, members: &[u64]) {
         self.seen.lock().retain(|id, _| members.contains(id));
     }
 

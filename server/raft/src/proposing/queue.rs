@@ -1,6 +1,6 @@
 //! The queue of proposals. Any thread may push; the proposer takes one log entry's worth at a time.
 //!
-//! The queue refuses nothing. It reports when it is full, and the server then reads no further writes from its clients. Another
+//! A full queue refuses nothing. It reports that, and the server then reads no further writes from its clients. Another
 //! member forwards only a few batches at a time.
 
 use std::collections::VecDeque;
@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use crate::applying::replies::Waiters;
 use crate::callbacks::ReplySink;
 use crate::config::ENTRY_BYTES;
+use crate::proposing::block::Block;
 use crate::proposing::priority::Priority;
 use crate::status::{QueueDepth, Unit};
 
@@ -47,6 +48,7 @@ struct Queued {
     /// The size of the batches' requests, for each priority.
     sizes: [Size; 3],
     closed: bool,
+    block: Option<Block>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -160,12 +162,24 @@ impl ProposalQueue {
         self.push_batch(batch);
     }
 
-    fn push_batch(&self, batch: Batch) {
-        if let Err(refused) = self.change(|waiting| waiting.push_back(batch)) {
+    fn push_batch(&self, mut batch: Batch) {
+        let (blocked, pushed) =
+            self.change(|it| (batch.take_blocked(it.block), it.push_back(batch)));
+        if let Some((batch, refusal)) = blocked {
+            batch.into_waiters().refuse(&refusal);
+        }
+        if let Err(refused) = pushed {
             return refused.refuse(&Refusal::Stopped);
         }
         if !self.in_flight.load(Ordering::SeqCst) {
             self.wake.notify_one();
+        }
+    }
+
+    /// Refuses the records that `block` covers from now on, including those that wait.
+    pub(crate) fn set_block(&self, block: Option<Block>) {
+        for (batch, refusal) in self.change(|waiting| waiting.set_block(block)) {
+            batch.into_waiters().refuse(&refusal);
         }
     }
 
@@ -282,6 +296,18 @@ impl Queued {
         Ok(())
     }
 
+    fn set_block(&mut self, block: Option<Block>) -> Vec<(Batch, Refusal)> {
+        let mut blocked = Vec::new();
+        if std::mem::replace(&mut self.block, block) < block {
+            self.batches.retain_mut(|batch| {
+                blocked.extend(batch.take_blocked(block));
+                !batch.requests.is_empty()
+            });
+        }
+        blocked.iter().for_each(|(batch, _)| self.discount(batch));
+        blocked
+    }
+
     fn count(&mut self, batch: &Batch) {
         for (_, record) in &batch.requests {
             let size = &mut self.sizes[Priority::of(record) as usize];
@@ -324,7 +350,7 @@ impl Queued {
     fn overtake(&mut self, least: Priority) -> Vec<Batch> {
         let mut urgent = VecDeque::new();
         self.batches.retain_mut(|batch| {
-            urgent.extend(batch.take_urgent(least));
+            urgent.extend(batch.take_if(&|record| Priority::of(record) >= least));
             !batch.requests.is_empty()
         });
         let taken = first_entry(&mut urgent);
@@ -422,15 +448,21 @@ impl Batch {
         }
     }
 
-    /// Splits off the requests of priority `least` or more. A forwarded batch is taken whole or not at all.
-    fn take_urgent(&mut self, least: Priority) -> Option<Self> {
-        let is_urgent = |(_, record): &(u64, Record)| Priority::of(record) >= least;
+    /// Splits off the requests that `block` covers. A forwarded batch has passed its sender's block.
+    fn take_blocked(&mut self, block: Option<Block>) -> Option<(Self, Refusal)> {
+        let block = block.filter(|_| self.forwarded.is_none())?;
+        Some((self.take_if(&|it| block.covers(it))?, block.refusal()))
+    }
+
+    /// Splits off the requests that pass `test`. A forwarded batch is taken whole or not at all.
+    fn take_if(&mut self, test: &dyn Fn(&Record) -> bool) -> Option<Self> {
+        let passes = |(_, record): &(u64, Record)| test(record);
         let can_take = match self.forwarded {
-            Some(_) => self.requests.iter().all(is_urgent),
-            None => self.requests.iter().any(is_urgent),
+            Some(_) => self.requests.iter().all(passes),
+            None => self.requests.iter().any(passes),
         };
         can_take.then(|| {
-            let (requests, rest) = self.requests.drain(..).partition(is_urgent);
+            let (requests, rest) = self.requests.drain(..).partition(passes);
             self.requests = rest;
             Self {
                 requests,

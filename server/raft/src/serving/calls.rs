@@ -9,8 +9,8 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use keystead_proto::peer::{
     self, AppendEntriesRequest, Empty, Forward, Hello, LeaderRequest, PeerRequest, PeerResponse,
-    Ping, Pong, ReadIndex, Reason, Refused, TransferLeaderRequest, VoteRequest, leader_request,
-    peer_request, peer_response,
+    ReadIndex, Reason, Refused, TransferLeaderRequest, VoteRequest, leader_request, peer_request,
+    peer_response,
 };
 use keystead_state::Format;
 use keystead_storage::position_after;
@@ -21,10 +21,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
 use super::{PeerServer, Reader, disconnected, invalid};
-use crate::applying::machine::last_flush;
-use crate::log_storage;
 use crate::peers::progress::ProgressReports;
-use crate::peers::{Shared, link_probe, translate};
+use crate::peers::{Shared, translate};
 use crate::proposing::proposer::{ForwardResult, ForwardSink};
 use crate::proposing::queue::ForwardId;
 use crate::raft_handle::{Raft, member_ids};
@@ -202,32 +200,6 @@ impl PeerServer {
         ))
     }
 
-    async fn pong(&self, from: u64, ping: &Ping) -> Pong {
-        let reached = match &ping.probe {
-            Some(probe) => link_probe::run(&self.peers, probe).await,
-            None => Vec::new(),
-        };
-        let last = self.context.log.wal().last().map(log_storage::log_id);
-        let flushed = last_flush(&self.context.flusher).ok().flatten();
-        let flushed = flushed.and_then(|applied_state| applied_state.last);
-        let flushed = flushed.map_or(0, |last| position_after(last.index));
-        Pong {
-            connected: self.peers.connected(),
-            durable: Some(self.shared.older_copy_check.durable(flushed)),
-            disks: Some(self.context.disks.report(ping)),
-            leader_loss: *self.shared.leader_loss.lock(),
-            claim: Some(self.shared.histories.claim(from)),
-            last: last.as_ref().map(translate::log_id),
-            reached,
-            retention_ms: self
-                .shared
-                .member_state
-                .retention
-                .get()
-                .map_or(0, |it| it.as_millis().try_into().unwrap_or(u64::MAX)),
-        }
-    }
-
     async fn vote(&self, message: &VoteRequest) -> Result<peer_response::Body, (Reason, String)> {
         let own_vote = self.context.raft.with_raft_state(|state| *state.vote_ref());
         let own_vote = own_vote.await.map_err(stopping)?;
@@ -331,6 +303,9 @@ impl PeerServer {
             number,
             records,
         } = forward;
+        if self.shared.member_state.cannot_apply() {
+            return Err((Reason::NotLeader, String::new()));
+        }
         let members = || member_ids(&self.context.raft);
         let admit = |record| {
             self.shared

@@ -67,8 +67,10 @@ pub(super) async fn receive(
         let (id, append) = append;
 
         // Apply never waits for the flusher, so a follower limits its unflushed data by accepting
-        // no more entries.
-        while server.shared.member_state.unflushed_bytes() > server.context.unflushed_limit_bytes {
+        // no more entries. A member that cannot apply could never purge them.
+        let state = &server.shared.member_state;
+        while state.unflushed_bytes() > server.context.unflushed_limit_bytes || state.cannot_apply()
+        {
             frames.report_progress();
             tokio::time::sleep(RETRY_INTERVAL).await;
         }

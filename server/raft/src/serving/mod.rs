@@ -7,6 +7,7 @@ mod hash;
 mod hello;
 mod listener;
 mod log;
+mod pong;
 mod responses;
 mod snapshot;
 

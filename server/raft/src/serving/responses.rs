@@ -65,6 +65,9 @@ mod tests {
 
     const ACCEPTED: peer_response::Body = peer_response::Body::ForwardAccepted(Empty {});
     const PONG: peer_response::Body = peer_response::Body::Pong(Pong {
+        condition: 0,
+        alarm: 0,
+        round_trips_us: Vec::new(),
         leader_loss: None,
         claim: None,
         connected: Vec::new(),

@@ -81,6 +81,9 @@ async fn install(
     if ours > vote {
         return Ok(ours);
     }
+    if server.shared.member_state.cannot_apply() {
+        return Err(io::Error::other("the store is damaged; replace the member"));
+    }
     let cut = cut(begin
         .cut
         .ok_or_else(|| invalid("SnapshotBegin without its cut"))?);

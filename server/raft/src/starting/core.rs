@@ -19,7 +19,6 @@ use openraft::{Config as RaftConfig, SnapshotPolicy};
 use tokio::runtime::Builder;
 use tokio::sync::{oneshot, watch};
 
-use crate::alarms::Alarms;
 use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::machine::Machine;
 use crate::callbacks::Observer;
@@ -28,16 +27,16 @@ use crate::disks::Disks;
 use crate::flushing::purge::Purger;
 use crate::leading::election_backoff;
 use crate::leading::failover::Failover;
+use crate::leading::handover::Handover;
 use crate::leading::incarnation;
 use crate::leading::leadership::{self, Leadership};
-use crate::leading::placement::LeaderPlacement;
-use crate::leading::slow_disk::DiskComparison;
-use crate::leading::slow_link::LinkComparison;
 use crate::leading::step_down::StepDown;
+use crate::leading::transfer::LeadershipTransfer;
 use crate::log_storage::LogStorage;
 use crate::member_state::MemberState;
 use crate::membership::Members;
-use crate::peers::{self, Peers, clone_check, send_pings};
+use crate::monitoring::{Monitor, alarms, markers};
+use crate::peers::{self, Peers, clone_check};
 use crate::proposing::proposer::Proposer;
 use crate::proposing::queue::ProposalQueue;
 use crate::raft_handle::Raft;
@@ -186,8 +185,18 @@ impl Core {
             &self.config,
         );
         let members = Arc::new(members);
+        let monitor = Monitor {
+            raft: raft.clone(),
+            peers: peers.clone(),
+            disks: self.disks.clone(),
+            store: self.reader.store().clone(),
+            queue: self.queue.clone(),
+        };
+        let monitor = spawn(monitor.run());
         let (reader, queue) = (self.reader.clone(), self.queue.clone());
-        spawn(Alarms::new(raft.clone(), peers.clone(), reader, queue, &self.config).run());
+        spawn(alarms::maintain(peers.shared.clone(), reader, queue));
+        let faults = self.member_state.faults.subscribe();
+        spawn(markers::keep(self.config.data_dir.clone(), faults));
         let serving = ServerContext {
             members: members.clone(),
             raft: raft.clone(),
@@ -210,12 +219,13 @@ impl Core {
             leading.clone(),
             self.config.election_timeout,
         ));
-        let links = LinkComparison {
+        let handover = Handover {
             raft: raft.clone(),
             peers: peers.clone(),
             log: log.clone(),
+            transfer: LeadershipTransfer::new(raft.clone(), peers.clone(), &self.config),
         };
-        spawn(links.run());
+        spawn(handover.run(leading.clone()));
         spawn(self.rounds.run(ReadContext {
             raft: raft.clone(),
             log,
@@ -228,10 +238,6 @@ impl Core {
         let step_down = StepDown::new(raft.clone(), peers.clone(), &self.config);
         spawn(step_down.run(leading.clone()));
         spawn(Failover::new(raft.clone(), peers.clone(), &self.config).run(leading.clone()));
-        spawn(LeaderPlacement::new(raft.clone(), peers.clone(), &self.config).run());
-        let watching = spawn(self.disks.clone().watch());
-        let comparison = DiskComparison::new(raft.clone(), peers.clone(), self.disks, &self.config);
-        spawn(comparison.run(leading.clone()));
         let purger = Purger {
             raft: raft.clone(),
             peers: peers.clone(),
@@ -239,11 +245,6 @@ impl Core {
             flusher: self.flusher_thread.handle.clone(),
         };
         spawn(purger.run(self.flusher_thread.purgeable.clone()));
-        spawn(send_pings(
-            raft.clone(),
-            peers.clone(),
-            self.config.election_timeout,
-        ));
         let (queue, forwards) = (self.queue.clone(), self.forwards);
         let proposer = Proposer::new(
             queue,
@@ -262,7 +263,7 @@ impl Core {
             how = stopped => how.unwrap_or(Stop::AsItStands),
             reason = ended(&raft) => halt(&reason),
         };
-        watching.abort();
+        monitor.abort();
         self.queue.close();
         if how == Stop::Cleanly && tokio::time::timeout(DRAIN, proposer).await.is_err() {
             tracing::warn!("stopping although some proposals are still pending");

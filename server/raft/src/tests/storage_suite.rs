@@ -75,13 +75,11 @@ impl flusher::Host for Host {
         0
     }
 
-    fn alarm_is_raised(&self) -> bool {
+    fn is_out_of_space(&self) -> bool {
         false
     }
 
     fn set_full(&self, _: bool) {}
-
-    fn request_alarm(&self) {}
 }
 
 /// Like [`alone`], with a chosen synced position of the log.

@@ -135,7 +135,7 @@ impl State {
     /// Locks that readers need are held for a few hundred keys at a time.
     ///
     /// # Errors
-    /// [`Fatal`]: the member must stop and must not apply any more entries.
+    /// [`Fatal`]: the member must not apply any more entries.
     pub fn apply(
         &mut self,
         position: u64,

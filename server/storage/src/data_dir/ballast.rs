@@ -43,11 +43,16 @@ impl Ballast {
         if reserved >= size_bytes {
             return true;
         }
-        if self.room().saturating_add(reserved) < 2 * size_bytes {
+        if self.missing_bytes(size_bytes) > 0 {
             return false;
         }
         self.impossible = self.impossible || !self.extend(reserved, size_bytes);
         true
+    }
+
+    /// How much space must be freed before the ballast can grow to `size_bytes`.
+    pub fn missing_bytes(&self, size_bytes: u64) -> u64 {
+        (2 * size_bytes).saturating_sub(self.room().saturating_add(self.size_bytes()))
     }
 
     /// The size of the file; 0 if it is missing.

@@ -7,7 +7,7 @@ use keystead_platform::sync_dir;
 
 use super::error::DataDirError;
 use super::files;
-use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, MEMBER, REMOVED, RESTORED};
+use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED};
 
 /// An event that a data directory records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -20,6 +20,8 @@ pub enum Marker {
     Diverged,
     /// A read has found damage in the store. A restart does not repair it.
     Damaged,
+    /// The disk has run out of space, and too little has been freed since.
+    Full,
     /// The member was removed from its cluster, and joins it again at its next start.
     Removed,
     /// A package's default retention applies to the member's cluster.
@@ -62,6 +64,7 @@ impl Marker {
             Self::Forced => FORCED,
             Self::Diverged => DIVERGED,
             Self::Damaged => DAMAGED,
+            Self::Full => FULL,
             Self::Removed => REMOVED,
             Self::Compacts => COMPACTS,
         })

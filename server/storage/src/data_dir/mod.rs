@@ -12,7 +12,7 @@
 //!   RESTORING/      the store while it is restored; see `restored`
 //!   RESTORED        marker until the first start after a restore
 //!   CONVERTING      marker while a restored store replaces etcd's files; see `restored`
-//!   FORCED, DIVERGED, DAMAGED, REMOVED, COMPACTS    see `marker`
+//!   FORCED, DIVERGED, DAMAGED, FULL, REMOVED, COMPACTS    see `marker`
 //!   wal/            the write-ahead log
 //!   store/          the multi-version store
 //! ```
@@ -52,7 +52,7 @@ pub use set_aside::{has_set_aside, set_aside};
 
 use layout::Layout;
 use names::{
-    COMPACTS, DAMAGED, DIVERGED, FORCED, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL,
+    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL,
 };
 
 /// An open data directory. It is locked until this value is dropped.
@@ -120,6 +120,7 @@ impl DataDir {
                 FORCED,
                 DIVERGED,
                 DAMAGED,
+                FULL,
                 REMOVED,
                 COMPACTS,
             ] {

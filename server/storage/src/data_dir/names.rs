@@ -18,6 +18,7 @@ pub(super) const COMPACTS: &str = "COMPACTS";
 pub(super) const FORCED: &str = "FORCED";
 pub(super) const DIVERGED: &str = "DIVERGED";
 pub(super) const DAMAGED: &str = "DAMAGED";
+pub(super) const FULL: &str = "FULL";
 pub(super) const REMOVED: &str = "REMOVED";
 /// How the names of the directories with the data of removed members begin.
 pub(super) const SET_ASIDE: &str = "removed-";

@@ -91,7 +91,7 @@ impl Task {
 
     /// Begins an automatic defragmentation if it is due and the member can afford it.
     pub(super) fn defragment_if_due(&mut self) {
-        if self.space.is_scarce() || self.host.alarm_is_raised() {
+        if self.space.is_scarce() || self.host.is_out_of_space() {
             // Compaction frees space, and must not wait for a copy.
             return self.defrag.make_way();
         }

@@ -58,7 +58,6 @@ pub(super) struct Status {
     pub ballast_bytes: u64,
     pub alarm_is_raised: bool,
     pub is_full: bool,
-    pub alarm_requests: u32,
 }
 
 impl Member {
@@ -179,15 +178,12 @@ impl Host for Mutex<Status> {
         self.lock().ballast_bytes
     }
 
-    fn alarm_is_raised(&self) -> bool {
-        self.lock().alarm_is_raised
+    fn is_out_of_space(&self) -> bool {
+        let status = self.lock();
+        status.alarm_is_raised || status.is_full
     }
 
     fn set_full(&self, is_full: bool) {
         self.lock().is_full = is_full;
-    }
-
-    fn request_alarm(&self) {
-        self.lock().alarm_requests += 1;
     }
 }

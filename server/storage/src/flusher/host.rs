@@ -26,12 +26,10 @@ pub trait Host: Send + Sync {
     /// The disk space to reserve now. It grows with the log.
     fn ballast_bytes(&self) -> u64;
 
-    /// Whether this member's alarm NOSPACE is raised.
-    fn alarm_is_raised(&self) -> bool;
+    /// Whether this member is full, or its alarm NOSPACE is raised. Both outlast a restart.
+    fn is_out_of_space(&self) -> bool;
 
-    /// Reports whether space has run out, and has not returned since.
+    /// Reports that space has run out, or has returned. In between, an operator may declare it
+    /// sufficient by disarming the alarm.
     fn set_full(&self, is_full: bool);
-
-    /// Asks for the alarm. The member proposes it only if the cluster cannot do without this disk.
-    fn request_alarm(&self);
 }

@@ -23,6 +23,8 @@ pub struct Metrics {
     pub commits: Histogram,
     /// 1 while the reserves for a full disk and a full store are in place.
     pub has_reserves: Gauge,
+    /// The bytes that the disk lacks for its reserve.
+    pub missing_bytes: Gauge,
     /// Defragmentations.
     pub defragmentations: Histogram,
     /// 1 while the store is being defragmented.
@@ -56,6 +58,7 @@ impl Default for Metrics {
             turns: Activity::default(),
             commits: Histogram::new(&COMMITS),
             has_reserves: Gauge::default(),
+            missing_bytes: Gauge::default(),
             defragmentations: Histogram::new(&DEFRAGMENTATIONS),
             defragmenting: Gauge::default(),
             auto_defrag: AutoDefragCounts::default(),

@@ -218,6 +218,7 @@ impl Task {
                 options.reserve_bytes,
                 host.clone(),
                 metrics.clone(),
+                &flusher,
             ),
             options,
             store,

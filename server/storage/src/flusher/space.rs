@@ -1,6 +1,5 @@
 //! Handles a full disk or a full store. It releases the ballast and the store's reserve, so that
-//! waiting writes can finish, and asks the member for the alarm NOSPACE. While the alarm is raised,
-//! only requests that free space are accepted. Owned by the flusher.
+//! waiting writes can finish, and reports to the member that it is full. Owned by the flusher.
 
 use std::sync::Arc;
 
@@ -19,11 +18,7 @@ pub(super) struct Space {
     writes_fail: bool,
     /// Whether space ran out and the reserves are not restored yet.
     scarce: bool,
-    /// Whether the alarm is needed and is not raised yet.
-    alarm_pending: bool,
-    /// Whether the alarm is needed, or is raised because it was. The quota raises it too.
-    is_full: bool,
-    /// The alarm is raised while less than this is free, because everything that waits for a flush
+    /// The member stays full while less than this is free, because everything that waits for a flush
     /// may need it.
     min_free_bytes: u64,
 }
@@ -34,6 +29,7 @@ impl Space {
         min_free_bytes: u64,
         host: Arc<dyn Host>,
         metrics: Arc<Metrics>,
+        flusher: &mvcc::Flusher,
     ) -> Self {
         let mut space = Self {
             ballast,
@@ -41,11 +37,9 @@ impl Space {
             metrics,
             writes_fail: false,
             scarce: false,
-            alarm_pending: false,
-            is_full: false,
             min_free_bytes,
         };
-        space.reserve();
+        space.refresh(flusher);
         space
     }
 
@@ -69,8 +63,8 @@ impl Space {
                 "no space is left on the disk or in the store; free space, or delete keys, compact and defragment"
             );
         }
-        self.alarm_pending = true;
-        self.report();
+        self.measure_shortage();
+        self.host.set_full(true);
         ballast || reserve
     }
 
@@ -86,19 +80,25 @@ impl Space {
     pub(super) fn refresh(&mut self, flusher: &mvcc::Flusher) {
         let to_spare = self.reserve() && !flusher.reserve_is_open();
         self.metrics.has_reserves.set(to_spare.into());
-        // The alarm may have been raised before the last restart.
-        self.scarce = !to_spare && (self.scarce || self.host.alarm_is_raised());
+        self.scarce = !to_spare && (self.scarce || self.host.is_out_of_space());
+        self.measure_shortage();
         if !self.scarce {
-            self.alarm_pending = false;
+            self.host.set_full(false);
         } else if self.free_bytes(flusher) < self.min_free_bytes {
             // If an operator disarms the alarm while there is too little space, it must be raised
             // again: the next writes would find neither space nor a reserve.
-            self.alarm_pending = true;
+            self.host.set_full(true);
         } else if !self.writes_fail && self.free_bytes(flusher) >= 2 * self.host.ballast_bytes() {
             // A compaction has freed pages within the store's file.
-            self.alarm_pending = false;
+            self.host.set_full(false);
         }
-        self.report();
+    }
+
+    fn measure_shortage(&self) {
+        let missing = self
+            .scarce
+            .then(|| self.ballast.missing_bytes(self.host.ballast_bytes()));
+        self.metrics.missing_bytes.set(missing.unwrap_or(0));
     }
 
     /// The bytes that the store can still write: free pages in its file, and what the file may grow
@@ -117,18 +117,6 @@ impl Space {
     /// Whether to avoid using disk space that is not essential.
     pub(super) fn is_scarce(&self) -> bool {
         self.scarce
-    }
-
-    /// Asks for the alarm until it is raised. A single proposal could be refused, for example
-    /// without a leader.
-    fn report(&mut self) {
-        let is_raised = self.scarce && self.host.alarm_is_raised();
-        self.is_full = self.alarm_pending || (self.is_full && is_raised);
-        self.host.set_full(self.is_full);
-        self.alarm_pending &= !is_raised;
-        if self.alarm_pending {
-            self.host.request_alarm();
-        }
     }
 }
 
@@ -154,22 +142,30 @@ mod tests {
     }
 
     #[test]
-    fn the_alarm_is_requested_until_it_is_raised_and_again_if_it_is_disarmed_too_early() {
+    fn a_member_is_full_again_if_its_alarm_is_disarmed_too_early() {
         for (reserve_bytes, again) in [(MAP_BYTES + 1, true), (MAP_BYTES, false)] {
             let (member, mut task) = Member::with_task(Options {
                 reserve_bytes,
                 ..OPTIONS
             });
             task.space.on_disk_full(&mut task.flusher);
-            let mut refresh = |is_raised| {
-                member.status.lock().alarm_is_raised = is_raised;
-                task.space.refresh(&task.flusher);
-                let status = member.status.lock();
-                (status.is_full, status.alarm_requests)
-            };
+            task.space.refresh(&task.flusher);
+            assert!(std::mem::take(&mut member.status.lock().is_full));
 
-            assert_eq!([false, true, true].map(&mut refresh), [(true, 2); 3]);
-            assert_eq!(refresh(false), (again, 2 + u32::from(again)));
+            task.space.refresh(&task.flusher);
+            assert_eq!(member.status.lock().is_full, again);
+        }
+    }
+
+    #[test]
+    fn a_member_that_starts_full_stays_so_and_says_what_it_lacks_until_its_ballast_fits() {
+        let (member, mut task) = Member::with_task(OPTIONS);
+        member.status.lock().is_full = true;
+        for (ballast_bytes, is_full) in [(1 << 60, true), (4096, false)] {
+            member.status.lock().ballast_bytes = ballast_bytes;
+            task.space.refresh(&task.flusher);
+            assert_eq!(member.status.lock().is_full, is_full);
+            assert_eq!(task.metrics.missing_bytes.get() > ballast_bytes, is_full);
         }
     }
 

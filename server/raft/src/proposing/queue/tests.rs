@@ -191,3 +191,39 @@ fn urgent_requests_overtake_those_that_wait_but_never_leave_their_forwarded_batc
         assert_eq!(sizes, expected, "{least:?}");
     }
 }
+
+#[test]
+fn a_block_refuses_waiting_and_new_records_of_its_kinds_until_it_ends() {
+    use RecordKind::{Alarm, DeleteRange, LeaseGrant, Put, Txn};
+    let kinds = [Put, LeaseGrant, Txn, DeleteRange, Alarm];
+    for (block, refused, refusal) in [
+        (Block::Growth, 2, Refusal::NoSpace),
+        (Block::Changes, 4, Refusal::Corrupt),
+        (Block::All, 5, Refusal::Corrupt),
+    ] {
+        let queue = ProposalQueue::new(Duration::from_secs(1));
+        let replies = Arc::new(RecordingSink::default());
+        let sink: Arc<dyn ReplySink> = replies.clone();
+        let records = kinds.map(|kind| Record {
+            kind: kind.into(),
+            ..record(0)
+        });
+        for next in [Some(block), None, None] {
+            queue.push(&sink, (0..).zip(records.clone()).collect());
+            queue.set_block(next);
+        }
+        let replies = replies.0.lock();
+        assert!(
+            replies
+                .iter()
+                .map(|it| it.0)
+                .eq((0..refused).chain(0..refused))
+        );
+        assert!(
+            replies
+                .iter()
+                .all(|it| it.1.as_ref().err() == Some(&refusal))
+        );
+        assert_eq!(queue.depth().0.depth, 15 - 2 * refused);
+    }
+}

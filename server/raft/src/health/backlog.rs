@@ -1,14 +1,13 @@
 //! Measures how long the oldest log entry has waited for its commit, and the oldest committed entry to be applied.
 //!
-//! Heartbeats may pass while entries do not, so a known leader does not prove progress. These ages are only reported.
-//! Readiness does not depend on them, because a burst of writes raises them on all members at once.
+//! Heartbeats may pass while entries do not, so a known leader does not prove progress.
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use keystead_raft::Status;
+use keystead_storage::Position;
 
-/// Ten minutes of samples by default. Later entries share the last mark, which overstates their age.
+/// Two minutes of samples by default. Later entries share the last mark, which overstates their age.
 const MAX_MARKS: usize = 1200;
 
 /// The entries that this member waits for.
@@ -30,17 +29,18 @@ pub(crate) struct Pending {
 }
 
 impl Backlog {
-    /// `leader_committed` is a position, which is one more than the index of the entry before it.
-    pub(super) fn sample(&mut self, interval: Duration, status: &Status, leader_committed: u64) {
-        let committed = leader_committed
-            .saturating_sub(1)
-            .max(status.committed_index);
+    /// Takes the positions up to which the log is written, committed and applied.
+    pub(crate) fn sample(
+        &mut self,
+        interval: Duration,
+        last: Position,
+        committed: Position,
+        applied: Position,
+    ) {
         // After a restart, entries are applied before their commit is known again.
-        let committed = committed.max(status.applied_index);
-        self.uncommitted
-            .sample(interval, committed, status.last_log_index);
-        self.unapplied
-            .sample(interval, status.applied_index, committed);
+        let committed = committed.max(applied);
+        self.uncommitted.sample(interval, committed, last);
+        self.unapplied.sample(interval, applied, committed);
     }
 }
 
@@ -78,34 +78,25 @@ mod tests {
     #[test]
     fn the_ages_are_those_of_the_oldest_waiting_entries() {
         let mut backlog = Backlog::default();
-        // The last, committed and applied index, and the leader's commit position.
-        for (case, [last, committed, applied, leader], expected_secs) in [
-            ("empty", [0, 0, 0, 0], [0, 0]),
-            ("still empty", [0, 0, 0, 0], [0, 0]),
-            ("restarted", [5, 0, 5, 0], [0, 0]),
-            ("without a leader", [5, 0, 5, 0], [0, 0]),
-            ("busy", [8, 7, 6, 0], [0, 0]),
-            ("still busy", [11, 10, 9, 0], [0, 0]),
-            ("nothing commits", [13, 10, 10, 0], [1, 0]),
-            ("writes pile up", [15, 10, 10, 0], [2, 0]),
-            ("the oldest commit", [15, 12, 12, 0], [2, 0]),
-            ("truncated", [12, 12, 12, 13], [0, 0]),
-            ("an idle follower", [12, 12, 12, 13], [0, 0]),
-            ("only heartbeats arrive", [12, 12, 12, 21], [0, 0]),
-            ("entries trickle in", [15, 14, 14, 31], [0, 1]),
-            ("one is missing", [19, 14, 19, 31], [0, 2]),
-            ("caught up", [30, 30, 30, 31], [0, 0]),
+        // The last, committed and applied position.
+        for (case, [last, committed, applied], expected_secs) in [
+            ("empty", [0, 0, 0], [0, 0]),
+            ("still empty", [0, 0, 0], [0, 0]),
+            ("restarted", [5, 0, 5], [0, 0]),
+            ("without a leader", [5, 0, 5], [0, 0]),
+            ("busy", [8, 7, 6], [0, 0]),
+            ("still busy", [11, 10, 9], [0, 0]),
+            ("nothing commits", [13, 10, 10], [1, 0]),
+            ("writes pile up", [15, 10, 10], [2, 0]),
+            ("the oldest commit", [15, 12, 12], [2, 0]),
+            ("truncated", [12, 12, 12], [0, 0]),
+            ("an idle follower", [12, 12, 12], [0, 0]),
+            ("only heartbeats arrive", [12, 20, 12], [0, 0]),
+            ("entries trickle in", [15, 30, 14], [0, 1]),
+            ("one is missing", [19, 30, 19], [0, 2]),
+            ("caught up", [30, 30, 30], [0, 0]),
         ] {
-            let status = Status {
-                leader: 1,
-                term: 1,
-                last_log_index: last,
-                committed_index: committed,
-                applied_index: applied,
-                is_leader: false,
-                is_learner: false,
-            };
-            backlog.sample(SECOND, &status, leader);
+            backlog.sample(SECOND, last, committed, applied);
             let ages = [backlog.uncommitted.age(), backlog.unapplied.age()];
             assert_eq!(ages.map(|it| it.as_secs()), expected_secs, "{case}");
         }

@@ -1,0 +1,104 @@
+//! Turns the facts about this member, and the reports of the others, into its [`Health`].
+
+use std::time::Duration;
+
+use keystead_proto::etcdserverpb::AlarmMember;
+
+use super::backoff::Backoff;
+use super::condition::{Condition, Grade};
+use super::faults::Faults;
+use super::table::Table;
+use crate::disks::{Disk, Speed, hung_after, slow_after};
+
+/// This member's condition, and what follows from it and from those of the others.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Health {
+    /// The condition.
+    pub condition: Condition,
+    /// It is full or damaged, and leaves its clients to a healthy majority.
+    pub is_withdrawn: bool,
+    /// It lags or has withdrawn, so a client that waits for events must use another member.
+    pub closes_streams: bool,
+    /// Whether each of [`Disk::ALL`] is slow or hung.
+    pub(crate) stalled: [bool; 2],
+    /// The alarms of full and damaged voters, for as long as every quorum needs one of them.
+    pub(crate) alarms: Vec<AlarmMember>,
+}
+
+/// The latest results of the sensors.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Facts {
+    /// The sum of the sampling intervals, so that a freeze of the whole process counts as one.
+    pub(crate) now: Duration,
+    pub(crate) faults: Faults,
+    /// In the order of [`Disk::ALL`].
+    pub(crate) speeds: [Speed; 2],
+    /// How long the oldest entry that another leader has committed has been unapplied.
+    pub(crate) lag: Duration,
+}
+
+/// Makes a condition worsen at once, and improve after a quiet time that doubles with each relapse.
+pub(crate) struct Assessment {
+    me: u64,
+    lag_limit: Duration,
+    /// For each of [`Disk::ALL`], and for the lag.
+    recoveries: [Backoff; 3],
+}
+
+impl Assessment {
+    pub(crate) fn new(me: u64, election_timeout: Duration) -> Self {
+        let quiet = slow_after(election_timeout);
+        Self {
+            me,
+            lag_limit: hung_after(election_timeout),
+            recoveries: [Backoff::new(quiet, 8 * quiet); 3],
+        }
+    }
+
+    /// Also enters the result in `table`, as this member's report.
+    pub(crate) fn assess(&mut self, facts: &Facts, table: &mut Table) -> Health {
+        let Facts {
+            now,
+            faults,
+            speeds,
+            lag,
+        } = *facts;
+        let stalled = Disk::ALL.map(|disk| {
+            let speed = speeds[disk as usize];
+            // Disks that are all equally slow still serve.
+            let is_outpaced = speed.is_slow && table.has_faster_quorum(disk, speed.longest);
+            self.recoveries[disk as usize].hold(now, speed.is_stalled || is_outpaced)
+        });
+        let is_behind = self.recoveries[2].hold(now, lag >= self.lag_limit);
+        let conditions = [
+            (faults.is_damaged || faults.cannot_apply, Condition::Damaged),
+            (faults.is_full, Condition::Full),
+            (faults.is_stopping, Condition::Stopping),
+            (speeds.iter().any(|it| it.is_stalled), Condition::Hung),
+            (stalled.contains(&true), Condition::Slow),
+            (is_behind, Condition::Behind),
+        ];
+        let condition = conditions
+            .iter()
+            .find(|it| it.0)
+            .map_or(Condition::Fit, |it| it.1);
+
+        let own = table.reports.entry(self.me).or_default();
+        (own.condition, own.alarm) = (condition, faults.alarm());
+        own.waits = speeds.map(|it| it.longest);
+
+        let is_withdrawn = condition.alarm().is_some() && table.best_quorum() > Some(Grade::Out);
+        let is_stored = table.stores_alarms() && !faults.cannot_apply;
+        Health {
+            condition,
+            is_withdrawn,
+            closes_streams: is_withdrawn || is_behind,
+            stalled,
+            alarms: if is_stored {
+                Vec::new()
+            } else {
+                table.alarms()
+            },
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The one value that says how well a member can work.
+
+use keystead_proto::etcdserverpb::AlarmType;
+
+use Condition::{Behind, Damaged, Fit, Full, Hung, Slow, Stopping};
+
+/// The condition of a member. If several apply, it is the last one. Members exchange the numbers.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Condition {
+    /// Nothing is wrong.
+    #[default]
+    Fit = 1,
+    /// A committed entry has stayed unapplied for long.
+    Behind = 2,
+    /// A disk is much slower than those of a quorum, or has only just recovered.
+    Slow = 3,
+    /// A disk does not respond.
+    Hung = 4,
+    /// The member is about to exit.
+    Stopping = 5,
+    /// A disk has run out of space or inodes.
+    Full = 6,
+    /// A read has found a wrong checksum or a damaged page in the store.
+    Damaged = 7,
+}
+
+/// What a condition makes a member worth to a quorum. Better is greater.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Grade {
+    Out,
+    Impaired,
+    Fit,
+}
+
+impl Condition {
+    /// All conditions.
+    pub const ALL: [Self; 7] = [Fit, Behind, Slow, Hung, Stopping, Full, Damaged];
+
+    /// `None` for an earlier release, which sends no number.
+    pub(crate) fn numbered(number: u32) -> Option<Self> {
+        Self::ALL.into_iter().find(|it| *it as u32 == number)
+    }
+
+    /// The name in the status, in metrics and in the log.
+    pub fn name(self) -> &'static str {
+        self.row().0
+    }
+
+    /// The cause, as a clause about the member.
+    pub fn cause(self) -> &'static str {
+        self.row().2
+    }
+
+    /// The alarm that the condition causes while no healthy majority is left.
+    pub fn alarm(self) -> Option<AlarmType> {
+        match self {
+            Full => Some(AlarmType::Nospace),
+            Damaged => Some(AlarmType::Corrupt),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn grade(self) -> Grade {
+        self.row().1
+    }
+
+    fn row(self) -> (&'static str, Grade, &'static str) {
+        match self {
+            Fit => ("fit", Grade::Fit, "it has no fault"),
+            Behind => ("behind", Grade::Impaired, "it lags behind the cluster"),
+            Slow => ("slow", Grade::Impaired, "its disk is slow"),
+            Hung => ("hung", Grade::Out, "its disk does not respond"),
+            Stopping => ("stopping", Grade::Out, "it is stopping"),
+            Full => ("full", Grade::Out, "its disk is full; free space on it"),
+            Damaged => ("damaged", Grade::Out, "its store is damaged; replace it"),
+        }
+    }
+}

@@ -1,0 +1,192 @@
+//! The latest report of this member and of each connected one, and what follows for the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use keystead_proto::etcdserverpb::{AlarmMember, AlarmType};
+
+use super::condition::{Condition, Grade};
+use super::ranking::{Rank, Reason};
+use crate::disks::Disk;
+use crate::types::member_info::is_quorum;
+use crate::types::type_config::StoredMembership;
+
+/// Another member's disk or link counts as faster if it is this many times faster.
+pub(crate) const FASTER: u32 = 4;
+/// A voter is distant if another one would commit this many times faster.
+const CLOSER: u32 = 50;
+/// What a commit takes besides its round trip. It keeps a round trip under 100 ms from counting.
+const LOCAL_COMMIT: Duration = Duration::from_millis(2);
+
+#[derive(Default)]
+pub(crate) struct Table {
+    pub(crate) membership: Arc<StoredMembership>,
+    pub(crate) reports: BTreeMap<u64, Report>,
+}
+
+/// What a member says about itself.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Report {
+    pub(crate) condition: Condition,
+    /// The alarm that it needs if the cluster cannot do without it.
+    pub(crate) alarm: Option<AlarmType>,
+    /// The longest recent wait for each of [`Disk::ALL`].
+    pub(crate) waits: [Duration; 2],
+    /// Its log has just synced on request, so its wait is not short merely because it is idle.
+    pub(crate) has_synced: bool,
+    /// The members that it can call, with their round trips.
+    pub(crate) links: BTreeMap<u64, Duration>,
+    /// It derives no alarms, and measures no round trips.
+    pub(crate) is_earlier_release: bool,
+}
+
+impl Report {
+    /// Whether it would serve better than a member that has `waited` for its `disk`.
+    fn is_faster(&self, disk: Disk, waited: Duration) -> bool {
+        let own = self.waits[disk as usize].max(self.waits[Disk::Log as usize]);
+        FASTER * own <= waited || failpoint!(TransferToSlowDisk)
+    }
+}
+
+impl Table {
+    pub(crate) fn voters(&self) -> &[BTreeSet<u64>] {
+        self.membership.membership().get_joint_config()
+    }
+
+    pub(crate) fn is_voter(&self, id: u64) -> bool {
+        self.voters().iter().any(|it| it.contains(&id))
+    }
+
+    /// A member that only others reach has no report here, and counts as fit.
+    pub(crate) fn condition(&self, id: u64) -> Condition {
+        self.reports
+            .get(&id)
+            .map_or(Condition::Fit, |it| it.condition)
+    }
+
+    /// The members that are not out and whose reports pass `test`.
+    pub(crate) fn able(&self, test: impl Fn(u64, &Report) -> bool) -> Vec<u64> {
+        let able = self
+            .reports
+            .iter()
+            .filter(|(id, it)| it.condition.grade() > Grade::Out && test(**id, it));
+        able.map(|(id, _)| *id).collect()
+    }
+
+    /// Whether a quorum has just shown that it is faster than this member's `disk`.
+    pub(super) fn has_faster_quorum(&self, disk: Disk, waited: Duration) -> bool {
+        let faster = self.able(|_, it| it.has_synced && it.is_faster(disk, waited));
+        is_quorum(self.voters(), &faster)
+    }
+
+    /// The grade of the best quorum that any voter could lead. `None` if there is none.
+    pub(crate) fn best_quorum(&self) -> Option<Grade> {
+        let best = self.ranks().values().max()?.quorum;
+        if failpoint!(AlarmForOneDisk) {
+            Some(Grade::Out)
+        } else {
+            best
+        }
+    }
+
+    /// The alarms that the voters need, unless a quorum can do without them.
+    pub(crate) fn alarms(&self) -> Vec<AlarmMember> {
+        let needed = self.voting().filter_map(|(member_id, report)| {
+            let alarm = report.alarm?.into();
+            Some(AlarmMember { member_id, alarm })
+        });
+        needed
+            .filter(|_| self.best_quorum() == Some(Grade::Out))
+            .collect()
+    }
+
+    /// Whether these alarms go through the log: on a single voter as in etcd, and for earlier
+    /// releases, which know no others.
+    pub(crate) fn stores_alarms(&self) -> bool {
+        self.voters().iter().all(|it| it.len() == 1)
+            || self.reports.values().any(|it| it.is_earlier_release)
+    }
+
+    /// The rank of each voter that has a report.
+    pub(crate) fn ranks(&self) -> BTreeMap<u64, Rank> {
+        self.ranks_by(&|id| self.condition(id).grade())
+    }
+
+    /// The voters to which `leader` should hand over, and why.
+    pub(crate) fn better_leaders(&self, leader: u64) -> BTreeMap<u64, Reason> {
+        let Some(own) = self.reports.get(&leader) else {
+            return BTreeMap::new();
+        };
+        // Disks that hang together do not cross the threshold at the same moment.
+        let is_stalled = matches!(own.condition, Condition::Slow | Condition::Hung);
+        let is_faster = |it: &Report| {
+            let disk = Disk::ALL[usize::from(own.waits[1] > own.waits[0])];
+            it.is_faster(disk, own.waits[disk as usize])
+        };
+        let ranks = self.ranks_by(&|id| match self.reports.get(&id) {
+            Some(it) if is_stalled && !is_faster(it) => {
+                it.condition.grade().min(own.condition.grade())
+            }
+            _ => self.condition(id).grade(),
+        });
+        let better =
+            |(id, rank): (&u64, &Rank)| Some((*id, rank.advantage_over(*ranks.get(&leader)?)?));
+        ranks.iter().filter_map(better).collect()
+    }
+
+    /// About how long a commit would take if `leader` led. `None` if that is not known.
+    pub(crate) fn latency(&self, leader: u64) -> Option<Duration> {
+        let links = &self
+            .reports
+            .get(&leader)
+            .filter(|it| !it.is_earlier_release)?
+            .links;
+        let suffices = |limit: &&Duration| {
+            let within =
+                |id, _: &Report| id == leader || links.get(&id).is_some_and(|it| it <= *limit);
+            is_quorum(self.voters(), &self.able(within))
+        };
+        Some(*links.values().filter(suffices).min()? + LOCAL_COMMIT)
+    }
+
+    fn ranks_by(&self, grade: &dyn Fn(u64) -> Grade) -> BTreeMap<u64, Rank> {
+        // A member that catches up fills the link of any leader, and lengthens its round trips.
+        let is_calm = self
+            .reports
+            .values()
+            .all(|it| it.condition != Condition::Behind);
+        let best = self
+            .voting()
+            .filter_map(|(id, _)| self.latency(id))
+            .min()
+            .filter(|_| is_calm);
+        let rank = |(id, report)| {
+            let mut rank = Rank::of(id, &self.reached(id, report), self.voters(), grade);
+            rank.is_near = best.is_none_or(|best| self.latency(id) < Some(CLOSER * best));
+            (id, rank)
+        };
+        self.voting().map(rank).collect()
+    }
+
+    fn voting(&self) -> impl Iterator<Item = (u64, &Report)> {
+        let reports = self.reports.iter().map(|(id, report)| (*id, report));
+        reports.filter(|(id, _)| self.is_voter(*id))
+    }
+
+    /// A link counts only if it works both ways, because a follower forwards its requests.
+    fn reached(&self, id: u64, report: &Report) -> Vec<u64> {
+        let calls_back = |other: &u64| match self.reports.get(other) {
+            // The earliest releases report no links.
+            Some(it) => it.links.contains_key(&id) || it.is_earlier_release && it.links.is_empty(),
+            None => self.membership.membership().get_node(other).is_some(),
+        };
+        report
+            .links
+            .keys()
+            .copied()
+            .filter(calls_back)
+            .chain([id])
+            .collect()
+    }
+}

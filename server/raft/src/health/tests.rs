@@ -1,0 +1,212 @@
+//! Tables of cases for the assessment and the ranking. Member 1 assesses, and leads.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::assessment::{Assessment, Facts};
+use super::backoff::Backoff;
+use super::condition::Condition::{self, Behind, Damaged, Fit, Full, Hung, Slow, Stopping};
+use super::ranking::Reason;
+use super::table::{Report, Table};
+use crate::disks::Speed;
+use crate::types::member_info::MemberInfo;
+use crate::types::type_config::{Membership, StoredMembership};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+/// Voters with the ids from 1, all connected on a LAN.
+fn cluster(conditions: &[Condition]) -> Table {
+    let ids = || 1..=conditions.len() as u64;
+    let nodes = BTreeMap::from_iter(ids().map(|id| (id, MemberInfo::default())));
+    let membership = Membership::new(vec![ids().collect()], nodes).unwrap();
+    let reports = ids().zip(conditions).map(|(id, &condition)| {
+        let log_secs = match condition {
+            Slow => 4,
+            Hung => 5,
+            _ => 0,
+        };
+        let report = Report {
+            condition,
+            alarm: condition.alarm(),
+            waits: [log_secs * SECOND, Duration::ZERO],
+            has_synced: id != 1,
+            links: ids()
+                .filter(|it| *it != id)
+                .map(|it| (it, SECOND / 1000))
+                .collect(),
+            is_earlier_release: false,
+        };
+        (id, report)
+    });
+    Table {
+        membership: Arc::new(StoredMembership::new(None, membership)),
+        reports: reports.collect(),
+    }
+}
+
+impl Table {
+    fn with(mut self, id: u64, change: impl FnOnce(&mut Report)) -> Self {
+        change(self.reports.get_mut(&id).unwrap());
+        self
+    }
+
+    fn syncs(self, id: u64, millis: u64) -> Self {
+        self.with(id, |it| it.waits[0] = Duration::from_millis(millis))
+    }
+
+    /// Only in one direction.
+    fn cut(self, from: u64, to: u64) -> Self {
+        self.with(from, |it| it.links.retain(|id, _| *id != to))
+    }
+
+    fn down(mut self, id: u64) -> Self {
+        self.reports.remove(&id);
+        Vec::from_iter(self.reports.keys().copied())
+            .into_iter()
+            .fold(self, |it, from| it.cut(from, id))
+    }
+
+    fn distant(mut self, id: u64, millis: u64) -> Self {
+        for (from, report) in &mut self.reports {
+            let far = report
+                .links
+                .iter_mut()
+                .filter(|(to, _)| *from == id || **to == id);
+            far.for_each(|(_, it)| *it = Duration::from_millis(millis));
+        }
+        self
+    }
+}
+
+#[test]
+fn a_leader_hands_over_only_if_the_cluster_gains_and_its_successor_stays() {
+    use Reason::{Distance, Health, Reach};
+    let fit = || cluster(&[Fit; 3]);
+    let leader = |condition| cluster(&[condition, Fit, Fit]);
+    #[rustfmt::skip]
+    let cases = [
+        ("healthy", fit(), None),
+        ("a follower is down", fit().down(3), None),
+        ("a follower is full", cluster(&[Fit, Full, Fit]), None),
+        ("in another region", fit().distant(1, 90), None),
+        ("all are far apart", fit().distant(1, 700).distant(2, 700), None),
+        ("far away", fit().distant(1, 300), Some((3, Distance))),
+        ("busy with a catch-up", cluster(&[Fit, Behind, Fit]).distant(1, 300), None),
+        ("a follower cannot call it", fit().cut(3, 1), Some((2, Reach))),
+        ("only a hung member reaches all", cluster(&[Fit, Hung, Fit]).cut(1, 3), None),
+        ("slow, but every quorum needs it", leader(Slow).cut(2, 3), None),
+        ("hung beside a distant follower", leader(Hung).distant(3, 450), Some((3, Health))),
+        ("slow beside a mildly slow one", leader(Slow).syncs(2, 400), Some((3, Health))),
+        ("the first of three to hang", leader(Hung).syncs(2, 4900).syncs(3, 4900), None),
+        ("full, and a follower is down", leader(Full).down(3), None),
+        ("damaged", cluster(&[Damaged, Fit, Fit, Fit, Stopping]), Some((4, Health))),
+        ("stopping", cluster(&[Stopping, Fit, Fit, Fit, Full]), Some((4, Health))),
+        ("one successor is far", cluster(&[Full, Fit, Fit, Fit, Fit]).distant(5, 450), Some((4, Health))),
+    ];
+    for (case, table, expected) in cases {
+        let better = table.better_leaders(1).into_iter();
+        let best = better.max_by_key(|(id, _)| table.ranks()[id]);
+        assert_eq!(best, expected, "{case}");
+        assert!(
+            best.is_none_or(|(id, _)| table.better_leaders(id).is_empty()),
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn a_full_member_withdraws_if_a_healthy_majority_is_left_and_else_has_an_alarm() {
+    let full = || cluster(&[Full, Fit, Fit]);
+    let earlier = |it: &mut Report| it.is_earlier_release = true;
+    #[rustfmt::skip]
+    let cases = [
+        ("the others are fit", full(), true, &[][..]),
+        ("one is slow", cluster(&[Full, Slow, Fit]), true, &[]),
+        ("only it misses one", full().cut(1, 3), true, &[]),
+        ("one is down", full().down(3), false, &[1]),
+        ("one hangs", cluster(&[Full, Hung, Fit]), false, &[1]),
+        ("the others cannot talk", full().cut(2, 3), false, &[1]),
+        ("one is damaged", cluster(&[Full, Fit, Damaged]), false, &[1, 3]),
+        ("no quorum", full().down(2).down(3), false, &[]),
+        ("stored by a single member", cluster(&[Full]), false, &[]),
+        ("stored for an earlier release", full().down(3).with(2, earlier), false, &[]),
+    ];
+    for (case, mut table, is_withdrawn, alarmed) in cases {
+        let mut facts = Facts::default();
+        facts.faults.is_full = true;
+        let health = Assessment::new(1, SECOND).assess(&facts, &mut table);
+        assert_eq!(
+            (health.condition, health.is_withdrawn),
+            (Full, is_withdrawn),
+            "{case}"
+        );
+        assert_eq!(
+            Vec::from_iter(health.alarms.iter().map(|it| it.member_id)),
+            alarmed,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn a_disk_is_slow_only_beside_a_quorum_that_has_shown_to_be_faster() {
+    let fit = || cluster(&[Fit; 3]);
+    for (case, mut table, secs, expected) in [
+        ("fast others", fit(), 1, Slow),
+        ("ten times faster", fit().syncs(2, 400), 4, Slow),
+        ("a little faster", fit().syncs(2, 300), 1, Fit),
+        (
+            "merely idle",
+            fit().with(2, |it| it.has_synced = false),
+            1,
+            Fit,
+        ),
+        ("fast but full", cluster(&[Fit, Fit, Full]), 1, Fit),
+        ("alone", cluster(&[Fit]), 4, Fit),
+        ("hung alone", cluster(&[Fit]), 5, Hung),
+    ] {
+        let mut facts = Facts::default();
+        facts.speeds[0] = Speed {
+            waiting: secs * SECOND,
+            longest: secs * SECOND,
+            is_slow: true,
+            is_stalled: secs >= 5,
+        };
+        let health = Assessment::new(1, SECOND).assess(&facts, &mut table);
+        assert_eq!(health.condition, expected, "{case}");
+    }
+}
+
+#[test]
+fn a_condition_worsens_at_once_and_improves_later_after_each_relapse() {
+    let (mut assessment, mut table) = (Assessment::new(1, SECOND), cluster(&[Fit; 3]));
+    let mut facts = Facts::default();
+    let mut is_behind = |lag_secs: u32| {
+        (facts.now, facts.lag) = (facts.now + SECOND, lag_secs * SECOND);
+        let health = assessment.assess(&facts, &mut table);
+        assert_eq!(health.closes_streams, health.condition == Behind);
+        health.closes_streams
+    };
+    for (calm_secs, quiet_secs) in [(9, 1), (0, 2), (3, 4), (0, 8), (0, 8), (60, 1)] {
+        assert!(!(0..calm_secs).any(|_| is_behind(4)));
+        assert!((0..50).all(|_| is_behind(5)));
+        assert_eq!((1..100).find(|_| !is_behind(0)), Some(quiet_secs));
+    }
+}
+
+#[test]
+fn a_cause_that_never_ends_gets_pauses_that_double_up_to_the_longest() {
+    let mut backoff = Backoff::new(4 * SECOND, 64 * SECOND);
+    let acts = |secs: &u32| {
+        let is_over = backoff.is_over(*secs * SECOND);
+        if is_over {
+            backoff.begin(*secs * SECOND);
+        }
+        is_over
+    };
+    assert_eq!(
+        Vec::from_iter((0..300).filter(acts)),
+        [0, 4, 12, 28, 60, 124, 188, 252]
+    );
+}
