@@ -70,7 +70,7 @@ fn row(cluster: &Cluster, member: &Member) -> [String; COLUMNS.len()] {
         Reachability::Connected => "up, no route from here",
         Reachability::Silent => "no answer",
         Reachability::Unstarted => "not started",
-        state => state.name(),
+        state => member.condition().unwrap_or(state.name()),
     };
     let release = member.build().or_else(|| member.release());
     let version = release.or(status.map(|it| it.version.clone()));
@@ -133,6 +133,7 @@ fn cluster_json(cluster: &Cluster) -> Value {
             "name": member.name,
             "id": format!("{:x}", member.id),
             "state": member.state.name(),
+            "condition": member.condition(),
             "role": role(cluster, member),
             "client_urls": member.urls,
             "release": member.release(),

@@ -150,6 +150,11 @@ impl Member {
         })
     }
 
+    /// Its condition, if it reports one other than `fit`.
+    pub fn condition(&self) -> Option<&str> {
+        self.status.as_ref()?.condition.as_deref()
+    }
+
     /// The commit from which the member was built, if its metrics have one.
     pub fn commit(&self) -> Option<&str> {
         let info = self

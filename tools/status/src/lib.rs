@@ -12,6 +12,7 @@ mod certificates;
 mod cluster;
 mod collect;
 mod comparison;
+mod conditions;
 mod finding;
 mod formatting;
 mod metrics;

@@ -17,6 +17,10 @@ pub struct Status {
     pub stalled_disks: Vec<String>,
     /// If it is out of service because of its disk, the fault: `NOSPACE` or `CORRUPT`.
     pub withdrawn: Option<String>,
+    /// Its condition, such as `slow` or `full`. `None` if it is fit, or reports no conditions.
+    pub condition: Option<String>,
+    /// The space that it needs if it is full.
+    pub missing_bytes: Option<u64>,
 }
 
 /// The role of a cluster.
@@ -76,6 +80,8 @@ impl From<keystead_client::Status> for Status {
             alarms: errors().filter_map(alarm).collect(),
             stalled_disks: stalled.map(str::to_owned).collect(),
             withdrawn: errors().find_map(|error| Some(field(error, "withdrawn:")?.to_owned())),
+            condition: errors().find_map(|error| Some(field(error, "condition:")?.to_owned())),
+            missing_bytes: errors().find_map(|error| field(error, "missingBytes:")?.parse().ok()),
             response,
         }
     }

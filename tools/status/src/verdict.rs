@@ -4,6 +4,7 @@
 use keystead_client::Error;
 
 use crate::cluster::{Cluster, Member, Reachability};
+use crate::conditions::{disks, in_service, withdrawal};
 use crate::finding::Finding;
 use crate::finding::Severity::{Bad, Good, Neutral, Warning};
 use crate::formatting::{distinct, duration, list, number, percent};
@@ -38,6 +39,7 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(leadership(cluster));
     problems.extend(certificates::revocations(cluster));
     problems.extend(alarms(cluster));
+    problems.extend(cluster.members.iter().filter_map(in_service));
     problems.extend(demotion(cluster));
     problems.extend(standby(cluster));
     problems.extend(down(cluster));
@@ -92,32 +94,6 @@ fn all_well(cluster: &Cluster) -> Finding {
         _ => "The cluster is healthy",
     };
     Finding::new(Good, format!("{well}: {up} and no alarm is raised."))
-}
-
-fn withdrawal(Member { name, status, .. }: &Member) -> Option<Finding> {
-    let (cause, advice) = match status.as_ref()?.withdrawn.as_deref()? {
-        "NOSPACE" => (
-            "its disk is full",
-            "Free space or inodes on that disk. The member then catches up by itself; the others serve meanwhile.",
-        ),
-        _ => (
-            "its store is damaged",
-            "Check its disk, and replace the member with one that has an empty directory. The others serve meanwhile.",
-        ),
-    };
-    Some(Finding::new(Bad, format!("{name} is out of service, because {cause}.")).advise(advice))
-}
-
-/// These come early, because a member whose disk hangs may also know no leader.
-fn disks(cluster: &Cluster) -> impl Iterator<Item = Finding> {
-    cluster.members.iter().filter_map(|member| {
-        let disks = &member.status.as_ref()?.stalled_disks;
-        let (name, parts) = (&member.name, list(disks));
-        let sentence =
-            format!("The disk of {name} hangs or is very slow, so its {parts} cannot be written.");
-        let advice = "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.";
-        (!disks.is_empty()).then(|| Finding::new(Bad, sentence).advise(advice))
-    })
 }
 
 fn two_primaries(cluster: &Cluster) -> Option<Finding> {
@@ -346,6 +322,7 @@ fn lag(member: &Member) -> Option<Finding> {
         (_, Some(entries @ FAR_BEHIND_ENTRIES..)) => {
             format!("{name} is {} entries behind the leader.", number(entries))
         }
+        _ if member.condition() == Some("behind") => format!("{name} lags behind the cluster."),
         _ => return None,
     };
     let advice = "If it does not catch up, check its disk, its CPU and its network.";

@@ -95,6 +95,9 @@ export function decodeStatus(status) {
     role: /^role:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1]?.toLowerCase() ?? "primary",
     alarms,
     withdrawn: (status.errors ?? []).flatMap((error) => /^withdrawn:(\w+)/.exec(error)?.[1] ?? []).at(0),
+    /** Such as `slow` or `full`, unless the member is fit. */
+    condition: /^condition:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1],
+    missingBytes: Number(/missingBytes:(\d+)/.exec((status.errors ?? []).join("\n"))?.[1] ?? 0),
     stalledDisks: (status.errors ?? []).flatMap((error) => /^stalled:(\w+)/.exec(error)?.[1] ?? []),
   };
 }

@@ -5,6 +5,7 @@
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
 import { certificates, isRevoked, revocations } from "./certificates.js";
 import { buildOf, releaseOf } from "./cluster.js";
+import { disks, inService, withdrawals } from "./conditions.js";
 
 /** @import { Cluster, Member } from "./cluster.js" */
 /** @import { Finding } from "./finding.d.ts" */
@@ -52,6 +53,7 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...leadership(cluster),
     ...revocations(cluster),
     ...alarms(cluster),
+    ...inService(cluster),
     ...standby(cluster),
     ...availability(cluster),
     ...commits(cluster),
@@ -137,40 +139,6 @@ function* standby({ members, status: { role }, isComplete }) {
 function highest(members, metric) {
   const values = members.flatMap(({ metrics }) => metrics?.sum(metric) ?? []);
   return values.length > 0 ? Math.max(...values) : undefined;
-}
-
-/**
- * @param {Cluster} cluster
- * @returns {Generator<Finding>}
- */
-function* withdrawals({ members }) {
-  for (const { name, status } of members) {
-    if (!status?.withdrawn) continue;
-    const isFull = status.withdrawn === "NOSPACE";
-    yield {
-      tone: "bad",
-      sentence: `${name} is out of service, because ${isFull ? "its disk is full" : "its store is damaged"}.`,
-      advice: isFull
-        ? "Free space or inodes on that disk. The member then catches up by itself; the others serve meanwhile."
-        : "Check its disk, and replace the member with one that has an empty directory. The others serve meanwhile.",
-    };
-  }
-}
-
-/**
- * These come early, because a member whose disk hangs may also know no leader.
- * @param {Cluster} cluster
- * @returns {Generator<Finding>}
- */
-function* disks({ members }) {
-  for (const { name, status } of members) {
-    if (!status?.stalledDisks.length) continue;
-    yield {
-      tone: "bad",
-      sentence: `The disk of ${name} hangs or is very slow, so its ${list(status.stalledDisks)} cannot be written.`,
-      advice: "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.",
-    };
-  }
 }
 
 /**
@@ -324,17 +292,14 @@ function* commits({ members }) {
  * @returns {Generator<Finding>}
  */
 function* speed({ members, status }, rates) {
-  for (const { name, metrics, lag = 0 } of members) {
+  for (const { name, metrics, status: own, lag = 0 } of members) {
     const secs = metrics?.sum("keystead_oldest_unapplied_entry_age_seconds") ?? 0;
-    if (secs < OVERDUE_SECS && lag < FAR_BEHIND_ENTRIES) continue;
-    yield {
-      tone: "warning",
-      sentence:
-        secs >= OVERDUE_SECS
-          ? `${name} has not applied a write that was committed ${duration(secs)} ago.`
-          : `${name} is ${count(lag, "entry", "entries")} behind the leader.`,
-      advice: "If it does not catch up, check its disk, its CPU and its network.",
-    };
+    let sentence;
+    if (secs >= OVERDUE_SECS) sentence = `${name} has not applied a write that was committed ${duration(secs)} ago.`;
+    else if (lag >= FAR_BEHIND_ENTRIES) sentence = `${name} is ${count(lag, "entry", "entries")} behind the leader.`;
+    else if (own?.condition === "behind") sentence = `${name} lags behind the cluster.`;
+    else continue;
+    yield { tone: "warning", sentence, advice: "If it does not catch up, check its disk, its CPU and its network." };
   }
   const syncs = rates.slice(-SLOW_SYNC.samples).map(({ syncSecs = 0 }) => syncSecs);
   if (syncs.length === SLOW_SYNC.samples && Math.min(...syncs) > SLOW_SYNC.secs) {

@@ -131,9 +131,10 @@ function members({ members, status: own }) {
 /** @param {Member} member */
 function state(member) {
   const unreachable = [" ", h("span.muted.below", "Details not reachable from this browser")];
+  const condition = member.status?.condition;
   return {
     asking: badge("neutral", "Asking…"),
-    up: badge("good", "Up"),
+    up: condition ? badge("warning", `Up, ${condition}`) : badge("good", "Up"),
     connected: [badge("good", "Up"), unreachable],
     silent: badge("warning", "No response"),
     down: badge("bad", "Down"),

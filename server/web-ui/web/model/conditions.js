@@ -1,0 +1,69 @@
+// The findings about the condition that each member reports, as in `tools/status/src/conditions.rs`.
+
+import { count, list } from "../formats/units.js";
+
+/** @import { Cluster } from "./cluster.js" */
+/** @import { Finding } from "./finding.d.ts" */
+
+const REPLACE = "Check its disk, and replace the member with one that has an empty directory.";
+
+/**
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+export function* withdrawals({ members }) {
+  for (const { name, status } of members) {
+    if (!status?.withdrawn) continue;
+    const isFull = status.withdrawn === "NOSPACE";
+    yield {
+      tone: "bad",
+      sentence: `${name} is out of service, because ${isFull ? "its disk is full" : "its store is damaged"}.`,
+      advice: isFull
+        ? `${freeSpace(status.missingBytes)} The member then catches up by itself; the others serve meanwhile.`
+        : `${REPLACE} The others serve meanwhile.`,
+    };
+  }
+}
+
+/**
+ * These come early, because a member whose disk hangs may also know no leader.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+export function* disks({ members }) {
+  for (const { name, status } of members) {
+    if (!status?.stalledDisks.length) continue;
+    yield {
+      tone: "bad",
+      sentence: `The disk of ${name} hangs or is very slow, so its ${list(status.stalledDisks)} cannot be written.`,
+      advice: "Check the disk. The member is not ready until the disk recovers; if it does not, replace the member.",
+    };
+  }
+}
+
+/**
+ * The conditions of members that still serve what they can.
+ * @param {Cluster} cluster
+ * @returns {Generator<Finding>}
+ */
+export function* inService({ members }) {
+  for (const { name, status } of members) {
+    if (!status || status.withdrawn) continue;
+    if (status.condition === "full")
+      yield { tone: "bad", sentence: `The disk of ${name} is full.`, advice: freeSpace(status.missingBytes) };
+    if (status.condition === "damaged")
+      yield { tone: "bad", sentence: `The store of ${name} is damaged.`, advice: REPLACE };
+    if (status.condition === "stopping")
+      yield {
+        tone: "warning",
+        sentence: `${name} is stopping.`,
+        advice: "Let it return before you stop another member.",
+      };
+  }
+}
+
+/** @param {number} missingBytes */
+function freeSpace(missingBytes) {
+  if (missingBytes === 0) return "Free space or inodes on that disk.";
+  return `Free another ${count(Math.ceil(missingBytes / 1e6), "MB", "MB")} on that disk.`;
+}
