@@ -100,8 +100,8 @@ coverage! {
     all_disks_slow,
     /// Members that stopped because they ran on an older copy of their data.
     older_copies_stopped,
-    alarms_raised,
-    alarms_disarmed,
+    /// Writes that were refused because every quorum needed a full member.
+    writes_refused_for_space,
     /// Defragmentations of running members.
     defragmentations,
     compactions,

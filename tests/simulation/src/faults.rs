@@ -14,9 +14,6 @@ use crate::world::{Command, World};
 /// The term and candidate of a member's vote.
 type Vote = Option<(u64, u64)>;
 
-/// The interval at which alarms are checked for and cleared.
-pub const ALARM_CHECK_MS: u64 = 1_000;
-
 /// Starts and ends faults.
 pub struct Faults {
     world: World,
@@ -66,9 +63,6 @@ impl Faults {
         }
         for (_, at) in self.full_disks.extract_if(.., |(until, _)| *until <= now) {
             self.world.lock().hosts[at].disk.set_full(false);
-        }
-        if now.is_multiple_of(ALARM_CHECK_MS) {
-            clear_alarms(&self.world);
         }
         self.crash_voter(sim, now);
         self.switch_ports(sim, now);
@@ -409,21 +403,6 @@ fn votes(world: &World) -> Vec<Vote> {
     running
         .map(|running| running.and_then(|it| it.inspector.vote()))
         .collect()
-}
-
-/// If a member lists an alarm, lets it compact and disarm all alarms.
-pub fn clear_alarms(world: &World) {
-    let mut facts = world.lock();
-    let has_alarm = |at: &usize| {
-        facts
-            .member(*at)
-            .is_some_and(|(_, reader)| !reader.alarms().is_empty())
-    };
-    // The leader comes first, because a follower may be cut off for good.
-    let first = facts.leader().into_iter().chain(facts.up()).find(has_alarm);
-    if let Some(at) = first {
-        facts.send(at, Command::ClearAlarms);
-    }
 }
 
 /// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host responds to no dial.

@@ -3,10 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
-use keystead_proto::etcdserverpb::{
-    AlarmMember, AlarmRequest, CompactionRequest, DeleteRangeRequest, PutRequest,
-};
+use keystead_proto::etcdserverpb::{CompactionRequest, DeleteRangeRequest, PutRequest};
 use keystead_proto::internal::{Record, RecordKind};
 use keystead_raft::Consensus;
 use keystead_state::{Reader, Refusal, Reply};
@@ -79,6 +76,8 @@ pub async fn write_leased(
         }
         other => {
             facts.note(|| format!("a write through m{at} fails: {other:?}"));
+            facts.coverage.writes_refused_for_space +=
+                u64::from(matches!(other, Err(Refusal::NoSpace)));
             if other.is_err_and(|refusal| !leaves_outcome_open(&refusal)) {
                 facts.history.refused.push(number);
             }
@@ -149,25 +148,6 @@ fn put(key: &Bytes, value: &Bytes, lease: i64) -> Record {
         ..PutRequest::default()
     };
     record(RecordKind::Put, &put)
-}
-
-/// Does what an operator does after a disk was full: compacts and disarms the alarms.
-pub async fn clear_alarms(world: &World, consensus: &Consensus, reader: &Reader) {
-    let revision = world.lock().acked_revision - KEPT_REVISIONS;
-    // Both may fail without harm: another client may have compacted further, and remaining alarms are disarmed the next time.
-    drop(consensus.propose_one(compaction(revision)).await);
-    for AlarmMember { member_id, alarm } in reader.alarms() {
-        let request = AlarmRequest {
-            action: AlarmAction::Deactivate.into(),
-            member_id,
-            alarm,
-        };
-        drop(
-            consensus
-                .propose_one(record(RecordKind::Alarm, &request))
-                .await,
-        );
-    }
 }
 
 fn compaction(revision: i64) -> Record {

@@ -24,6 +24,7 @@ mod auto_start;
 mod bandwidth;
 mod coverage;
 mod disk;
+mod fault_pairs;
 mod faults;
 mod lasting_fault;
 mod leases;
@@ -61,6 +62,9 @@ pub(crate) struct Arguments {
     /// Simulate the start mode `auto` instead of a cluster under faults.
     #[arg(long, requires = "seed")]
     auto_start: bool,
+    /// Simulate two lasting faults and an operator's action instead.
+    #[arg(long, conflicts_with = "auto_start")]
+    pub(crate) pairs: bool,
     /// The number of fixed seeds to run, starting with 1.
     #[arg(long, default_value_t = 50)]
     pub(crate) fixed: u64,
@@ -79,7 +83,7 @@ fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let passed = match arguments.seed {
         Some(seed) if arguments.auto_start => run_auto_start(seed, arguments.verbose),
-        Some(seed) => run_seed(seed, arguments.verbose),
+        Some(seed) => run_seed(seed, &arguments),
         None => seeds::run(&arguments),
     };
     match passed {
@@ -102,9 +106,11 @@ fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
 }
 
 /// Runs one seed. Returns whether it kept all rules.
-fn run_seed(seed: u64, verbose: bool) -> anyhow::Result<bool> {
+fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
     randomness::seed(seed);
-    let report = run::run(Plan::of(seed), verbose)?;
+    let mut plan = Plan::of(seed);
+    plan.has_fault_pair = arguments.pairs;
+    let report = run::run(plan, arguments.verbose)?;
     for violation in &report.violations {
         println!("violation: {violation}");
     }

@@ -74,7 +74,7 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
             let lease_client =
                 leases::run_client(world.clone(), at, consensus.clone(), renewals.clone());
             tokio::task::spawn_local(lease_client);
-            run_commands(world, at, consensus, reader, renewals).await;
+            run_commands(world, at, consensus, renewals).await;
         }
         Err(error) => start_failed(&world, at, &error.to_string()),
     }
@@ -94,24 +94,16 @@ fn start_failed(world: &World, at: usize, error: &str) {
     }
 }
 
-async fn run_commands(
-    world: World,
-    at: usize,
-    consensus: Consensus,
-    reader: Reader,
-    renewals: Renewals,
-) {
+async fn run_commands(world: World, at: usize, consensus: Consensus, renewals: Renewals) {
     let commands = world.lock().hosts[at].commands.clone();
     loop {
         let next = commands.pending.lock().pop_front();
         match next {
             Some(command) => {
-                let (consensus, reader) = (consensus.clone(), reader.clone());
                 tokio::task::spawn_local(run_command(
                     world.clone(),
                     at,
-                    consensus,
-                    reader,
+                    consensus.clone(),
                     renewals.clone(),
                     command,
                 ));
@@ -125,7 +117,6 @@ async fn run_command(
     world: World,
     at: usize,
     consensus: Consensus,
-    reader: Reader,
     renewals: Renewals,
     command: Command,
 ) {
@@ -166,11 +157,8 @@ async fn run_command(
         }
         Command::Read => consensus.read_barrier().await,
         Command::Defragment => consensus.defragment().await.map_err(|_| Refusal::Stopped),
-        Command::ClearAlarms => {
-            load::clear_alarms(&world, &consensus, &reader).await;
-            Ok(())
-        }
         Command::Stop => {
+            consensus.announce_stop();
             consensus.transfer_leadership().await;
             let has_transferred = was_leader && !consensus.status().is_leader;
             world.lock().coverage.leadership_transfers += u64::from(has_transferred);
@@ -189,10 +177,7 @@ async fn run_command(
             }
             Command::Defragment => facts.coverage.defragmentations += 1,
             Command::Read => facts.hosts[at].reads_done += 1,
-            Command::ClearAlarms
-            | Command::Put(_)
-            | Command::HoldLease(_)
-            | Command::AbandonLease(_) => {}
+            Command::Put(_) | Command::HoldLease(_) | Command::AbandonLease(_) => {}
             Command::Stop => {
                 facts.coverage.clean_stops += 1;
                 facts.hosts[at].stopped = true;

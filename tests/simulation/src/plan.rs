@@ -33,6 +33,8 @@ pub struct Plan {
     pub pause_ms: u64,
     /// Whether the membership changes.
     pub changes_members: bool,
+    /// Whether the run has only the case of `fault_pairs.rs`.
+    pub has_fault_pair: bool,
     election: Duration,
     flush_interval: Duration,
     segment_bytes: u64,
@@ -52,6 +54,7 @@ impl Plan {
             value_bytes: random.usize(50..2_000),
             pause_ms: random.u64(20..200),
             changes_members: random.u8(..3) > 0,
+            has_fault_pair: false,
             election: Duration::from_millis(random.u64(200..600)),
             flush_interval: Duration::from_millis(random.u64(40..400)),
             segment_bytes: random.u64(2..16) << 10,
@@ -105,7 +108,7 @@ impl Plan {
         };
         Config {
             founders,
-            strict_reconfig_check: false,
+            strict_reconfig_check: self.has_fault_pair,
             max_learners: 2,
             heartbeat: self.election / 10,
             election_timeout: self.election,

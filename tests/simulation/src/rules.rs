@@ -22,6 +22,7 @@
 //! | a majority that can talk serves while the fault lasts | [`lasting_fault`](crate::lasting_fault) |
 //! | a healthy majority serves beside a sick member, and slow disks keep their leader | [`sick_member`](crate::sick_member) |
 //! | slow links, disks and lookups delay a majority and never stop it | [`slowness`](crate::slowness) |
+//! | a healthy majority serves under two faults, within a bounded time and number of terms | [`fault_pairs`](crate::fault_pairs) |
 //! | only a member on an older copy of its data stops for that reason | `run::end_older_copies` |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -140,10 +141,6 @@ impl Facts {
                 self.check_quorum(at, term, index);
                 self.check_membership(at, index);
                 self.check_leases(term, &applied.lease_changes);
-                let raised = applied.alarm_changes.iter().filter(|it| it.raised).count();
-                let disarmed = applied.alarm_changes.len() - raised;
-                self.coverage.alarms_raised += raised as u64;
-                self.coverage.alarms_disarmed += disarmed as u64;
                 self.coverage.compactions += u64::from(applied.compacted.is_some());
             }
         }

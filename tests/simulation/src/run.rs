@@ -10,11 +10,12 @@ use turmoil::Sim;
 
 use crate::coverage::Coverage;
 use crate::disk::Disk;
-use crate::faults::{ALARM_CHECK_MS, Faults, clear_alarms, crash};
+use crate::faults::{Faults, crash};
 use crate::lasting_fault::LastingFault;
 use crate::leases::SimulatedClock;
 use crate::log_capture;
 use crate::member;
+use crate::network::Network;
 use crate::plan::Plan;
 use crate::scenario::Scenario;
 use crate::world::{Command, Facts, Host, World};
@@ -56,31 +57,9 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
     for _ in 0..plan.members {
         add_host(&world, &mut sim, dirs.path());
     }
-    let mut faults = Faults::of(&world);
-    while world.lock().now_ms < plan.faults_ms && has_no_violation(&world) {
-        step(&world, &mut sim, dirs.path());
-        faults.step(&mut sim);
-    }
-    faults.heal(&mut sim);
-    world.lock().load_stopped = true;
-    recover(&world, &mut sim, dirs.path());
-    run_cases(&world, &mut sim, dirs.path(), |cases| {
-        cases.calm_down()?;
-        cases.check_lost_leader(&mut faults.network)?;
-        cases.check_sick_member()
-    });
-    run_cases(&world, &mut sim, dirs.path(), |cases| {
-        cases.check_full_disk()
-    });
-    run_cases(&world, &mut sim, dirs.path(), |cases| {
-        cases.check_slowness(&mut faults.network)
-    });
-    run_cases(&world, &mut sim, dirs.path(), |cases| {
-        cases.check_removed_leader()
-    });
-    if has_no_violation(&world) {
-        let fault = LastingFault::start(&world, &mut faults.network, &sim);
-        check_service(&world, &mut sim, dirs.path(), &fault);
+    match plan.has_fault_pair {
+        true => run_fault_pair(&world, &mut sim, dirs.path()),
+        false => run_all_faults(&world, &mut sim, dirs.path()),
     }
     world.lock().check_acked();
     let hosts = world.lock().hosts.len();
@@ -100,6 +79,39 @@ pub fn run(plan: Plan, verbose: bool) -> anyhow::Result<Report> {
         coverage: facts.coverage.clone(),
         violations: facts.violations.clone(),
     })
+}
+
+fn run_all_faults(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
+    let mut faults = Faults::of(world);
+    let faults_ms = world.lock().plan.faults_ms;
+    while world.lock().now_ms < faults_ms && has_no_violation(world) {
+        step(world, sim, dirs);
+        faults.step(sim);
+    }
+    faults.heal(sim);
+    world.lock().load_stopped = true;
+    recover(world, sim, dirs);
+    run_cases(world, sim, dirs, |cases| {
+        cases.calm_down()?;
+        cases.check_lost_leader(&mut faults.network)?;
+        cases.check_sick_member()
+    });
+    run_cases(world, sim, dirs, |cases| cases.check_full_disk());
+    run_cases(world, sim, dirs, |cases| {
+        cases.check_slowness(&mut faults.network)
+    });
+    run_cases(world, sim, dirs, |cases| cases.check_removed_leader());
+    if has_no_violation(world) {
+        let fault = LastingFault::start(world, &mut faults.network, sim);
+        check_service(world, sim, dirs, &fault);
+    }
+}
+
+fn run_fault_pair(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
+    let mut network = Network::of(world);
+    world.lock().load_stopped = true;
+    recover(world, sim, dirs);
+    run_cases(world, sim, dirs, |it| it.check_fault_pair(&mut network));
 }
 
 /// Runs scripted cases unless a rule is violated, and then requires that the cluster recovers.
@@ -128,9 +140,6 @@ fn recover(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     while has_no_violation(world) && !has_recovered(world) {
         step(world, sim, dirs);
         request_final_writes(world);
-        if world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
-            clear_alarms(world);
-        }
         if world.lock().now_ms > deadline {
             let members = describe_members(world);
             let what = format!("the cluster does not recover in time: {members}");
@@ -156,10 +165,6 @@ fn check_service(world: &World, sim: &mut Sim<'_>, dirs: &Path, fault: &LastingF
     }
     while has_no_violation(world) && !fault.is_served(&world.lock()) {
         step(world, sim, dirs);
-        // A member whose disk was full raises its alarm again at a later flush if the first proposal was lost.
-        if world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
-            clear_alarms(world);
-        }
         if world.lock().now_ms > settled + SERVICE_TIMEOUT_MS {
             let members = describe_members(world);
             let what = format!("a majority that can talk does not serve: {members}");

@@ -1,11 +1,10 @@
-//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`, `slowness.rs` and
-//! `sick_member.rs`.
+//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`, `slowness.rs`,
+//! `sick_member.rs` and `fault_pairs.rs`.
 
 use std::ops::RangeInclusive;
 
 use turmoil::Sim;
 
-use crate::faults::{ALARM_CHECK_MS, clear_alarms};
 use crate::world::{Command, Facts, World};
 
 /// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands have ended.
@@ -55,6 +54,17 @@ impl Scenario<'_, '_> {
         })
     }
 
+    /// A write and a read on the leader must take no more than their two round trips.
+    pub fn require_prompt_requests(&mut self, leader: usize) -> Option<()> {
+        let limit_ms = 4 * self.world.lock().plan.latency_ms + 30;
+        (0..5).try_for_each(|_| {
+            self.write_through(&[leader]);
+            self.require("one slow member delays no request", limit_ms, |facts| {
+                facts.hosts[leader].final_write_done
+            })
+        })
+    }
+
     pub fn restart(&mut self, at: usize) -> Option<()> {
         self.world.lock().hosts[at].restart_at = Some(0);
         self.require("it starts", SERVICE_MS, |it| it.member(at).is_some())
@@ -91,9 +101,6 @@ impl Scenario<'_, '_> {
         let deadline = self.world.lock().now_ms + limit_ms;
         loop {
             (self.step)(self.sim);
-            if self.world.lock().now_ms.is_multiple_of(ALARM_CHECK_MS) {
-                clear_alarms(self.world);
-            }
             let mut facts = self.world.lock();
             if facts.now_ms > deadline {
                 facts.violated(format!("this is not so after {limit_ms} ms: {what}"));

@@ -46,9 +46,11 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         for _ in 0..arguments.jobs.max(1) {
             scope.spawn(|| {
                 while let Some(seed) = seeds.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let output = run_process(*seed);
+                    let mode = if arguments.pairs { "--pairs " } else { "" };
+                    let flags = format!("{mode}--seed {seed}");
+                    let output = run_process(&flags);
                     let mut total = total.lock();
-                    add_result(*seed, output, &mut total);
+                    add_result(*seed, &flags, output, &mut total);
                     if arguments.stop && !total.failed.is_empty() {
                         break;
                     }
@@ -64,7 +66,7 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         .collect();
     println!("reached: {}", reached.join(", "));
     let missed: Vec<_> = counts.iter().filter(|(_, count)| *count == 0).collect();
-    let missed = if seeds.len() >= ENOUGH_RUNS {
+    let missed = if seeds.len() >= ENOUGH_RUNS && !arguments.pairs {
         missed
     } else {
         Vec::new()
@@ -83,10 +85,10 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<bool> {
 }
 
 /// Runs a seed in its own process. Returns what it printed, as an error if the run failed.
-fn run_process(seed: u64) -> Result<String, String> {
+fn run_process(flags: &str) -> Result<String, String> {
     let fail = |error: std::io::Error| error.to_string();
     let mut child = Command::new(env::current_exe().map_err(fail)?)
-        .args(["--seed", &seed.to_string()])
+        .args(flags.split(' '))
         .stdout(Stdio::piped())
         .spawn()
         .map_err(fail)?;
@@ -119,12 +121,12 @@ fn run_process(seed: u64) -> Result<String, String> {
     }
 }
 
-fn add_result(seed: u64, output: Result<String, String>, total: &mut Total) {
+fn add_result(seed: u64, flags: &str, output: Result<String, String>, total: &mut Total) {
     let output = match output {
         Ok(output) => output,
         Err(output) => {
             println!(
-                "seed {seed} FAILED:\n{output}\n    cargo run -p keystead-simulation -- --seed {seed} --verbose"
+                "seed {seed} FAILED:\n{output}\n    cargo run -p keystead-simulation -- {flags} --verbose"
             );
             total.failed.push(seed);
             output

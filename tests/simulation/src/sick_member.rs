@@ -2,7 +2,7 @@
 //!
 //! | case | rule |
 //! |---|---|
-//! | the leader's disk hangs, or is very slow | another member leads, all others serve, and the sick one reports its disk |
+//! | the leader's disk hangs, or is very slow | writes do not wait for it, another member leads, all others serve, and the sick one reports its disk |
 //! | all disks are slow | the leader stays and serves, and no member reports its disk |
 //! | then the disk of a follower or learner hangs, or is very slow, and a feed may stall | the leader serves, and its log stays within its limit |
 //! | a member starts on an older copy of its data | it stops, and all others serve |
@@ -19,10 +19,10 @@ use crate::faults::crash;
 use crate::scenario::{SERVICE_MS, Scenario};
 use crate::world::{Command, Facts};
 
-const HANGING_SYNC_MS: RangeInclusive<u64> = 3_600_000..=3_600_000;
-const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
+pub const HANGING_SYNC_MS: RangeInclusive<u64> = 3_600_000..=3_600_000;
+pub const SLOW_SYNC_MS: RangeInclusive<u64> = 1_200..=1_500;
 /// A follower still acknowledges entries, but fewer than the leader writes.
-const CRAWLING_SYNC_MS: RangeInclusive<u64> = 4_000..=4_500;
+pub const CRAWLING_SYNC_MS: RangeInclusive<u64> = 4_000..=4_500;
 /// From the first write that meets the sick disk to the election of another leader.
 const TRANSFER_MS: u64 = 2_000;
 /// The time in which a member flushes an entry and tells the others.
@@ -30,7 +30,7 @@ const REPORT_MS: u64 = 1_500;
 /// The time in which a member on an older copy must stop.
 const STOP_MS: u64 = 3_000;
 /// Usually more than the segments that a log has prepared or can reuse.
-const FILL_BYTES: u64 = 256 << 10;
+pub const FILL_BYTES: u64 = 256 << 10;
 
 impl Scenario<'_, '_> {
     /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
@@ -48,13 +48,13 @@ impl Scenario<'_, '_> {
     pub fn check_full_disk(&mut self) -> Option<()> {
         self.wait(2 * self.election_ms())?;
         self.leader()?;
-        let (sick, alarms) = {
+        let (sick, refused) = {
             let mut facts = self.world.lock();
             let members = facts.members();
             let sick = members[facts.plan.seed as usize / 2 % members.len()];
             facts.note(|| format!("the disk of m{sick} is full"));
             facts.hosts[sick].disk.set_full(true);
-            (sick, facts.coverage.alarms_raised)
+            (sick, facts.coverage.writes_refused_for_space)
         };
         let others = self.others(sick);
         self.world.lock().hosts[others[0]].final_write_done = false;
@@ -74,7 +74,7 @@ impl Scenario<'_, '_> {
             "only the member with the full disk stops",
             TRANSFER_MS,
             |facts| {
-                facts.coverage.alarms_raised == alarms
+                facts.coverage.writes_refused_for_space == refused
                     && !(is_withdrawn(facts) && facts.leader() == Some(sick))
             },
         )?;
@@ -92,8 +92,11 @@ impl Scenario<'_, '_> {
         let sick = self.leader()?;
         let healthy = self.others(sick);
         self.set_sync_ms(&[sick], sync_ms);
+        let deadline = self.world.lock().now_ms + TRANSFER_MS;
+        self.require_prompt_requests(sick)?;
         self.write_through(&healthy);
-        self.require("another member leads", TRANSFER_MS, |facts| {
+        let limit_ms = deadline - self.world.lock().now_ms;
+        self.require("another member leads", limit_ms, |facts| {
             facts.leader().is_some_and(|leader| leader != sick)
         })?;
         self.require_writes(&healthy)?;

@@ -189,18 +189,12 @@ impl Scenario<'_, '_> {
         Some(())
     }
 
-    /// If only the follower is slow, a write and a read on the leader must take no more than their two round trips.
+    /// If only the follower is slow, it must not delay the leader.
     fn require_undisturbed_leader(&mut self, roles: &Roles) -> Option<()> {
         if roles.slow != [roles.follower] {
             return Some(());
         }
-        let limit_ms = 4 * self.world.lock().plan.latency_ms + 30;
-        (0..5).try_for_each(|_| {
-            self.write_through(&[roles.leader]);
-            self.require("a slow follower delays no request", limit_ms, |facts| {
-                facts.hosts[roles.leader].final_write_done
-            })
-        })
+        self.require_prompt_requests(roles.leader)
     }
 
     /// The leader's host falls silent until all others have applied an entry of a later term.

@@ -108,8 +108,6 @@ pub enum Command {
     /// Stop cleanly, as after SIGTERM.
     Stop,
     Defragment,
-    /// Compact, then disarm all alarms.
-    ClearAlarms,
 }
 
 /// Pending commands, and the signal that wakes the task which runs them.

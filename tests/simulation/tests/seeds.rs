@@ -35,6 +35,12 @@ fn a_few_seeds_keep_the_rules() {
 }
 
 #[test]
+fn a_healthy_majority_serves_under_pairs_of_faults() {
+    let fresh = if is_long() { "200" } else { "0" };
+    assert!(simulate(&["--pairs", "--fixed", "6", "--fresh", fresh]).success());
+}
+
+#[test]
 fn members_in_the_start_mode_auto_form_one_cluster_and_heal_it() {
     let seeds = times("KEYSTEAD_SIMULATION_SEEDS", 2, 200);
     for seed in 1..=seeds {
