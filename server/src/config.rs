@@ -115,6 +115,9 @@ pub struct Config {
     pub new_cluster_retention: Option<Duration>,
     /// Whether the member disarms its alarm NOSPACE when it has room again.
     pub auto_disarm_nospace: bool,
+    /// Whether a standby or a member without a leader sends clients away, although it could serve
+    /// them stale reads.
+    pub prefer_failover: bool,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
     /// The commit of the binary, or empty. The binary provides it, so that a new commit does not rebuild this crate.
@@ -333,6 +336,7 @@ impl Default for Config {
             auto_compaction: AutoCompaction::Off,
             new_cluster_retention: None,
             auto_disarm_nospace: false,
+            prefer_failover: false,
             reported_version: REPORTED_VERSION.into(),
             commit: "",
             keepalive: Keepalive::default(),

@@ -18,6 +18,7 @@ mod corruption;
 mod default_retention;
 pub mod error;
 mod exporter;
+mod gate;
 mod history_warning;
 mod http;
 pub mod lease;

@@ -116,9 +116,9 @@ class Host:
         return f"https://{self.ip}:{self.ports[1]}"
 
     def is_starting(self) -> bool:
-        """Whether only the metrics port responds. Calls would hang, as at a new address without a quorum."""
-        _, body = http(self.ports[2], "/", ip=self.ip)
-        return body.startswith("[-]serving failed")
+        """Whether the member has yet to reach a leader. Calls would wait, as at a new address without a quorum."""
+        _, body = http(self.ports[2], "/readyz/linearizable_read", ip=self.ip)
+        return body.startswith("[-]serving failed") or "has not caught up" in body
 
     def initial_members(self) -> list[str]:
         """The member names in `initial-cluster` of this host's configuration file."""

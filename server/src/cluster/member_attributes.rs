@@ -57,6 +57,19 @@ pub(crate) fn check_owner(
     }
 }
 
+/// Whether the cluster knows this member under another name or other client URLs, and needs other
+/// members to change that.
+pub(crate) fn has_moved(member: &LocalMember) -> bool {
+    let (config, members) = (&member.config, member.reader.members());
+    let own = members
+        .iter()
+        .find(|it| it.id == member.headers.member_id() && !it.client_urls.is_empty());
+    !member.is_auth_confirmed()
+        && own.is_some_and(|it| {
+            (&it.name, &it.client_urls) != (&config.name, &config.advertise_client_urls)
+        })
+}
+
 /// Proposes this member's name and addresses and the cluster version, unless the cluster already
 /// knows them.
 pub(crate) async fn publish(member: &LocalMember) -> Result<(), Refusal> {

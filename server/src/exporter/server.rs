@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use keystead_metrics::{Families, Unit};
-use keystead_proto::etcdserverpb::{AlarmMember, AlarmType};
+use keystead_proto::etcdserverpb::AlarmType;
 use keystead_proto::internal::RecordKind;
 
 use crate::error::GrpcStatus;
@@ -141,19 +141,8 @@ fn identity(member: &LocalMember, families: &mut Families) {
         "Whether or not a feature is enabled. 1 is enabled, 0 is not.",
         gates,
     );
-    let mut alarms = member.alarms();
     // Alert rules on this metric must also fire for a fault that stops only this member.
-    let health = member.consensus.health().borrow().clone();
-    let own = health
-        .condition
-        .alarm()
-        .filter(|_| health.is_withdrawn)
-        .map(|alarm| AlarmMember {
-            member_id: member.headers.member_id(),
-            alarm: alarm.into(),
-        });
-    alarms.extend(own.filter(|own| !alarms.contains(own)));
-    let alarms = alarms.into_iter().map(|alarm| {
+    let alarms = member.reported_alarms().into_iter().map(|alarm| {
         let kind = AlarmType::try_from(alarm.alarm).map_or("UNKNOWN", |kind| kind.as_str_name());
         let labels = [
             ("alarm_type", kind.to_owned()),

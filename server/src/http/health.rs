@@ -5,7 +5,7 @@ use http::{Response, StatusCode, header};
 use keystead_proto::internal::Role;
 use serde::Serialize;
 
-use super::readiness::{read, unready_condition};
+use super::readiness::{disk_fault, read, unready_condition};
 use super::{HttpResponse, PLAIN_TEXT, query, refuse_other_than_get, text};
 use crate::member::local_member::LocalMember;
 
@@ -60,7 +60,7 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     if !serializable && role != Role::Primary {
         return Some(format!("ROLE {}", role.as_str_name()));
     }
-    if !serializable && let Some(fault) = member.consensus.withdrawn() {
+    if !serializable && let Some(fault) = disk_fault(member) {
         return Some(format!("DISK FAULT: {fault}"));
     }
     if !serializable && let Err(problem) = member.consensus.check_disks().await {

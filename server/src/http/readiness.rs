@@ -11,8 +11,8 @@ use tokio::time::timeout;
 
 use super::{HttpResponse, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
-use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::{NOT_CURRENT, Needs};
 
 /// The checks of `/livez`: the member itself works.
 const LIVE: &[Check] = &[Check::SerializableRead];
@@ -137,7 +137,7 @@ impl Check {
         let text = |status: GrpcStatus| status.message.into_owned();
         match self {
             Self::Disk => {
-                if let Some(fault) = member.consensus.withdrawn() {
+                if let Some(fault) = disk_fault(member) {
                     return Err(fault);
                 }
                 let checked = member.consensus.check_disks().await;
@@ -169,6 +169,9 @@ impl Check {
                 if let Some(condition) = unready_condition(member) {
                     return Err(format!("the member is {}", condition.name()));
                 }
+                if !member.is_auth_confirmed() || member.is_leaderless() {
+                    return Err(NOT_CURRENT.to_owned());
+                }
                 read(member, false).await.map_err(text)
             }
             Self::NonLearner if member.consensus.is_learner() => {
@@ -183,6 +186,12 @@ impl Check {
             },
         }
     }
+}
+
+/// Why the member has withdrawn, if its disk is full or its store is damaged.
+pub(super) fn disk_fault(member: &LocalMember) -> Option<String> {
+    let condition = member.consensus.withdrawn()?;
+    condition.alarm().map(|_| condition.withdrawal())
 }
 
 /// The member's condition, if it makes the member unready and the check of the disks does not

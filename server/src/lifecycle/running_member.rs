@@ -38,10 +38,11 @@ use crate::cluster::member_attributes::OtherMembersData;
 use crate::cluster::member_changes;
 use crate::config::{Config, Encryption, Listen, ListenAddress};
 use crate::lease::{self, BootClock, Checkpoints, Lessor, RunningClock};
+use crate::member::auth;
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::NOT_CURRENT;
 use crate::member::shedding::Shedding;
-use crate::member::{auth, stream_end};
 use crate::metrics::Metrics;
 use crate::net::{
     Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
@@ -54,7 +55,7 @@ use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
 use crate::traces::Export;
 use crate::watch::{HubQueue, Publisher, SharedEvents};
-use crate::{auto_disarm, compactor, corruption, history_warning};
+use crate::{auto_disarm, compactor, corruption, gate, history_warning};
 
 /// How long open calls may continue after the member was asked to stop.
 const DRAIN: Duration = Duration::from_secs(2);
@@ -305,27 +306,55 @@ impl RunningMember {
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
             was_removed: was_removed.clone(),
             shedding: Shedding::default(),
-            leaderless: watch::Sender::default(),
+            misses_leader: AtomicBool::new(false),
+            reception: watch::Sender::default(),
             stopping,
         });
         let standby = Standby::new(&member, lessor.clone())?;
         let runtime = Builder::new_current_thread().enable_all().build()?;
-        probes.set_reason("the member has no leader, or has not caught up with it; a majority of the members must run");
-        runtime.block_on(async {
+        probes.set_reason(NOT_CURRENT);
+        let prepare = async {
             let mut was_removed = was_removed.clone();
             tokio::select! {
                 Ok(_) = was_removed.wait_for(|removed| *removed) => {
                     record_removal(&data_dir);
-                    Err(StartError::Removed)
+                    return Err(StartError::Removed);
                 }
-                prepared = prepare_cluster(&member) => prepared,
+                prepared = prepare_cluster(&member) => prepared?,
                 // If the sender is gone, the start can no longer be interrupted.
-                Ok(_) = interrupted.wait_for(|stop| *stop) => Err(StartError::Interrupted),
+                Ok(_) = interrupted.wait_for(|stop| *stop) => return Err(StartError::Interrupted),
             }
-        })?;
-        let background = start_background(member.clone(), lessor.clone(), queued_changes)?;
-        probes.pause();
-        let shards = start_shards(member.clone(), lessor, hub_queues, ports, client_tls)?;
+            Ok(start_background(
+                member.clone(),
+                lessor.clone(),
+                queued_changes,
+            )?)
+        };
+        let open_ports = || {
+            probes.pause();
+            start_shards(
+                member.clone(),
+                lessor.clone(),
+                hub_queues,
+                ports,
+                client_tls,
+            )
+        };
+        // A member that has served before reports its status while it waits to publish a new
+        // address. It serves data only once the background thread has confirmed its users.
+        let (background, shards) = if member_attributes::has_moved(&member) {
+            let shards = open_ports()?;
+            match runtime.block_on(prepare) {
+                Ok(background) => (background, shards),
+                Err(error) => {
+                    stop.send_replace(true);
+                    shards.join();
+                    return Err(error);
+                }
+            }
+        } else {
+            (runtime.block_on(prepare)?, open_ports()?)
+        };
         Ok(Self {
             member,
             runtime,
@@ -463,7 +492,7 @@ fn start_background(
         auth::confirmation::run(member.clone()).boxed(),
         lease::reap(lessor.clone(), revocations, cadence).boxed(),
         lease::monitor_leader(lessor.clone(), member.consensus.clone()).boxed(),
-        stream_end::monitor_leader(member.clone()).boxed(),
+        gate::connections::direct(member.clone()).boxed(),
         lease::checkpoint(lessor, checkpoints, cadence).boxed(),
         member_changes::apply_queued(member.clone(), queued_changes).boxed(),
         token_upkeep::run(member.clone()).boxed(),
@@ -497,7 +526,11 @@ fn start_shards(
     tls: Option<Arc<Handshakes>>,
 ) -> io::Result<Shards> {
     let config = &member.config;
+    member
+        .reception
+        .send_modify(|it| *it = gate::connections::reception(&member));
     let limits = ConnectionLimits {
+        reception: member.reception.subscribe(),
         max_message_bytes: config.max_message_bytes(),
         max_concurrent_streams: config.max_concurrent_streams,
         keepalive: config.keepalive,

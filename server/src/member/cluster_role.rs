@@ -1,4 +1,4 @@
-//! What a member serves in each role of its cluster, how it changes the role, and how open calls learn of that.
+//! The role of a member's cluster, how the member changes it, and how open calls learn of that.
 //!
 //! The replicated state refuses writes by itself. These checks keep them out of the log, and guard everything that does
 //! not go through it.
@@ -14,19 +14,7 @@ use prost::Message;
 use tokio::sync::watch;
 
 use super::local_member::LocalMember;
-
-/// What a call needs from the cluster.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Needs {
-    /// It writes, or must see all writes.
-    Primary,
-    /// It reads data that may be behind, which a standby has too.
-    Data,
-    /// It reads one state, which a standby may also have while it loads a snapshot.
-    WholeState,
-    /// It concerns the members, not the data.
-    Nothing,
-}
+use super::serving::{Needs, State, Verdict};
 
 impl LocalMember {
     /// The cluster's role. A member that waits for the first data of its source counts as loading.
@@ -45,12 +33,12 @@ impl LocalMember {
     /// # Errors
     /// [`Refusal::NotPrimary`].
     pub(crate) fn require_role(&self, needs: Needs) -> Result<(), Refusal> {
-        match (self.role(), needs) {
-            (Role::Primary, _) | (_, Needs::Nothing) => Ok(()),
-            (Role::Standby, Needs::Data | Needs::WholeState) => Ok(()),
-            (Role::Loading, Needs::WholeState) if self.reader.whole_revision().is_some() => Ok(()),
-            (role, _) => Err(Refusal::NotPrimary(role)),
-        }
+        let refusing = self
+            .role_state()
+            .filter(|it| it.serves(needs) == Verdict::No);
+        refusing
+            .and_then(State::role)
+            .map_or(Ok(()), |role| Err(Refusal::NotPrimary(role)))
     }
 
     /// The read barrier for clients' data. A demotion that got a response before the call is applied after the barrier, so no

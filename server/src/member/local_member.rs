@@ -13,7 +13,7 @@ use keystead_proto::etcdserverpb::{
     AlarmMember, AlarmRequest, AlarmType, RangeRequest, ResponseHeader,
 };
 use keystead_proto::internal::{Record, RecordKind};
-use keystead_raft::{Consensus, ReplySink};
+use keystead_raft::{Condition, Consensus, ReplySink};
 use keystead_state::{Outcome, RangeResult, Reader, Refusal, range};
 use keystead_tls::Revocations;
 use prost::Message;
@@ -26,8 +26,8 @@ use crate::budget::Budget;
 use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::metrics::Metrics;
-use crate::net::HandshakeQueue;
 use crate::net::grpc::Metadata;
+use crate::net::{HandshakeQueue, Reception};
 use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
@@ -88,8 +88,10 @@ pub struct LocalMember {
     pub(crate) interruptions: watch::Receiver<()>,
     /// Whether another member has reported the removal of this one.
     pub(crate) was_removed: watch::Receiver<bool>,
-    /// Notified each time the leader has been missing for so long that streams end.
-    pub(crate) leaderless: watch::Sender<()>,
+    /// Whether the leader has been missing for several election timeouts, as of the last check.
+    pub(crate) misses_leader: AtomicBool,
+    /// What becomes of the clients' connections.
+    pub(crate) reception: watch::Sender<Reception>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,
     /// Ends streams gradually before that.
@@ -113,6 +115,21 @@ impl LocalMember {
         let mut alarms = [self.reader.alarms(), self.consensus.derived_alarms()].concat();
         alarms.sort_unstable_by_key(|it| (it.member_id, it.alarm));
         alarms.dedup();
+        alarms
+    }
+
+    /// The alarms in force, and the one that this member has avoided by withdrawing.
+    pub(crate) fn reported_alarms(&self) -> Vec<AlarmMember> {
+        let mut alarms = self.alarms();
+        let own = self
+            .consensus
+            .withdrawn()
+            .and_then(Condition::alarm)
+            .map(|alarm| AlarmMember {
+                member_id: self.headers.member_id(),
+                alarm: alarm.into(),
+            });
+        alarms.extend(own.filter(|own| !alarms.contains(own)));
         alarms
     }
 

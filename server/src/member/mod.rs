@@ -5,5 +5,6 @@ pub(crate) mod cluster_role;
 pub(crate) mod header;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
+pub(crate) mod serving;
 pub(crate) mod shedding;
 pub(crate) mod stream_end;

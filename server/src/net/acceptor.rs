@@ -22,6 +22,10 @@ const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
 /// While the limit of connections is reached, a listener warns this often.
 const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
+/// The connections that a metrics port may have beyond the limit, so that clients cannot lock out
+/// probes and scrapes. Their files are among those that the member keeps for itself.
+const PROBE_CONNECTIONS: usize = 16;
+
 /// Sends accepted connections to a shard.
 pub(super) type Connections = mpsc::UnboundedSender<NewConnection>;
 
@@ -95,8 +99,13 @@ async fn accept(
         }
     };
     let mut pending = JoinSet::new();
+    let reserve = Arc::new(Semaphore::new(PROBE_CONNECTIONS));
     loop {
-        let permit = permits.take().await;
+        let permit = tokio::select! {
+            biased;
+            permit = permits.take() => permit,
+            Ok(permit) = reserve.clone().acquire_owned(), if traffic == Traffic::Metrics => permit,
+        };
         match listener.accept().await {
             Ok(socket) => {
                 turn = (turn + 1) % shards.len();

@@ -3,8 +3,8 @@
 //! handler, and then writes everything in one go, so that one write carries many responses.
 //!
 //! A connection is closed when the client disconnects or stops responding to pings, when an
-//! operator disconnects it or revokes its certificate, or some time after the member begins to
-//! stop.
+//! operator disconnects it or revokes its certificate, when its calls have ended after the member
+//! sent it away, or some time after the member begins to stop.
 
 use std::future::{Future, poll_fn};
 use std::io;
@@ -32,12 +32,13 @@ use super::grpc;
 use super::http_request::{Http2Body, HttpRequest, RequestBody};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
+use super::reception::{Reception, admit};
 use super::request_budget::{Gate, RequestBudget};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
 use super::{
-    ConnectionLimits, HEADERS_BYTES, Handler, SMALL_FRAMES_BUDGET_BYTES, Traffic, http1, http2,
-    rejection,
+    ConnectionLimits, HANDSHAKE_TIMEOUT, HEADERS_BYTES, Handler, SMALL_FRAMES_BUDGET_BYTES,
+    Traffic, http1, http2, rejection,
 };
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
@@ -56,8 +57,6 @@ const MAX_STREAMS: u32 = 1 << 16;
 /// Streams that a client may open and reset before the server looks at them. etcd's clients cancel
 /// streams by the ten thousand, and h2's default limit would close their connections.
 const RESET_STREAMS: usize = 1 << 17;
-/// How long a client may take to send its first bytes, and then for the HTTP/2 handshake.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 const NO_HANDSHAKE: &str = "the client connected and did not begin to speak HTTP in time";
 /// The most calls collected in one round. This limits how long the first one waits.
 const BATCH_CALLS: usize = 256;
@@ -235,6 +234,18 @@ async fn serve_http2(
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
 ) {
+    let mut reception = limits.reception.clone();
+    let admitted = tokio::select! {
+        biased;
+        admitted = admit(socket, &mut reception) => admitted,
+        _ = stopping.wait_for(|stop| *stop) => None,
+    };
+    let Some(socket) = admitted else { return };
+    let may_leave = !client.is_gateway
+        && plain_http
+            .as_ref()
+            .is_none_or(|it| it.traffic != Traffic::Metrics);
+
     let small_bytes = limits.budget.small_request_bytes() as u32;
     let windows = Rc::new(StreamWindows::new(small_bytes, STREAM_WINDOW_BYTES));
     let (socket, write_buffer) =
@@ -259,7 +270,13 @@ async fn serve_http2(
 
     tokio::select! {
         () = poll_fn(|cx| connection.poll(cx)) => return,
-        _ = stopping.wait_for(|stop| *stop) => connection.http.graceful_shutdown(),
+        () = Reception::next_round(&mut reception), if may_leave => {}
+        _ = stopping.wait_for(|stop| *stop) => {}
+    }
+    connection.http.graceful_shutdown();
+    tokio::select! {
+        () = poll_fn(|cx| connection.poll(cx)) => return,
+        _ = stopping.wait_for(|stop| *stop) => {}
     }
     // Calls that are still open after this time are cut off, because watches never end by
     // themselves.

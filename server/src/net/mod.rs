@@ -21,6 +21,7 @@ mod listener;
 mod loopback;
 mod probes;
 mod protocol;
+mod reception;
 pub(crate) mod rejection;
 mod request_budget;
 mod shard;
@@ -39,6 +40,7 @@ use std::time::Duration;
 
 use http::Response;
 use keystead_tls::Revocations;
+use tokio::sync::watch;
 
 pub(crate) use backlog::Backlog;
 pub use call::{Call, Responder};
@@ -52,8 +54,11 @@ pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSoc
 pub use listener::{Bound, SocketFiles, bind};
 pub use loopback::{Loopback, Received, Requests, Responses};
 pub(crate) use probes::Probes;
+pub use reception::Reception;
 pub use shard::{Shards, StartShards};
 
+/// How long a client may take to send its first bytes, and then for the HTTP/2 handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The most bytes in the headers of a request, in either version of HTTP: the limit of Go's server.
 const HEADERS_BYTES: usize = (1 << 20) + 4096;
 /// h2 closes a connection with too many small unread frames, counting 256 bytes for each.
@@ -105,4 +110,6 @@ pub struct ConnectionLimits {
     pub budget: Budget,
     /// A connection is closed when its certificate is revoked.
     pub revocations: Revocations,
+    /// Sends clients away while the member cannot serve them.
+    pub reception: watch::Receiver<Reception>,
 }

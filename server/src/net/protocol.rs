@@ -52,8 +52,13 @@ pub(super) async fn detect(mut stream: ClientSocket) -> io::Result<(Protocol, Cl
         } else {
             Protocol::Http1
         };
-        return Ok((protocol, Box::new(Replayed { first, stream })));
+        return Ok((protocol, replay(first, stream)));
     }
+}
+
+/// Returns a socket that yields `first`, and then the rest of `stream`.
+pub(super) fn replay(first: BytesMut, stream: ClientSocket) -> ClientSocket {
+    Box::new(Replayed { first, stream })
 }
 
 impl AsyncRead for Replayed {

@@ -133,6 +133,7 @@ impl Port {
         };
         let drain = Duration::from_millis(500);
         let limits = ConnectionLimits {
+            reception: watch::Sender::default().subscribe(),
             max_message_bytes: LIMIT_BYTES,
             max_concurrent_streams: u32::MAX,
             keepalive,

@@ -15,8 +15,9 @@ use keystead_state::Refusal;
 use super::audit;
 use crate::cluster::member_changes;
 use crate::error::GrpcStatus;
-use crate::member::cluster_role::Needs;
+use crate::gate;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::grpc::Metadata;
 
 /// The Cluster service.
@@ -40,7 +41,7 @@ impl Cluster {
         }
         let consensus = &self.local.consensus;
         let members = if request.linearizable {
-            super::withdrawn::require_log(consensus, metadata)?;
+            gate::check(&self.local, Needs::Log, metadata).map_err(|it| it.status)?;
             consensus.read_barrier().await?;
             self.local.reader.members()
         } else {

@@ -19,8 +19,9 @@ use super::lock_queue::{
 };
 use super::waiting_call::{WaitingCall, respond_to_unary};
 use crate::error::{Code, GrpcStatus};
-use crate::member::cluster_role::{Needs, RoleMonitor};
+use crate::member::cluster_role::RoleMonitor;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::threads::task::spawn_local;

@@ -11,8 +11,9 @@ use keystead_state::{Format, Refusal, history};
 
 use super::kv::read_barrier;
 use crate::error::GrpcStatus;
-use crate::member::cluster_role::{Needs, own_record};
+use crate::member::cluster_role::own_record;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::grpc::Metadata;
 
 /// The History service.

@@ -21,14 +21,15 @@ use keystead_state::{
 };
 
 use super::pending_reads::{PendingReads, overdue};
-use super::role_refusals::RoleRefusals;
 use super::store_reads::StoreReads;
 use super::{decode, identify, range_response};
 use crate::auth::Caller;
 use crate::error::GrpcStatus;
-use crate::member::cluster_role::Needs;
+use crate::gate::refusals::Refusals;
+use crate::gate::{self, Refused};
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
+use crate::member::serving::Needs;
 use crate::net::grpc::{Metadata, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;
@@ -43,14 +44,14 @@ pub(super) struct Kv {
     proposals: Rc<Proposals>,
     reads: Rc<PendingReads>,
     store_reads: Rc<StoreReads>,
-    role_refusals: Rc<RoleRefusals>,
+    refusals: Rc<Refusals>,
 }
 
 impl Kv {
     pub(super) fn new(
         member: Arc<LocalMember>,
         proposals: Rc<Proposals>,
-        role_refusals: Rc<RoleRefusals>,
+        refusals: Rc<Refusals>,
     ) -> Self {
         let reads = PendingReads::new(member.clone());
         Self {
@@ -58,7 +59,7 @@ impl Kv {
             member,
             proposals,
             reads,
-            role_refusals,
+            refusals,
         }
     }
 
@@ -71,8 +72,7 @@ impl Kv {
                 }
                 Ok(_) if kv.member.consensus.is_learner() => {
                     let status = Refusal::LearnerUnsupported.into();
-                    kv.role_refusals
-                        .refuse_request(&metadata, responder, status);
+                    kv.refusals.refuse_request(&metadata, responder, status);
                 }
                 Ok(request) => {
                     kv.when_current(metadata, responder, move |kv, metadata, responder| {
@@ -105,7 +105,7 @@ impl Kv {
     pub(super) fn txn(&self, call: Call) {
         let kv = self.clone();
         call.unary(
-            move |message, metadata, responder| match kv.read_txn(&message) {
+            move |message, metadata, responder| match kv.read_txn(&message, &metadata) {
                 Ok(request) if txn::is_serializable(&request) => {
                     kv.respond_to_txn(request, metadata, responder);
                 }
@@ -118,11 +118,7 @@ impl Kv {
                     Ok(record) => kv.submit((record, Some(request)), metadata, responder),
                     Err(refusal) => responder.refuse(&refusal.into()),
                 },
-                Err(status) if status.role.is_some() => {
-                    kv.role_refusals
-                        .refuse_request(&metadata, responder, status);
-                }
-                Err(status) => responder.refuse(&status),
+                Err(refused) => kv.refusals.refuse_request(&metadata, responder, refused),
             },
         );
     }
@@ -184,17 +180,15 @@ impl Kv {
     }
 
     /// Calls `then` when the applied state is current, at once if that is already known. Refuses
-    /// the call unless the cluster is a primary.
+    /// the call unless this member serves such reads.
     fn when_current(
         &self,
         metadata: Metadata,
         responder: Responder,
         then: impl FnOnce(&Self, Metadata, Responder) + 'static,
     ) {
-        if let Err(refusal) = self.member.require_role(Needs::Primary) {
-            return self
-                .role_refusals
-                .refuse_request(&metadata, responder, refusal.into());
+        if let Err(refused) = gate::check(&self.member, Needs::Primary, &metadata) {
+            return self.refusals.refuse_request(&metadata, responder, refused);
         }
 
         match self.member.consensus.try_read_barrier() {
@@ -208,12 +202,12 @@ impl Kv {
         }
     }
 
-    fn read_txn(&self, message: &Bytes) -> Result<TxnRequest, GrpcStatus> {
+    fn read_txn(&self, message: &Bytes, metadata: &Metadata) -> Result<TxnRequest, Refused> {
         let request = nesting::decode_txn(message)?;
-        if let Err(refusal) = self.member.require_role(Needs::Primary)
+        if let Err(refused) = gate::check(&self.member, Needs::Primary, metadata)
             && !txn::is_serializable(&request)
         {
-            return Err(refusal.into());
+            return Err(refused);
         }
 
         self.member.admit_cost(quota::txn_cost(&request))?;

@@ -21,15 +21,16 @@ use keystead_state::{Auth, Refusal, check};
 use prost::Message;
 use tokio::time::Instant;
 
-use super::keepalive_reports::{report_delayed, report_refused};
 use super::{decode, decode_in_stream, identify};
 use crate::auth::Caller;
 use crate::cluster::renewals::Renewals;
 use crate::error::GrpcStatus;
+use crate::gate::keepalive_reports::{report_delayed, report_refused};
 use crate::lease::{Lessor, Renewal};
-use crate::member::cluster_role::{Needs, RoleMonitor};
+use crate::member::cluster_role::RoleMonitor;
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
+use crate::member::serving::Needs;
 use crate::net::grpc::{Incoming, Metadata, Outgoing, framed};
 use crate::net::{Call, Responder};
 use crate::threads::task::spawn_local;

@@ -19,7 +19,8 @@ use prost::Message;
 use super::client_requests::ClientRequests;
 use super::lease::grant_record;
 use crate::error::{Code, GrpcStatus};
-use crate::member::cluster_role::{Needs, RoleMonitor};
+use crate::member::cluster_role::RoleMonitor;
+use crate::member::serving::Needs;
 use crate::watch::{Changes, KeyRange, WaitError};
 
 /// The TTL of the lease that a client without one gets, as in etcd's sessions.

@@ -21,7 +21,9 @@ use super::downgrade;
 use crate::auth::Caller;
 use crate::config::STORAGE_VERSION;
 use crate::error::GrpcStatus;
+use crate::gate;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::grpc::Metadata;
 use crate::threads::low_priority::spawn_low_priority;
 
@@ -77,6 +79,7 @@ impl Maintenance {
             // An action that this version does not know may be a change in a newer one.
             Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => {
                 let caller = self.member.require_root(metadata).await?;
+                gate::check(&self.member, Needs::Log, metadata).map_err(|it| it.status)?;
                 self.change_alarm(&caller, &request).await
             }
         }
@@ -173,9 +176,17 @@ impl Maintenance {
 
     /// Returns the alarms of one kind, or all alarms for NONE. Reading them needs no log entry.
     async fn alarms(&self, kind: i32) -> Result<AlarmResponse, GrpcStatus> {
-        self.member.consensus.read_barrier().await?;
+        // A member that has withdrawn may never catch up, and must still say why.
+        if self.member.consensus.withdrawn().is_none() {
+            self.member.consensus.read_barrier().await?;
+        }
         let matches = |alarm: &AlarmMember| kind == AlarmType::None as i32 || alarm.alarm == kind;
-        let alarms = self.member.alarms().into_iter().filter(matches).collect();
+        let alarms = self
+            .member
+            .reported_alarms()
+            .into_iter()
+            .filter(matches)
+            .collect();
         Ok(AlarmResponse {
             header: Some(self.member.headers.at(self.revision())),
             alarms,

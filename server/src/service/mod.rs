@@ -11,7 +11,6 @@ mod downgrade;
 mod election;
 mod health;
 mod history;
-mod keepalive_reports;
 mod kv;
 mod lease;
 mod lock;
@@ -21,7 +20,6 @@ mod pending_reads;
 mod range_response;
 mod range_stream;
 mod replication;
-mod role_refusals;
 mod routes;
 mod snapshot_stream;
 mod store_reads;
@@ -29,12 +27,11 @@ mod top;
 mod unary;
 mod waiting_call;
 mod watch;
-mod withdrawn;
 
 #[cfg(test)]
 mod tests;
 
-use std::future::{Future, poll_fn};
+use std::future::Future;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -43,10 +40,11 @@ use bytes::Bytes;
 use http::Response;
 use keystead_state::Refusal;
 use prost::Message;
-use tokio::time::Instant;
 
 use crate::auth::Caller;
 use crate::error::{Code, GrpcStatus};
+use crate::gate::refusals::Refusals;
+use crate::gate::{self, Refused};
 use crate::lease::Lessor;
 use crate::member::local_member::LocalMember;
 use crate::member::proposals::Proposals;
@@ -67,7 +65,6 @@ use lease::Lease;
 use lock::Lock;
 use maintenance::Maintenance;
 use replication::Replication;
-use role_refusals::RoleRefusals;
 use routes::Route;
 pub(crate) use routes::rpcs;
 use top::Top;
@@ -79,7 +76,7 @@ pub struct Services {
     metrics: Arc<ShardMetrics>,
     load: Arc<ShardLoad>,
     top: Top,
-    role_refusals: Rc<RoleRefusals>,
+    refusals: Rc<Refusals>,
     admission: Admission,
     kv: Kv,
     watch: Watch,
@@ -107,11 +104,11 @@ impl Services {
         let hub = start_hub(member, hub_queue);
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
-        let role_refusals = RoleRefusals::new(lessor.clone());
+        let refusals = Refusals::new(lessor.clone());
         Self {
-            role_refusals: role_refusals.clone(),
+            refusals: refusals.clone(),
             admission: Admission::new(member.consensus.clone(), member.budget.clone()),
-            kv: Kv::new(member.clone(), proposals.clone(), role_refusals),
+            kv: Kv::new(member.clone(), proposals.clone(), refusals),
             watch: Watch::new(member.clone(), hub),
             lease: Lease::new(member.clone(), lessor.clone(), proposals),
             lock: Lock::new(member.clone(), changes.clone()),
@@ -140,23 +137,18 @@ impl Handler for Services {
     fn handle(self: &Rc<Self>, mut call: Call) {
         call.note_credential();
         self.member.name_user(&call.metadata);
-        let route = routes::find(call.path());
-        if let Some(route) = route
-            && let Err(refusal) = self.check_role(route)
-        {
-            return self
-                .role_refusals
-                .refuse(call, route.rpc.streaming, refusal);
-        }
-        if let Err(status) = self.check(route, &call) {
+        let Some(route) = routes::find(call.path()) else {
+            let status = self.unknown_method(&call);
             return call.refuse(&status);
-        }
-        let Some(route) = route else {
-            let text = routes::describe_unknown(call.path());
-            return call.refuse(&GrpcStatus::new(Code::Unimplemented, text));
         };
-        if !route.while_unconfirmed && !self.member.is_auth_confirmed() {
-            spawn_local(self.clone().handle_once_confirmed(call));
+        if let Err(refused) = self.check(route, &call.metadata) {
+            return self.refusals.refuse(call, route.rpc.streaming, refused);
+        }
+        if let Err(refusal) = self.member.require_leader(&call.metadata) {
+            return call.refuse(&refusal.into());
+        }
+        if gate::must_wait(&self.member, route.needs) {
+            spawn_local(self.clone().handle_once_started(call));
             return;
         }
         let Some(priority) = self.admission.must_wait(route, &mut call) else {
@@ -180,53 +172,28 @@ impl Handler for Services {
 }
 
 impl Services {
-    /// Holds a call until the member has confirmed its users and roles, and then checks it from the beginning.
-    async fn handle_once_confirmed(self: Rc<Self>, mut call: Call) {
-        let (arrived, limit) = (Instant::now(), self.member.call_timeout(&call.metadata));
-        let confirmed = tokio::select! {
-            confirmed = self.member.auth_confirmed(limit) => confirmed,
-            _ = poll_fn(|cx| call.poll_closed(cx)) => return call.refuse(&GrpcStatus::cancelled()),
-        };
-        if let Err(refusal) = confirmed {
-            return call.refuse(&refusal.into());
+    async fn handle_once_started(self: Rc<Self>, mut call: Call) {
+        match gate::until_started(&self.member, &mut call).await {
+            Ok(()) => self.handle(call),
+            Err(status) => call.refuse(&status),
         }
-        // The member may have learned of a revocation just now, and not have closed the connection yet.
-        let holder = call.metadata.holder.as_deref();
-        if holder.is_some_and(|it| self.member.revocations.is_revoked(it)) {
-            return call.refuse(&Refusal::PermissionDenied.into());
-        }
-        let timeout = &mut call.metadata.timeout;
-        *timeout = timeout.map(|it| it.saturating_sub(arrived.elapsed()));
-        self.handle(call);
     }
 
-    fn check_role(&self, route: &Route) -> Result<(), Refusal> {
-        self.member.require_role(route.needs)?;
+    fn check(&self, route: &Route, metadata: &Metadata) -> Result<(), Refused> {
+        gate::check(&self.member, route.needs, metadata)?;
         match self.member.consensus.is_learner() && !route.on_learners {
-            true => Err(Refusal::LearnerUnsupported),
+            true => Err(Refusal::LearnerUnsupported.into()),
             false => Ok(()),
         }
     }
 
-    /// Checks the rules that apply to all calls, in etcd's order.
-    fn check(&self, route: Option<&Route>, call: &Call) -> Result<(), GrpcStatus> {
-        if route.is_none() && self.member.consensus.is_learner() {
-            return Err(Refusal::LearnerUnsupported.into());
+    /// The errors come in etcd's order.
+    fn unknown_method(&self, call: &Call) -> GrpcStatus {
+        match self.member.require_leader(&call.metadata) {
+            _ if self.member.consensus.is_learner() => Refusal::LearnerUnsupported.into(),
+            Err(refusal) => refusal.into(),
+            Ok(()) => GrpcStatus::new(Code::Unimplemented, routes::describe_unknown(call.path())),
         }
-        let consensus = &self.member.consensus;
-        if let (Some(route), Some(fault)) = (route, consensus.withdrawn()) {
-            if !route.while_withdrawn {
-                return Err(withdrawn::refusal(
-                    &fault,
-                    &call.metadata,
-                    route.rpc.streaming,
-                ));
-            }
-            if route.priority.is_some() {
-                withdrawn::require_log(consensus, &call.metadata)?;
-            }
-        }
-        Ok(self.member.require_leader(&call.metadata)?)
     }
 }
 

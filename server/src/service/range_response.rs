@@ -15,8 +15,8 @@ use prost::encoding::{encode_varint, encoded_len_varint};
 use super::store_reads::StoreReads;
 use crate::auth::Caller;
 use crate::log_text::shorten;
-use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::Responder;
 use crate::net::grpc::{PREFIX_BYTES, put_prefix};
 

@@ -15,8 +15,9 @@ use super::kv::{read_barrier, read_range};
 use super::range_response::stream_message;
 use crate::budget::GRPC_COPIES;
 use crate::error::GrpcStatus;
-use crate::member::cluster_role::Needs;
+use crate::gate;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::threads::task::spawn_local;
@@ -50,6 +51,7 @@ async fn stream(
     let request = read_range(incoming.message().await?.unwrap_or_default())?;
     refuse_unsupported_options(&request)?;
     if !request.serializable {
+        gate::check(member, Needs::Primary, metadata).map_err(|it| it.status)?;
         read_barrier(member, metadata).await?;
     }
     let caller = member.caller(metadata).await?;

@@ -11,7 +11,7 @@ use super::replication::Replication;
 use super::top::Top;
 use super::unary::{serve, serve_to_the_end};
 use super::{Services, health, range_stream, replication, snapshot_stream};
-use crate::member::cluster_role::Needs;
+use crate::member::serving::Needs;
 use crate::net::Call;
 use crate::rpc::{KvOperation, Rpc, Streaming, split_path};
 
@@ -23,14 +23,7 @@ pub(super) struct Route {
     pub(super) priority: Option<Priority>,
     /// Whether a learner serves the method, as in etcd.
     pub(super) on_learners: bool,
-    /// Whether a member serves the method before it has confirmed its users and roles. Such a
-    /// method shows no data and changes nothing; operators need it to diagnose a cluster without a
-    /// quorum.
-    pub(super) while_unconfirmed: bool,
-    /// Whether a member that is out of service because of its disk serves the method.
-    pub(super) while_withdrawn: bool,
-    /// Decides in which roles the cluster serves the method. Some requests of the method may need
-    /// more.
+    /// Decides in which states the member serves the method. Some of its requests may need more.
     pub(super) needs: Needs,
 }
 
@@ -41,67 +34,67 @@ type Serve = fn(&Services, Call);
 #[rustfmt::skip]
 static ROUTES: &[Route] = &[
     unary("/etcdserverpb.KV/Range", |s, call| s.kv.range(call))
-        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners().on_whole_states(),
+        .gateway(&["kv/range"]).operation(KvOperation::Range).on_learners().needs(Needs::WholeState),
     unary("/etcdserverpb.KV/Put", |s, call| s.kv.put(call))
         .gateway(&["kv/put"]).proposes(Bulk).operation(KvOperation::Put),
     unary("/etcdserverpb.KV/DeleteRange", |s, call| s.kv.delete_range(call))
         .gateway(&["kv/deleterange"]).proposes(Normal).operation(KvOperation::DeleteRange),
     unary("/etcdserverpb.KV/Txn", |s, call| s.kv.txn(call))
-        .gateway(&["kv/txn"]).proposes(Bulk).operation(KvOperation::Txn).on_standbys(),
+        .gateway(&["kv/txn"]).proposes(Bulk).operation(KvOperation::Txn).needs(Needs::Data),
     unary("/etcdserverpb.KV/Compact", |s, call| s.kv.compact(call))
         .gateway(&["kv/compaction"]).proposes(Normal),
-    server_stream("/etcdserverpb.KV/RangeStream", |s, call| range_stream::serve(&s.member, call)).on_standbys(),
+    server_stream("/etcdserverpb.KV/RangeStream", |s, call| range_stream::serve(&s.member, call)).needs(Needs::Data),
 
     bidi_stream("/etcdserverpb.Watch/Watch", |s, call| s.watch.watch(call))
-        .gateway(&["watch"]).on_standbys(),
+        .gateway(&["watch"]).needs(Needs::Events),
 
     unary("/etcdserverpb.Lease/LeaseGrant", |s, call| s.lease.grant(call))
         .gateway(&["lease/grant"]).proposes(Normal),
     unary("/etcdserverpb.Lease/LeaseRevoke", |s, call| s.lease.revoke(call))
         .gateway(&["lease/revoke", "kv/lease/revoke"]).proposes(Normal),
     bidi_stream("/etcdserverpb.Lease/LeaseKeepAlive", |s, call| s.lease.keep_alive(call))
-        .gateway(&["lease/keepalive"]).while_withdrawn(),
+        .gateway(&["lease/keepalive"]).needs(Needs::Leases),
     unary("/etcdserverpb.Lease/LeaseTimeToLive", |s, call| s.lease.time_to_live(call))
         .gateway(&["lease/timetolive", "kv/lease/timetolive"]),
     unary("/etcdserverpb.Lease/LeaseLeases", |s, call| s.lease.leases(call))
-        .gateway(&["lease/leases", "kv/lease/leases"]).on_standbys(),
+        .gateway(&["lease/leases", "kv/lease/leases"]).needs(Needs::Data),
 
     unary("/etcdserverpb.Cluster/MemberAdd", |s, call| serve(call, &s.cluster, Cluster::member_add))
-        .gateway(&["cluster/member/add"]).any_role(),
+        .gateway(&["cluster/member/add"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Cluster/MemberRemove", |s, call| serve_to_the_end(call, &s.cluster, Cluster::member_remove))
-        .gateway(&["cluster/member/remove"]).any_role(),
+        .gateway(&["cluster/member/remove"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Cluster/MemberUpdate", |s, call| serve(call, &s.cluster, Cluster::member_update))
-        .gateway(&["cluster/member/update"]).any_role(),
+        .gateway(&["cluster/member/update"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Cluster/MemberList", |s, call| serve(call, &s.cluster, Cluster::member_list))
-        .gateway(&["cluster/member/list"]).any_role().while_unconfirmed(),
+        .gateway(&["cluster/member/list"]).needs(Needs::Nothing),
     unary("/etcdserverpb.Cluster/MemberPromote", |s, call| serve(call, &s.cluster, Cluster::member_promote))
-        .gateway(&["cluster/member/promote"]).any_role(),
+        .gateway(&["cluster/member/promote"]).needs(Needs::Cluster),
 
     unary("/etcdserverpb.Maintenance/Alarm", |s, call| serve(call, &s.maintenance, Maintenance::alarm))
-        .gateway(&["maintenance/alarm"]).proposes(Normal).any_role(),
+        .gateway(&["maintenance/alarm"]).proposes(Normal).needs(Needs::Member),
     unary("/etcdserverpb.Maintenance/Status", |s, call| serve(call, &s.maintenance, Maintenance::status))
-        .gateway(&["maintenance/status"]).on_learners().any_role().while_unconfirmed(),
+        .gateway(&["maintenance/status"]).on_learners().needs(Needs::Nothing),
     unary("/etcdserverpb.Maintenance/Defragment", |s, call| serve(call, &s.maintenance, Maintenance::defragment))
-        .gateway(&["maintenance/defragment"]).any_role().while_withdrawn(),
+        .gateway(&["maintenance/defragment"]).needs(Needs::Member),
     unary("/etcdserverpb.Maintenance/Hash", |s, call| serve(call, &s.maintenance, Maintenance::hash))
-        .gateway(&["maintenance/hash"]).any_role(),
+        .gateway(&["maintenance/hash"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Maintenance/HashKV", |s, call| serve(call, &s.maintenance, Maintenance::hash_kv))
-        .gateway(&["maintenance/hashkv"]).any_role(),
+        .gateway(&["maintenance/hashkv"]).needs(Needs::Cluster),
     server_stream("/etcdserverpb.Maintenance/Snapshot", |s, call| snapshot_stream::serve(&s.member, call))
-        .gateway(&["maintenance/snapshot"]).on_learners().any_role(),
+        .gateway(&["maintenance/snapshot"]).on_learners().needs(Needs::Cluster),
     unary("/etcdserverpb.Maintenance/MoveLeader", |s, call| serve(call, &s.maintenance, Maintenance::move_leader))
-        .gateway(&["maintenance/transfer-leadership"]).any_role(),
+        .gateway(&["maintenance/transfer-leadership"]).needs(Needs::Cluster),
     unary("/etcdserverpb.Maintenance/Downgrade", |s, call| serve(call, &s.maintenance, Maintenance::downgrade))
-        .gateway(&["maintenance/downgrade"]).proposes(Normal).any_role(),
+        .gateway(&["maintenance/downgrade"]).proposes(Normal).needs(Needs::Cluster),
 
     unary("/etcdserverpb.Auth/AuthEnable", |s, call| serve(call, &s.auth, Auth::auth_enable))
         .gateway(&["auth/enable"]).proposes(Normal),
     unary("/etcdserverpb.Auth/AuthDisable", |s, call| serve(call, &s.auth, Auth::auth_disable))
         .gateway(&["auth/disable"]).proposes(Normal),
     unary("/etcdserverpb.Auth/AuthStatus", |s, call| serve(call, &s.auth, Auth::auth_status))
-        .gateway(&["auth/status"]).proposes(Normal).any_role(),
+        .gateway(&["auth/status"]).proposes(Normal).needs(Needs::Cluster),
     unary("/etcdserverpb.Auth/Authenticate", |s, call| serve(call, &s.auth, Auth::authenticate))
-        .gateway(&["auth/authenticate"]).proposes(Normal).any_role().while_withdrawn(),
+        .gateway(&["auth/authenticate"]).proposes(Normal).needs(Needs::Log),
     unary("/etcdserverpb.Auth/UserAdd", |s, call| serve(call, &s.auth, Auth::user_add))
         .gateway(&["auth/user/add"]).proposes(Normal),
     unary("/etcdserverpb.Auth/UserGet", |s, call| serve(call, &s.auth, Auth::user_get))
@@ -146,38 +139,38 @@ static ROUTES: &[Route] = &[
         .gateway(&["election/resign"]).proposes(Normal),
 
     unary("/keystead.history.History/Changes", |s, call| serve(call, &s.history, History::changes))
-        .gateway(&["keystead/history/changes"]).on_standbys(),
+        .gateway(&["keystead/history/changes"]).needs(Needs::Data),
     unary("/keystead.history.History/RevisionAt", |s, call| serve(call, &s.history, History::revision_at))
-        .gateway(&["keystead/history/revision"]).on_standbys(),
+        .gateway(&["keystead/history/revision"]).needs(Needs::Data),
     unary("/keystead.history.History/Enable", |s, call| serve(call, &s.history, History::enable))
-        .proposes(Normal).any_role(),
+        .proposes(Normal).needs(Needs::Cluster),
     server_stream("/keystead.history.History/Snapshot", |s, call| snapshot_stream::serve_with_authors(&s.member, call))
-        .on_learners().any_role(),
+        .on_learners().needs(Needs::Cluster),
 
     server_stream("/keystead.replication.Replication/Changes", |s, call| replication::changes::serve(&s.member, call))
-        .any_role(),
+        .needs(Needs::Cluster),
     unary("/keystead.replication.Replication/Status", |s, call| serve(call, &s.replication, Replication::status))
-        .on_learners().any_role().while_unconfirmed(),
+        .on_learners().needs(Needs::Nothing),
     unary("/keystead.replication.Replication/Demote", |s, call| serve(call, &s.replication, Replication::demote))
-        .any_role(),
+        .needs(Needs::Cluster),
     unary("/keystead.replication.Replication/Promote", |s, call| serve(call, &s.replication, Replication::promote))
-        .any_role(),
+        .needs(Needs::Cluster),
     unary("/keystead.replication.Replication/Abort", |s, call| serve(call, &s.replication, Replication::abort))
-        .any_role(),
+        .needs(Needs::Cluster),
     unary("/keystead.replication.Replication/Resume", |s, call| serve(call, &s.replication, Replication::resume))
-        .any_role(),
+        .needs(Needs::Cluster),
     unary("/keystead.replication.Replication/HandOver", |s, call| serve(call, &s.replication, Replication::hand_over))
-        .any_role(),
+        .needs(Needs::Cluster),
 
     unary("/keystead.top.Top/Load", |s, call| serve(call, &s.top, Top::load))
-        .gateway(&["keystead/top/load"]).on_learners().any_role().while_withdrawn(),
+        .gateway(&["keystead/top/load"]).on_learners().needs(Needs::Member),
     unary("/keystead.top.Top/Space", |s, call| serve(call, &s.top, Top::space))
-        .gateway(&["keystead/top/space"]).on_learners().any_role().while_withdrawn(),
+        .gateway(&["keystead/top/space"]).on_learners().needs(Needs::Member),
     unary("/keystead.top.Top/Disconnect", |s, call| s.top.disconnect(call))
-        .gateway(&["keystead/top/disconnect"]).on_learners().any_role().while_withdrawn(),
+        .gateway(&["keystead/top/disconnect"]).on_learners().needs(Needs::Member),
 
-    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).any_role().while_unconfirmed(),
-    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).any_role().while_unconfirmed(),
+    unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).needs(Needs::Nothing),
+    server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).needs(Needs::Nothing),
 ];
 
 /// Returns the route for the path of a call.
@@ -230,8 +223,6 @@ impl Route {
             serve,
             priority: None,
             on_learners: false,
-            while_unconfirmed: false,
-            while_withdrawn: false,
             needs: Needs::Primary,
         }
     }
@@ -256,28 +247,8 @@ impl Route {
         self
     }
 
-    const fn while_unconfirmed(mut self) -> Self {
-        self.while_unconfirmed = true;
-        self.while_withdrawn()
-    }
-
-    const fn while_withdrawn(mut self) -> Self {
-        self.while_withdrawn = true;
-        self
-    }
-
-    const fn on_standbys(mut self) -> Self {
-        self.needs = Needs::Data;
-        self
-    }
-
-    const fn on_whole_states(mut self) -> Self {
-        self.needs = Needs::WholeState;
-        self
-    }
-
-    const fn any_role(mut self) -> Self {
-        self.needs = Needs::Nothing;
+    const fn needs(mut self, needs: Needs) -> Self {
+        self.needs = needs;
         self
     }
 }

@@ -19,9 +19,10 @@ use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::decode_in_stream;
 use crate::error::{Code, GrpcStatus};
-use crate::member::cluster_role::{Needs, RoleMonitor};
+use crate::member::cluster_role::RoleMonitor;
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 use crate::net::Call;
 use crate::net::grpc::{Incoming, Metadata, Outgoing};
 use crate::threads::task::spawn_local;

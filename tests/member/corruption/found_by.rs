@@ -69,6 +69,7 @@ async fn a_follower_that_cannot_apply_a_write_stays_up_and_is_not_made_the_leade
         .await
         .expect("the others have the value");
     expect_withdrawal(&cluster, altered).await;
+    expect_alarm(&cluster, altered, target_id).await;
     let gauge = r#"keystead_member_condition{condition="damaged"}"#;
     assert_eq!(metric(cluster.member(altered).address(), gauge).await, 1.0);
 

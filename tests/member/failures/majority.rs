@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use keystead_proto::etcdserverpb::PutRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
-use keystead_tests::Link;
+use keystead_tests::{Cluster, Kind, Link};
 use tokio::time::sleep;
 use tonic::{Code, Request, Status};
 
-use super::{eventually, get, leader_among, on_each, put, put_eventually};
+use super::stalled_disk::page;
+use super::{TIMING, eventually, get, leader_among, on_each, put, put_eventually};
 
 /// The member waited for the majority. etcd has another code for requests that arrive after it has noticed the loss of
 /// its leader.
@@ -100,4 +101,27 @@ async fn an_isolated_leader_commits_nothing_and_follows_the_new_leader() {
         assert_eq!(read.expect("the cluster works").as_deref(), Some("kept"));
     })
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_member_that_cannot_publish_its_new_address_says_why() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    // A clean stop leaves the published addresses in the store.
+    tokio::task::block_in_place(|| cluster.member(0).terminate());
+    (1..3).for_each(|member| cluster.member(member).kill());
+    cluster
+        .member(0)
+        .set_flag("--advertise-client-urls", "http://127.0.0.1:1");
+    cluster.member(0).launch();
+
+    let status = eventually("its status", async || cluster.status(0).await.ok()).await;
+    assert_eq!(status.errors[0], "etcdserver: no leader");
+    let readiness = page(&cluster.members()[0], "/readyz", "503").await;
+    assert!(
+        readiness.contains("a majority of the members"),
+        "{readiness}"
+    );
+    cluster.member(1).launch();
+    put_eventually(&cluster, 0, "k", "v").await;
 }

@@ -85,13 +85,17 @@ async fn leader_is_replaced(disk_name: &str) {
     // While only its store hangs, the member applies entries until it reaches the limit of unflushed bytes.
     if disk_name == "log" {
         backlog(server, "unapplied", true).await;
-        let reopened = watch(cluster.channel(sick), false).await;
-        for stream in [&mut events, &mut reopened.expect("the stream opens")] {
-            let status = timeout(TIMEOUT, end(stream)).await;
-            let status = status.expect("it ends in time").expect("an error");
-            assert_eq!(status.code(), Code::Unavailable);
-            assert!(status.message().contains("lags behind"), "{status}");
-        }
+        let status = timeout(TIMEOUT, end(&mut events)).await;
+        let status = status.expect("it ends in time").expect("an error");
+        assert_eq!(status.code(), Code::Unavailable);
+        let refused = eventually("the withdrawal", async || {
+            let refused = watch(cluster.channel(sick), false).await.err()?;
+            refused
+                .message()
+                .contains("because its disk does not respond")
+                .then_some(refused)
+        });
+        assert_eq!(refused.await.code(), Code::Unavailable);
     }
 
     disks[sick].disk.slow_syncs(Duration::ZERO);

@@ -9,12 +9,13 @@ use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
+use keystead_tests::Kind;
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use super::leader::grant;
-use super::{TIMEOUT, on_each, put_eventually};
+use super::{TIMEOUT, eventually, on_each, put_eventually};
 
 /// A request that sends `message` once and stays open.
 fn request_stream<M: Send + 'static>(
@@ -76,7 +77,7 @@ fn assert_no_leader(status: Option<Status>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_streams_that_require_a_leader_end_when_there_is_none() {
+async fn only_streams_that_require_a_leader_end_for_good_when_there_is_none() {
     on_each(async |cluster| {
         let leader = cluster.leader().await;
         let follower = (leader + 1) % 3;
@@ -106,6 +107,22 @@ async fn only_streams_that_require_a_leader_end_when_there_is_none() {
             Ok(mut stream) => end(&mut stream).await,
             Err(status) => Some(status),
         });
+        // Keystead asks the client to resume, because the other members may have a leader.
+        if cluster.kind() == Kind::Keystead {
+            let ended = timeout(TIMEOUT, end(&mut lenient)).await;
+            let ended = ended.expect("it ends in time").expect("an error");
+            let expected = "etcdserver: the member has lost its leader";
+            assert_eq!(
+                (ended.code(), ended.message()),
+                (Code::Unavailable, expected)
+            );
+            eventually("a new watch", async || {
+                let mut reopened = watch(cluster.channel(follower), false).await.ok()?;
+                reopened.message().await.ok()?.filter(|it| it.created)
+            })
+            .await;
+            return;
+        }
         let silent = timeout(Duration::from_millis(100), lenient.message()).await;
         silent.expect_err("the stream without the requirement stays open");
         for member in stopped {

@@ -1,7 +1,10 @@
 //! The lines from which an operator learns who failed, who was slow, and who changed users, roles and members.
 
-use keystead_tests::{Kind, Server, free_address, post};
+use std::time::Duration;
+
+use keystead_tests::{Kind, Server, free_address, metric, post};
 use tokio::net::TcpStream;
+use tokio::time::timeout;
 
 use super::{FAST_LOGINS, add_users, logs, run, start};
 
@@ -82,8 +85,13 @@ async fn changes_of_users_roles_and_members_name_their_author_and_no_password() 
 }
 
 #[tokio::test]
-async fn reaching_the_limit_of_connections_is_logged() {
-    let mut server = Server::prepare(Kind::Keystead, &["--shards=1"], &[]).expect("it is built");
+async fn reaching_the_limit_of_connections_is_logged_and_blocks_no_probe() {
+    let metrics = free_address();
+    let flags = [
+        "--shards=1",
+        &format!("--listen-metrics-urls=http://{metrics}"),
+    ];
+    let mut server = Server::prepare(Kind::Keystead, &flags, &[]).expect("it is built");
     server.limit_open_files(200);
     server.restart().await;
     let reached = "reached the limit of client connections";
@@ -97,4 +105,11 @@ async fn reaching_the_limit_of_connections_is_logged() {
         );
     }
     logs(&server, &[reached, r#""limit":42"#]).await;
+    // The listener has taken a permit for its first connection in advance.
+    let _first = TcpStream::connect(metrics).await.expect("a connection");
+    let probe = timeout(
+        Duration::from_secs(15),
+        metric(metrics, "etcd_server_has_leader"),
+    );
+    assert_eq!(probe.await, Ok(1.0));
 }

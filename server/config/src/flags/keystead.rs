@@ -87,6 +87,11 @@ pub const FLAGS: &[Flag] = &[
         "Disarms the alarm NOSPACE when a tenth of the quota is free and the disk has room. Set it on all members",
     ),
     field(
+        "prefer-failover",
+        |config| &mut config.prefer_failover,
+        "On a standby or without a leader, sends jetcd and grpcio to their other endpoints instead of serving them stale reads",
+    ),
+    field(
         "auto-defrag",
         |config| &mut config.consensus.auto_defrag.enabled,
         "Defragments the store when at least half of its file has stayed free",

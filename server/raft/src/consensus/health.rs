@@ -26,11 +26,10 @@ impl Consensus {
         self.0.member_state.health.borrow().condition
     }
 
-    /// Why this member leaves its clients to a healthy majority, if it does. Reads an atomic if not.
-    pub fn withdrawn(&self) -> Option<String> {
+    /// Why this member leaves its clients to a better quorum, if it does. Reads an atomic if not.
+    pub fn withdrawn(&self) -> Option<Condition> {
         let is_withdrawn = self.0.member_state.is_withdrawn.load(Ordering::Relaxed);
-        let cause = is_withdrawn.then(|| self.condition().cause())?;
-        Some(format!("this member is out of service because {cause}"))
+        is_withdrawn.then(|| self.condition())
     }
 
     /// The alarms that follow from the members' current conditions, and are not stored.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::AlarmMember;
 
 use super::backoff::Backoff;
-use super::condition::{Condition, Grade};
+use super::condition::Condition;
 use super::faults::Faults;
 use super::table::Table;
 use crate::disks::{Disk, Speed, hung_after, slow_after};
@@ -15,7 +15,7 @@ use crate::disks::{Disk, Speed, hung_after, slow_after};
 pub struct Health {
     /// The condition.
     pub condition: Condition,
-    /// It is full or damaged, and leaves its clients to a healthy majority.
+    /// It cannot serve, and leaves its clients to a quorum that is in better condition.
     pub is_withdrawn: bool,
     /// It lags or has withdrawn, so a client that waits for events must use another member.
     pub closes_streams: bool,
@@ -87,7 +87,8 @@ impl Assessment {
         (own.condition, own.alarm) = (condition, faults.alarm());
         own.waits = speeds.map(|it| it.longest);
 
-        let is_withdrawn = condition.alarm().is_some() && table.best_quorum() > Some(Grade::Out);
+        let cannot_serve = is_behind || condition == Condition::Hung || condition.alarm().is_some();
+        let is_withdrawn = cannot_serve && table.best_quorum() > Some(condition.grade());
         let is_stored = table.stores_alarms() && !faults.cannot_apply;
         Health {
             condition,

@@ -47,8 +47,13 @@ impl Condition {
     }
 
     /// The cause, as a clause about the member.
-    pub fn cause(self) -> &'static str {
+    pub(crate) fn cause(self) -> &'static str {
         self.row().2
+    }
+
+    /// What a member says that has withdrawn in this condition.
+    pub fn withdrawal(self) -> String {
+        format!("this member is out of service because {}", self.cause())
     }
 
     /// The alarm that the condition causes while no healthy majority is left.

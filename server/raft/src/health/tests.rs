@@ -150,6 +150,18 @@ fn a_full_member_withdraws_if_a_healthy_majority_is_left_and_else_has_an_alarm()
 }
 
 #[test]
+fn members_that_lag_together_keep_their_clients() {
+    let facts = Facts {
+        lag: 5 * SECOND,
+        ..Facts::default()
+    };
+    for (other, is_withdrawn) in [(Fit, true), (Behind, false), (Hung, false)] {
+        let health = Assessment::new(1, SECOND).assess(&facts, &mut cluster(&[Fit, Fit, other]));
+        assert_eq!(health.is_withdrawn, is_withdrawn, "{other:?}");
+    }
+}
+
+#[test]
 fn a_disk_is_slow_only_beside_a_quorum_that_has_shown_to_be_faster() {
     let fit = || cluster(&[Fit; 3]);
     for (case, mut table, secs, expected) in [

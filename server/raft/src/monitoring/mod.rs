@@ -149,7 +149,7 @@ fn log(now: &Health, before: &Health) {
     match now.condition {
         same if same == before.condition && now.is_withdrawn == before.is_withdrawn => {}
         _ if now.is_withdrawn => {
-            tracing::error!(condition, "this member is out of service because {cause}")
+            tracing::error!(condition, "{}", now.condition.withdrawal())
         }
         Condition::Fit | Condition::Stopping => tracing::info!("this member is {condition}"),
         _ => tracing::warn!(condition, "this member is not fit because {cause}"),

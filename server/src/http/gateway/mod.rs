@@ -9,8 +9,8 @@ mod translate;
 mod websocket;
 
 use futures::FutureExt as _;
-use http::header::CONTENT_TYPE;
-use http::{HeaderName, HeaderValue, Method, Response};
+use http::header::{CONNECTION, CONTENT_TYPE};
+use http::{HeaderName, HeaderValue, Method, Response, StatusCode, Version};
 pub(super) use keystead_json::handshake::is_handshake;
 use keystead_json::{describe, status};
 
@@ -47,7 +47,15 @@ pub(super) async fn respond(
         let post = move |request| post(request, find_rpc, limit_bytes).boxed_local();
         return websocket::accept(request, limit_bytes, post);
     }
-    post(request, find_rpc, limit_bytes).await
+    let is_http1 = request.head.version < Version::HTTP_2;
+    let mut response = post(request, find_rpc, limit_bytes).await;
+    // Through a proxy, only a new connection reaches another member.
+    if is_http1 && response.status() == StatusCode::SERVICE_UNAVAILABLE {
+        response
+            .headers_mut()
+            .insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response
 }
 
 async fn post(request: HttpRequest, find_rpc: FindRpc, limit_bytes: usize) -> HttpResponse {

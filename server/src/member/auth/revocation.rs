@@ -14,8 +14,8 @@ use prost::Message;
 
 use super::ROOT;
 use crate::auth::Caller;
-use crate::member::cluster_role::Needs;
 use crate::member::local_member::LocalMember;
+use crate::member::serving::Needs;
 
 /// Keeps a member's [`Revocations`] equal to those in its applied state.
 pub(crate) struct RevocationTracker {

@@ -1,15 +1,14 @@
 //! Logs and counts the keepalives that this member refuses or delays. Their clients retry silently until a lease expires,
 //! so only the member can show the cause.
 
+use std::fmt::Display;
 use std::time::Duration;
-
-use keystead_state::Refusal;
 
 use crate::lease::Lessor;
 use crate::net::grpc::Metadata;
 
 #[cold]
-pub(super) fn report_refused(lessor: &Lessor, metadata: &Metadata, refusal: &Refusal) {
+pub(crate) fn report_refused(lessor: &Lessor, metadata: &Metadata, refusal: &dyn Display) {
     lessor.metrics().keepalives_refused.add(1);
     tracing::warn!(
         remote = metadata.address.map(|address| address.to_string()),
@@ -19,7 +18,7 @@ pub(super) fn report_refused(lessor: &Lessor, metadata: &Metadata, refusal: &Ref
 }
 
 #[cold]
-pub(super) fn report_delayed(lessor: &Lessor, metadata: &Metadata, count: usize, took: Duration) {
+pub(crate) fn report_delayed(lessor: &Lessor, metadata: &Metadata, count: usize, took: Duration) {
     lessor.metrics().keepalives_delayed.add(count as u64);
     tracing::warn!(
         remote = metadata.address.map(|address| address.to_string()),

@@ -1,8 +1,7 @@
-//! Refuses the calls that a cluster or a learner does not serve in its role, so that a client whose endpoints also
-//! include a voter of the primary fails over to it.
+//! Times the refusals of the gate, so that a client whose endpoints also include a serving member fails over to it.
 //!
 //! Go's clientv3 takes its endpoints in turn, and repeats a refused call at the next one. So each call eventually
-//! reaches the primary, and then it may be this member's turn again. A refused keepalive stream is opened anew only
+//! reaches that member, and then it may be this member's turn again. A refused keepalive stream is opened anew only
 //! after a pause. If the client makes a call in every pause, its stream keeps coming here, and its sessions expire.
 //!
 //! When a stream has come twice, the member therefore holds that client's next refusals until the pause is over. A call
@@ -18,8 +17,8 @@ use std::time::Duration;
 use keystead_state::Refusal;
 use tokio::time::{Instant, sleep};
 
+use super::Refused;
 use super::keepalive_reports::report_refused;
-use crate::error::GrpcStatus;
 use crate::lease::Lessor;
 use crate::net::grpc::Metadata;
 use crate::net::{Call, Responder};
@@ -32,11 +31,11 @@ const HOLD: Duration = Duration::from_millis(600);
 /// How long a refused stream is remembered at least. clientv3 waits that long for its first renewal.
 const MEMORY: Duration = Duration::from_secs(5);
 /// The most calls that wait after one refused stream. With more concurrent calls, the client's choice of an endpoint is
-/// random enough for the stream to find the primary.
+/// random enough for the stream to find another member.
 const MAX_HELD: u8 = 16;
 
 /// The refusals of one shard.
-pub(super) struct RoleRefusals {
+pub(crate) struct Refusals {
     lessor: Arc<Lessor>,
     /// The latest refused keepalive stream of each connection of a Go client.
     keepalives: RefCell<HashMap<SocketAddr, RefusedStream>>,
@@ -49,8 +48,8 @@ struct RefusedStream {
     holds_left: u8,
 }
 
-impl RoleRefusals {
-    pub(super) fn new(lessor: Arc<Lessor>) -> Rc<Self> {
+impl Refusals {
+    pub(crate) fn new(lessor: Arc<Lessor>) -> Rc<Self> {
         Rc::new(Self {
             lessor,
             keepalives: RefCell::default(),
@@ -58,32 +57,35 @@ impl RoleRefusals {
         })
     }
 
-    pub(super) fn refuse(&self, call: Call, streaming: Streaming, refusal: Refusal) {
+    pub(crate) fn refuse(&self, call: Call, streaming: Streaming, refused: Refused) {
+        let Refused { status, mut pause } = refused;
         if streaming != Streaming::Both {
-            let pause = self.hold(&call.metadata);
-            return after(pause, move || call.refuse(&refusal.into()));
-        }
-        if call.path() == KEEP_ALIVE {
-            report_refused(&self.lessor, &call.metadata, &refusal);
+            pause = pause.max(self.hold(&call.metadata));
+        } else if call.path() == KEEP_ALIVE {
+            match status.role {
+                Some(role) => {
+                    report_refused(&self.lessor, &call.metadata, &Refusal::NotPrimary(role))
+                }
+                None => report_refused(&self.lessor, &call.metadata, &status.message),
+            }
             if let Some(client) = go_client(&call.metadata) {
                 self.note_keepalive(client);
             }
         }
-        // A learner keeps etcd's code.
-        call.refuse(&match refusal {
-            Refusal::LearnerUnsupported => refusal.into(),
-            _ => GrpcStatus::reopen(refusal),
-        });
+        after(pause, move || call.refuse(&status));
     }
 
-    /// Refuses a unary call whose method is served in this role, but not with this request.
-    pub(super) fn refuse_request(
+    /// Refuses a unary call whose method is served in this state, but not with this request.
+    pub(crate) fn refuse_request(
         &self,
         metadata: &Metadata,
         responder: Responder,
-        status: GrpcStatus,
+        refused: Refused,
     ) {
-        after(self.hold(metadata), move || responder.refuse(&status));
+        let Refused { status, pause } = refused;
+        after(pause.max(self.hold(metadata)), move || {
+            responder.refuse(&status)
+        });
     }
 
     fn note_keepalive(&self, client: SocketAddr) {

@@ -1,0 +1,66 @@
+//! Tells the client port how to receive connections, and when to send the open ones away.
+//!
+//! A proxy learns late that a member is not ready, and leads clients back to it. So the member
+//! repeats its GOAWAY, at intervals that double to bound the reconnections.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep_until};
+
+use crate::member::local_member::LocalMember;
+use crate::net::Reception;
+
+/// A member is leaderless after this many election timeouts without a leader, as in etcd.
+const LEADERLESS_ELECTIONS: u32 = 3;
+const FIRST_PAUSE: Duration = Duration::from_secs(1);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// The reception that the member's states call for.
+pub(crate) fn reception(member: &LocalMember) -> Reception {
+    let states = member.states().into_iter().flatten();
+    states
+        .map(|it| it.reception(member.config.prefer_failover))
+        .max()
+        .unwrap_or_default()
+}
+
+/// Updates [`LocalMember::reception`]. Runs until it is dropped.
+pub(crate) async fn direct(member: Arc<LocalMember>) {
+    let (mut health, mut roles) = (member.consensus.health(), member.auth_events.subscribe());
+    let mut ticks = member
+        .consensus
+        .cadence()
+        .interval(member.config.consensus.election_timeout);
+    let (mut states, mut missed) = (member.states(), 0_u32);
+    let (mut pause, mut last_round) = (FIRST_PAUSE, Instant::now());
+    loop {
+        let is_new = std::mem::replace(&mut states, member.states()) != states;
+        let reception = reception(&member);
+        let is_away = reception != Reception::Open;
+        let is_round = is_away && (is_new || last_round.elapsed() >= pause);
+        if is_round {
+            pause = if is_new {
+                FIRST_PAUSE
+            } else {
+                LONGEST_PAUSE.min(2 * pause)
+            };
+            last_round = Instant::now();
+        }
+        member
+            .reception
+            .send_if_modified(|it| std::mem::replace(it, reception) != reception || is_round);
+
+        tokio::select! {
+            Ok(()) = health.changed() => {}
+            Ok(()) = roles.changed() => {}
+            () = sleep_until(last_round + pause), if is_away => {}
+            _ = ticks.tick() => {
+                let has_leader = member.consensus.status().leader != 0;
+                missed = if has_leader { 0 } else { missed.saturating_add(1) };
+                member.misses_leader.store(missed >= LEADERLESS_ELECTIONS, Ordering::Relaxed);
+            }
+        }
+    }
+}

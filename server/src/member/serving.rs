@@ -1,0 +1,135 @@
+//! The one table of what a member serves in each state that restricts it. `gate/` enforces it.
+
+use std::sync::atomic::Ordering;
+
+use keystead_proto::internal::Role;
+use keystead_raft::Condition;
+
+use super::local_member::LocalMember;
+use crate::net::Reception;
+
+/// Why a starting or leaderless member is not ready.
+pub(crate) const NOT_CURRENT: &str =
+    "the member has no leader, or has not caught up with it; a majority of the members must run";
+
+/// A state in which a member does not serve everything.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum State {
+    Standby,
+    /// A standby that loads a snapshot, and may have a whole earlier state meanwhile.
+    Loading {
+        is_whole: bool,
+    },
+    Demoted,
+    /// It leaves its clients to a healthier majority.
+    Withdrawn(Condition),
+    /// It has not confirmed its users and roles with a quorum since its start.
+    Starting,
+    /// It has had no leader for some time. It cannot know whether the others have one.
+    Leaderless,
+}
+
+/// What a call needs. These are the columns of the table, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Needs {
+    /// It shows no data and changes nothing. Operators need it to diagnose any state.
+    Nothing,
+    /// It inspects or repairs this member.
+    Member,
+    /// It concerns no data, but waits for the log, as a login does.
+    Log,
+    /// It concerns the members, the cluster's role or the store as a whole.
+    Cluster,
+    /// It reads one state, which may be behind.
+    WholeState,
+    /// It reads data or history that may be behind.
+    Data,
+    /// It waits for events.
+    Events,
+    /// It renews leases, which only the primary's leader keeps.
+    Leases,
+    /// It writes, or must see all writes.
+    Primary,
+}
+
+/// Whether a call is served.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    Yes,
+    No,
+    /// While the member has applied all committed entries.
+    Current,
+    /// Not through the gateway, whose clients stay for as long as any of their calls succeeds.
+    Grpc,
+    /// Once the state has ended. A client that can repeat the call elsewhere does not wait.
+    Later,
+}
+
+impl State {
+    #[rustfmt::skip]
+    pub(crate) fn serves(self, needs: Needs) -> Verdict {
+        use Condition::{Damaged, Full};
+        use State::{Demoted, Leaderless, Loading, Standby, Starting, Withdrawn};
+        use Verdict::{Current, Grpc, Later, No, Yes};
+        let row = match self {
+            //                         Nothing Member Log     Cluster Whole  Data   Events Leases Primary
+            Standby =>                    [Yes, Yes,   Yes,     Yes,   Yes,   Yes,   Yes,   No,    No],
+            Loading { is_whole: true } => [Yes, Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
+            Loading { .. } | Demoted =>   [Yes, Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
+            Withdrawn(Full | Damaged) =>  [Yes, Yes,   Current, No,    No,    No,    No,    Grpc,  No],
+            Withdrawn(_) =>               [Yes, Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
+            Starting =>                   [Yes, Later, Later,   Later, Later, Later, Later, Later, Later],
+            Leaderless =>                 [Yes, Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
+        };
+        row[needs as usize]
+    }
+
+    /// The cluster's role, if that is what this state is about.
+    pub(crate) fn role(self) -> Option<Role> {
+        match self {
+            Self::Standby => Some(Role::Standby),
+            Self::Loading { .. } => Some(Role::Loading),
+            Self::Demoted => Some(Role::Demoted),
+            Self::Withdrawn(_) | Self::Starting | Self::Leaderless => None,
+        }
+    }
+
+    /// A state that all members may share holds new connections instead of closing them: a client's
+    /// backoff would outlast its leases when the state ends.
+    pub(crate) fn reception(self, prefers_failover: bool) -> Reception {
+        match self {
+            Self::Withdrawn(_) | Self::Demoted => Reception::Close,
+            Self::Starting => Reception::Hold,
+            _ if prefers_failover => Reception::Hold,
+            Self::Leaderless => Reception::GoAway,
+            Self::Standby | Self::Loading { .. } => Reception::Open,
+        }
+    }
+}
+
+impl LocalMember {
+    /// The states that apply, in the order in which they refuse. Reads only atomics if none does.
+    pub(crate) fn states(&self) -> [Option<State>; 4] {
+        [
+            self.role_state(),
+            self.consensus.withdrawn().map(State::Withdrawn),
+            (!self.is_auth_confirmed()).then_some(State::Starting),
+            self.is_leaderless().then_some(State::Leaderless),
+        ]
+    }
+
+    pub(super) fn role_state(&self) -> Option<State> {
+        match self.role() {
+            Role::Primary => None,
+            Role::Standby => Some(State::Standby),
+            Role::Loading => Some(State::Loading {
+                is_whole: self.reader.whole_revision().is_some(),
+            }),
+            Role::Demoted => Some(State::Demoted),
+        }
+    }
+
+    pub(crate) fn is_leaderless(&self) -> bool {
+        self.misses_leader.load(Ordering::Relaxed) && self.consensus.status().leader == 0
+    }
+}

@@ -1,0 +1,157 @@
+//! How the client port treats HTTP/2 connections while the member cannot serve them.
+//!
+//! The balancers of grpc-java and C-core use every endpoint that completes its handshake, whatever
+//! its calls return. So they get no handshake. All other clients do: operators' tools are among
+//! them, and must reach the member to learn why it does not serve.
+
+use std::future::pending;
+
+use bytes::BytesMut;
+use tokio::io::AsyncReadExt as _;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use super::HANDSHAKE_TIMEOUT;
+use super::protocol::replay;
+use super::socket::ClientSocket;
+
+/// The preface of an HTTP/2 client, and the head of the SETTINGS frame that follows it.
+const PREFACE_BYTES: usize = 24;
+const FRAME_HEAD_BYTES: usize = 9;
+/// The setting `MAX_CONCURRENT_STREAMS = 0`.
+const NO_STREAMS: [u8; 6] = [0, 3, 0, 0, 0, 0];
+/// A client that sends more does not wait for the handshake, and is admitted.
+const HELD_BYTES: usize = 4 << 10;
+
+/// What becomes of connections. Each time a value other than `Open` is published, the open ones get
+/// GOAWAY.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reception {
+    /// All are served.
+    #[default]
+    Open,
+    /// New ones are admitted.
+    GoAway,
+    /// New ones of grpc-java and C-core wait for their handshake.
+    Hold,
+    /// New ones of grpc-java and C-core are closed.
+    Close,
+}
+
+impl Reception {
+    /// Returns when the connections that are open now must leave.
+    pub(crate) async fn next_round(reception: &mut watch::Receiver<Self>) {
+        while reception.changed().await.is_ok() {
+            if *reception.borrow() != Self::Open {
+                return;
+            }
+        }
+        pending().await
+    }
+}
+
+/// Returns the socket, unread, once its handshake may begin. `None` if it must be closed.
+pub(super) async fn admit(
+    mut socket: ClientSocket,
+    reception: &mut watch::Receiver<Reception>,
+) -> Option<ClientSocket> {
+    let mut first = BytesMut::new();
+    loop {
+        let now = *reception.borrow_and_update();
+        let follows = follows_connections(&first);
+        if now < Reception::Hold || follows == Some(false) || first.len() > HELD_BYTES {
+            return Some(if first.is_empty() {
+                socket
+            } else {
+                replay(first, socket)
+            });
+        }
+        // Reading on shows when a client that is held gives up.
+        let read = match (follows, now) {
+            (None, _) => timeout(HANDSHAKE_TIMEOUT, socket.read_buf(&mut first))
+                .await
+                .ok()?,
+            (_, Reception::Close) => return None,
+            _ => tokio::select! {
+                read = socket.read_buf(&mut first) => read,
+                Ok(()) = reception.changed() => continue,
+            },
+        };
+        read.ok().filter(|bytes| *bytes > 0)?;
+    }
+}
+
+/// Whether the client that has sent `first` is grpc-java or C-core; `None` until its settings are
+/// complete. The user agent would arrive only after the client has chosen this connection.
+fn follows_connections(first: &[u8]) -> Option<bool> {
+    let (head, rest) = first
+        .get(PREFACE_BYTES..)?
+        .split_first_chunk::<FRAME_HEAD_BYTES>()?;
+    let settings = rest.get(..u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize)?;
+    Some(settings.chunks(NO_STREAMS.len()).any(|it| it == NO_STREAMS))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::pin::pin;
+
+    use tokio::io::{AsyncWriteExt as _, duplex};
+
+    use super::Reception::{Close, GoAway, Hold, Open};
+    use super::*;
+
+    fn greeting(settings: &[u8]) -> Vec<u8> {
+        let head = [0, 0, settings.len() as u8, 4, 0, 0, 0, 0, 0];
+        [b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n", &head[..], settings].concat()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_clients_that_follow_connections_are_held_or_closed() {
+        let java = greeting(&[[0, 2, 0, 0, 0, 0], NO_STREAMS].concat());
+        let (go, curl) = (greeting(&[]), greeting(&[0, 3, 0, 0, 0, 100]));
+        // The client is held in all but the last reception.
+        for (sent, receptions, is_admitted) in [
+            (&java, &[GoAway][..], true),
+            (&java, &[Close], false),
+            (&java, &[Hold, Hold, Open], true),
+            (&java, &[Hold, Close], false),
+            (&go, &[Hold], true),
+            (&curl, &[Close], true),
+        ] {
+            let (mut client, server) = duplex(HELD_BYTES);
+            client.write_all(sent).await.expect("it fits");
+            let (sender, mut reception) = watch::channel(receptions[0]);
+            let mut admitting = pin!(admit(Box::new(server), &mut reception));
+            for next in &receptions[1..] {
+                assert!(
+                    timeout(9 * HANDSHAKE_TIMEOUT, &mut admitting)
+                        .await
+                        .is_err()
+                );
+                sender.send_replace(*next);
+            }
+
+            let admitted = timeout(HANDSHAKE_TIMEOUT, admitting)
+                .await
+                .expect("it is decided");
+            assert_eq!(admitted.is_some(), is_admitted, "{receptions:?}");
+            if let Some(mut socket) = admitted {
+                let mut read = vec![0; sent.len()];
+                socket.read_exact(&mut read).await.expect("nothing is lost");
+                assert_eq!(&read, sent);
+            }
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_held_client_that_gives_up_is_closed() {
+        let (mut client, server) = duplex(HELD_BYTES);
+        client
+            .write_all(&greeting(&NO_STREAMS))
+            .await
+            .expect("it fits");
+        drop(client);
+        let (_sender, mut reception) = watch::channel(Hold);
+        assert!(admit(Box::new(server), &mut reception).await.is_none());
+    }
+}
