@@ -229,3 +229,43 @@ fn offers_adapt_to_a_low_limit_of_operations() {
         });
     }
 }
+
+#[test]
+fn workers_that_loop_over_short_calls_keep_their_places() {
+    const ITEMS: usize = 10;
+    for cancels in [false, true] {
+        without_faults(async |cluster| {
+            let workers = together((0..30).map(async |number| {
+                let queue = Cluster::client(0).queue("jobs");
+                sleep(secs(number) / 30).await;
+                loop {
+                    let claimed = match cancels {
+                        true => timeout(secs(1), queue.claim()).await.ok().transpose(),
+                        false => queue.claim_within(secs(1)).await,
+                    };
+                    if let Some(item) = claimed.expect("no faults") {
+                        item.ack().await.expect("no faults");
+                    }
+                }
+            }));
+            let producer = async {
+                let queue = Cluster::client(1).queue("jobs");
+                sleep(secs(4)).await;
+                let before = cluster.store().revision();
+                for _ in 0..ITEMS {
+                    queue.enqueue("item").await.expect("no faults");
+                    sleep(secs(3) / 2).await;
+                }
+                assert_eq!(queue.length().await, Ok(0));
+                (cluster.store().revision() - before) as usize
+            };
+            tokio::select! {
+                () = workers => unreachable!("they loop"),
+                writes = producer => assert!(writes <= 6 * ITEMS, "{writes} writes"),
+            }
+
+            sleep(secs(1) / 4).await;
+            assert!(cluster.store().keys.is_empty(), "a ticket remains");
+        });
+    }
+}

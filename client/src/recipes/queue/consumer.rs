@@ -53,6 +53,9 @@ pub(super) async fn consume<T, F: Future<Output = Result<Option<T>>>>(
 
         let lost_races = offer.lost_races.clone();
         if let Some(item) = take(offer).await? {
+            if let Some(call) = &mut call {
+                call.is_served = true;
+            }
             return Ok(Some(item));
         }
         has_lost_race = true;

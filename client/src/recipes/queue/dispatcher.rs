@@ -3,10 +3,14 @@
 //! The dispatcher is a background task that runs while there are calls. A client that is alone
 //! takes the oldest items directly. It joins the line if others wait there, if it has lost a race,
 //! or if the queue is empty. One that polls an idle queue stays outside, where it writes nothing.
+//!
+//! The task briefly outlives a call that times out or is cancelled, so a loop of such calls keeps
+//! its place in the line.
 
 use std::collections::BTreeMap;
 use std::mem::take;
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::AbortHandle;
@@ -21,6 +25,10 @@ use crate::channel::closed;
 use crate::error::{Kind, Result, is_transient};
 use crate::lease::session_source::SessionSource;
 use crate::session_state::Loss;
+
+/// How long a dispatcher waits for the next call of a loop. Its ticket may delay other clients for
+/// as long.
+const LINGER: Duration = Duration::from_millis(100);
 
 /// An item that a call should try to claim. The dispatcher searches again once it is dropped.
 pub(super) struct Offer {
@@ -71,6 +79,8 @@ impl Calls {
 pub(super) struct Call {
     calls: SharedCalls,
     number: u64,
+    /// The caller got an item, so it will be busy.
+    pub(super) is_served: bool,
 }
 
 impl Call {
@@ -85,13 +95,19 @@ impl Call {
             number = it.next_number;
             it.next_number += 1;
             it.count += 1;
+            // A task also ends with its runtime.
+            it.dispatcher.take_if(|task| task.is_finished());
             it.dispatcher.get_or_insert_with(|| {
                 let task = Dispatcher::new(store, &calls, needs_claims, it.was_in_vain).run();
                 let task = store.client.tasks().spawn_to_completion(task);
                 task.abort_handle()
             });
         });
-        Call { calls, number }
+        Call {
+            calls,
+            number,
+            is_served: false,
+        }
     }
 
     pub(super) async fn offer(&self) -> Result<Offer> {
@@ -107,7 +123,8 @@ impl Drop for Call {
         self.calls.send_modify(|it| {
             it.was_in_vain = it.waiting.remove(&self.number).is_some();
             it.count -= 1;
-            if let Some(dispatcher) = it.dispatcher.take_if(|_| it.count == 0) {
+            let lingers = it.was_in_vain && !self.is_served;
+            if let Some(dispatcher) = it.dispatcher.take_if(|_| it.count == 0 && !lingers) {
                 dispatcher.abort();
             }
         });
@@ -146,8 +163,17 @@ impl Dispatcher {
         }
     }
 
-    /// Runs until the last call aborts it.
+    /// Runs until the last call aborts it, or until no further call has come.
     async fn run(mut self) {
+        let calls = self.calls.clone();
+        tokio::select! {
+            biased;
+            () = retire_when_unused(&calls) => {}
+            () = self.dispatch() => {}
+        }
+    }
+
+    async fn dispatch(&mut self) {
         let (mut changes, mut failures) = (self.calls.subscribe(), 0_u32);
         loop {
             drop(changes.wait_for(|it| !it.waiting.is_empty()).await);
@@ -231,6 +257,9 @@ impl Dispatcher {
     }
 
     async fn join(&mut self) -> Result<()> {
+        if self.calls.borrow().count == 0 {
+            return Ok(());
+        }
         match Ticket::join(&self.store).await {
             Ok(ticket) => self.ticket = Some(ticket),
             Err(error) if prevents_claims(&error) || error.kind == Kind::LeaseNotFound => {
@@ -265,5 +294,21 @@ impl Dispatcher {
         }
         self.ticket.take_if(|ticket| !ticket.guard.held());
         (self.may_join, self.is_polling) = (true, false);
+    }
+}
+
+/// Waits until there has been no call for [`LINGER`]. The next one then starts a new dispatcher.
+async fn retire_when_unused(calls: &SharedCalls) {
+    let mut changes = calls.subscribe();
+    loop {
+        let unused = changes.wait_for(|it| it.count == 0);
+        let next_number = unused.await.map(|it| it.next_number).ok();
+        sleep(LINGER).await;
+
+        let retire =
+            |it: &mut Calls| Some(it.next_number) == next_number && it.dispatcher.take().is_some();
+        if calls.send_if_modified(retire) {
+            return;
+        }
     }
 }

@@ -42,12 +42,16 @@ use store::{Fate, Store, prevents_claims};
 /// let five = NonZeroU32::new(5).expect("five is not zero");
 /// let jobs = client.queue("queues/jobs").with_max_attempts(five);
 /// jobs.enqueue("job 1").await?;
-/// let job = jobs.claim().await?;
-/// match std::fs::write(job.id(), job.value()) {
-///     Ok(()) => job.ack().await?,
-///     Err(_) => job.retry(Duration::from_secs(30)).await?,
+/// loop {
+///     let job = jobs.claim().await?; // waits through an outage
+///     let ended = match std::fs::write(job.id(), job.value()) {
+///         Ok(()) => job.ack().await,
+///         Err(_) => job.retry(Duration::from_secs(30)).await,
+///     };
+///     if let Err(error) = ended {
+///         eprintln!("{} may be delivered again: {error}", job.id());
+///     }
 /// }
-/// # Ok(())
 /// # }
 /// ```
 ///
