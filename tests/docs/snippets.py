@@ -34,13 +34,16 @@ PRELUDES = {
         ks_client *client; ks_error *error; ks_queue *queue; ks_callback callback;
         void *user; uint64_t token; bool running; const char *address;
         void plan_one_step(ks_guard *);
+        bool try_send(ks_bytes);
     """,
     "cpp": """
         #include <keystead.hpp>
+        #include <iostream>
         using namespace std::chrono_literals;
         extern const keystead::Client client;
         std::string make_plan();
-        void send(std::string_view);
+        bool running;
+        bool try_send(std::string_view);
     """,
     "kotlin": """
         package reference

@@ -24,10 +24,16 @@ class ReferenceTest {
             import io.keystead.async.Client;
             import io.keystead.async.Owner;
             import io.keystead.grpc.*;
+            import java.time.Duration;
             import java.util.concurrent.CompletableFuture;
+            import java.util.concurrent.CompletionException;
 
             abstract class Reference {
+                volatile boolean running;
+
                 abstract boolean exportNextInvoice();
+
+                abstract boolean trySend(Bytes mail);
 
                 void run(Client client, ChannelCredentials credentials) {
                     %s
