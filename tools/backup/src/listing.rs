@@ -7,8 +7,8 @@ use crate::layout::{Chain, ChainId, Run, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
-/// The maximum number of listings. A chain is listed until two in a row report the same problems. A directory's listing
-/// may overlook a file that is added meanwhile, and show a later one.
+/// The maximum number of listings. A chain is listed until two in a row report the same problems,
+/// because an agent may add or remove the objects of a snapshot meanwhile.
 const LISTINGS: usize = 3;
 
 /// What a backup can restore.

@@ -1,6 +1,6 @@
 //! Lists the objects of a chain.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use keystead_proto::internal::Timeline;
 
@@ -60,12 +60,12 @@ impl StoredSnapshot {
 }
 
 impl Chain {
-    /// Lists a chain. It reads the head first and the retention markers last, so that concurrent writes and deletions
-    /// do not look like missing objects.
+    /// Lists a chain once. It reads the head first and the retention markers last, so that expired
+    /// objects do not look like missing ones. See also [`Chain::list`].
     ///
     /// # Errors
     /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
-    pub(crate) async fn list(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
+    pub(super) async fn list_once(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let mut chain = Chain::of_heads(storage, dir).await?;
         chain.add_chunks(storage, None).await?;
         chain.add_snapshots(storage).await?;
@@ -91,21 +91,17 @@ impl Chain {
         Ok(chain)
     }
 
-    /// Lists only what a restore of the state at `head` needs: the snapshots, and the chunks after the last one.
-    pub(crate) async fn leading_to(
+    /// Lists the snapshots, and the chunks between the last one and `head`.
+    pub(super) async fn list_end_once(
         storage: &Storage,
         dir: ChainDir,
         head: Head,
     ) -> Result<Chain, Error> {
         let mut chain = Chain::new(dir, Ok(head));
         chain.add_snapshots(storage).await?;
-        if let Some(last) = chain.snapshots.iter().rfind(|it| it.is_complete()) {
-            chain.add_chunks(storage, Some(last.name.mark)).await?;
+        if let Some(last) = chain.last_snapshot() {
+            chain.add_chunks(storage, Some((last, head.mark))).await?;
         }
-        // A directory's listing may overlook a chunk that is added meanwhile, and show a later one.
-        chain
-            .chunks
-            .retain(|it| it.after.order() < head.mark.order());
         Ok(chain)
     }
 
@@ -134,13 +130,20 @@ impl Chain {
         })
     }
 
-    async fn add_chunks(&mut self, storage: &Storage, after: Option<Mark>) -> Result<(), Error> {
-        let (changes, after) = (self.dir.changes(), after.map(|it| it.to_string()));
-        let add = |name: &str, bytes| {
-            self.chunks.extend(Chunk::parse(name));
-            self.size_bytes += bytes;
-        };
-        storage.list(&changes, after.as_deref(), add).await?;
+    /// Adds the chunks that are not known yet: all, or those with changes between two marks.
+    pub(super) async fn add_chunks(
+        &mut self,
+        storage: &Storage,
+        between: Option<(Mark, Mark)>,
+    ) -> Result<(), Error> {
+        let (from, to) = between.unzip();
+        let known: HashSet<_> = self.chunks.iter().copied().collect();
+        for (chunk, bytes) in list_chunks(storage, self.dir, from).await? {
+            if to.is_none_or(|it| chunk.after.order() < it.order()) && !known.contains(&chunk) {
+                self.chunks.push(chunk);
+                self.size_bytes += bytes;
+            }
+        }
         self.chunks
             .sort_by_key(|it| (it.end.order(), it.end.time, it.after.order()));
         Ok(())
@@ -201,6 +204,12 @@ impl Chain {
         oldest.map(|it| it.name.mark)
     }
 
+    /// The mark of the last complete snapshot.
+    pub(super) fn last_snapshot(&self) -> Option<Mark> {
+        let last = self.snapshots.iter().rfind(|it| it.is_complete());
+        last.map(|it| it.name.mark)
+    }
+
     /// The snapshots that the retention keeps.
     pub(crate) fn kept_snapshots(&self) -> &[StoredSnapshot] {
         let oldest = self.snapshots.iter().rposition(|it| it.has(Role::Oldest));
@@ -249,6 +258,18 @@ impl Chain {
             .max()
             .unwrap_or_default()
     }
+}
+
+/// The chunks with their sizes, in any order. Those that end before `from` may be left out.
+pub(crate) async fn list_chunks(
+    storage: &Storage,
+    dir: ChainDir,
+    from: Option<Mark>,
+) -> Result<Vec<(Chunk, u64)>, Error> {
+    let (from, mut chunks) = (from.map(|it| it.to_string()), Vec::new());
+    let add = |name: &str, bytes| chunks.extend(Chunk::parse(name).map(|it| (it, bytes)));
+    storage.list(&dir.changes(), from.as_deref(), add).await?;
+    Ok(chunks)
 }
 
 /// The directories of all chains, of whichever cluster id.

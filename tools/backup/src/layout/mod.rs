@@ -14,9 +14,10 @@ mod frame;
 mod head;
 mod names;
 mod packed;
+mod relisting;
 mod runs;
 
-pub(crate) use chain::{Chain, StoredSnapshot, dirs};
+pub(crate) use chain::{Chain, StoredSnapshot, dirs, list_chunks};
 pub(crate) use frame::check;
 pub(crate) use head::{Head, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;

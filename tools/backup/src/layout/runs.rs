@@ -68,6 +68,12 @@ impl Chain {
         runs
     }
 
+    /// The pairs of marks between which chunks are missing, in order.
+    pub(super) fn holes(&self) -> Vec<(Mark, Mark)> {
+        let hole = |pair: &[Run]| (pair[0].to, pair[1].from);
+        self.runs().windows(2).map(hole).collect()
+    }
+
     /// The problem of the changes that are missing between two marks.
     pub(crate) fn missing_changes(&self, after: Mark, end: Mark) -> Problem {
         Problem::MissingChanges {
@@ -102,8 +108,8 @@ impl Chain {
             let names = names.map(|part| self.dir.snapshot(&snapshot.name, part));
             problems.extend(names.map(Problem::Missing));
         }
-        let holes = runs.windows(2);
-        problems.extend(holes.map(|pair| self.missing_changes(pair[0].to, pair[1].from)));
+        let holes = self.holes().into_iter();
+        problems.extend(holes.map(|(after, end)| self.missing_changes(after, end)));
         problems
     }
 }

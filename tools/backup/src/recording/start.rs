@@ -15,7 +15,7 @@ use super::snapshots::{ATTEMPT_INTERVAL, SnapshotFile};
 use super::uploader::HEAD_INTERVAL;
 use super::{Backup, inspection, is_ahead_of_clock};
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, ChainDir, ChainId, Chunk, ChunkEnd, Head, Label};
+use crate::layout::{self, Chain, ChainDir, ChainId, ChunkEnd, Head, Label};
 use crate::storage::{Storage, is_refusal};
 use crate::time::{RunTime, Time};
 
@@ -296,11 +296,9 @@ async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error>
     let (dir, Ok(head)) = (chain.dir, chain.head.clone()) else {
         return Ok(None);
     };
-    let mut later = Vec::new();
-    let add = |name: &str, _| later.extend(Chunk::parse(name));
-    let mark = head.mark.to_string();
-    storage.list(&dir.changes(), Some(&mark), add).await?;
-    let last = later.iter().max_by_key(|chunk| chunk.end.order());
+    let later = layout::list_chunks(storage, dir, Some(head.mark)).await?;
+    let later = later.iter().map(|(chunk, _)| chunk);
+    let last = later.max_by_key(|chunk| chunk.end.order());
     let Some(last) = last.filter(|chunk| chunk.end.order() > head.mark.order()) else {
         return Ok(Some(head));
     };
