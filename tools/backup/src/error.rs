@@ -1,9 +1,11 @@
 //! Why a command fails, and what may be wrong with a backup.
 
-use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
+use std::{io, iter};
 
+use hyper::StatusCode;
 use keystead_feed::{FeedError, NoPrimary};
 
 /// Why a backup cannot be written, listed or restored.
@@ -54,7 +56,10 @@ pub enum Error {
     Directory(PathBuf, io::Error),
     /// A request to the storage failed.
     #[error("the storage failed: {0}")]
-    Storage(#[from] object_store::Error),
+    Storage(#[source] object_store::Error),
+    /// The storage kept asking for a lower rate of requests.
+    #[error(transparent)]
+    Throttled(Throttled),
     /// The storage has the backup of another cluster.
     #[error(
         "{url} has the backup of cluster {found:x}, and the endpoints belong to cluster {cluster:x}, which does not descend \
@@ -162,6 +167,27 @@ pub enum Problem {
         /// What differs.
         reason: String,
     },
+}
+
+/// A request that the storage has throttled in every attempt.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+#[error(
+    "the storage is throttling requests or is unavailable: it responded with {status} for {} s. This does not mean that \
+     the backup is damaged; try again later",
+    waited.as_secs()
+)]
+pub struct Throttled {
+    pub(crate) status: StatusCode,
+    pub(crate) waited: Duration,
+}
+
+impl From<object_store::Error> for Error {
+    fn from(error: object_store::Error) -> Error {
+        let first: &dyn std::error::Error = &error;
+        let mut causes = iter::successors(Some(first), |it| it.source());
+        let throttled = causes.find_map(|it| it.downcast_ref().copied());
+        throttled.map_or(Error::Storage(error), Error::Throttled)
+    }
 }
 
 impl Error {

@@ -42,7 +42,7 @@ mod scratch;
 mod storage;
 mod time;
 
-pub use error::{Error, Problem};
+pub use error::{Error, Problem, Throttled};
 pub use keys::{Identities, Recipient, Recipients};
 pub use layout::ChainId;
 pub use listing::{Listing, Point, Span, list};

@@ -32,6 +32,8 @@ pub(super) struct State {
     pub is_locked: bool,
     /// Writes fail until an object of a snapshot is deleted.
     pub is_full: bool,
+    /// How many more requests are throttled, of those whose target contains this text.
+    pub throttles: (usize, &'static str),
     /// What the authorization of each request must contain.
     pub credential: &'static str,
 }
@@ -137,6 +139,10 @@ impl State {
         let error = |status, code| (status, format!("<Error><Code>{code}</Code></Error>").into());
         match request.method.as_str() {
             _ if !request.authorization.contains(self.credential) => error(400, "ExpiredToken"),
+            _ if self.throttles.0 > 0 && target.contains(self.throttles.1) => {
+                self.throttles.0 -= 1;
+                error(503, "SlowDown")
+            }
             "PUT" if self.is_locked && !request.is_conditional => error(403, "AccessDenied"),
             "PUT" if self.is_locked && self.objects.contains_key(key) => {
                 error(412, "PreconditionFailed")

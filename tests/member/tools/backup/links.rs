@@ -1,4 +1,4 @@
-//! Buckets behind slow, silent and untrusted links, and buckets that are locked or full.
+//! Buckets behind slow, silent and untrusted links, and buckets that are locked, full or throttling.
 
 use std::time::Duration;
 
@@ -68,6 +68,24 @@ async fn a_request_without_a_response_is_repeated_even_in_a_locked_bucket() {
     );
     assert_eq!(bucket.state().stalls, None);
     destination.verify();
+}
+
+#[tokio::test]
+async fn a_restore_outlasts_throttling_or_reports_it() {
+    let (bucket, source) = (Bucket::start(None), Server::keystead().await);
+    let mut destination = bucket.destination();
+    destination.recording(&source, &[]).await.stop().await;
+    // Any other failure ends a request after this many attempts.
+    bucket.state().throttles = (4, "_parts1.1");
+    destination.restore_file(&[]).expect("restored");
+    assert_eq!(bucket.state().throttles.0, 0);
+
+    destination.environment.push("AWS_TIMEOUT=500ms".to_owned());
+    for target in ["list-type", "_parts1.1"] {
+        bucket.state().throttles = (usize::MAX, target);
+        let refused = destination.restore_file(&[]).expect_err(target);
+        assert_says(&refused, "Error: the storage is throttling requests");
+    }
 }
 
 #[tokio::test]

@@ -3,6 +3,7 @@
 mod bucket;
 mod directory;
 mod reopening;
+mod throttling;
 mod transport;
 
 use std::fmt;

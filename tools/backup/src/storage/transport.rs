@@ -19,6 +19,7 @@ use reqwest::{Body, Certificate, ClientBuilder, NoProxy, Proxy};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use super::throttling;
 use crate::error::Error;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -32,6 +33,8 @@ const CHUNK_BYTES: usize = 32 << 10;
 const BUFFERED_BYTES: usize = 8 << 20;
 /// The slowest rate at which those buffers are expected to drain.
 const BUFFERED_BYTES_PER_SEC: usize = 64 << 10;
+/// A throttled request is repeated for this many idle timeouts: as long as one to a silent server.
+const THROTTLED_TIMEOUTS: u32 = 4;
 
 /// Makes the clients for a bucket and for its credentials.
 #[derive(Debug, Default)]
@@ -143,6 +146,13 @@ impl HttpService for Transport {
             );
             return Err(HttpError::new_boxed(HttpErrorKind::Unknown, text.into()));
         }
+        let patience = self.silence.saturating_mul(THROTTLED_TIMEOUTS);
+        throttling::outlast(patience, || self.attempt(request.clone())).await
+    }
+}
+
+impl Transport {
+    async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         // The object store repeats this kind after every method. All of a backup's requests are safe to repeat.
         let failed =
             |error: Cause| HttpError::new_boxed(HttpErrorKind::Request, causes(&*error).into());
@@ -150,9 +160,7 @@ impl HttpService for Transport {
         let response = self.send(request).await.map_err(failed)?;
         self.receive(response, token).await.map_err(failed)
     }
-}
 
-impl Transport {
     async fn send(&self, request: HttpRequest) -> Result<reqwest::Response, Cause> {
         let (mut head, body) = request.into_parts();
         let (body, progress) = (body.collect().await?.to_bytes(), Arc::new(Notify::new()));
