@@ -37,6 +37,7 @@ use crate::storage::Storage;
 use crate::time::Time;
 use metrics::Metrics;
 use queue::{Queue, UploadState};
+use snapshots::SnapshotFile;
 use start::{Origin, Start};
 
 /// The pause before failed work is tried again. The storage and the feed also retry by themselves.
@@ -80,7 +81,6 @@ impl Default for Options {
 
 /// What the parts of a running backup share.
 struct Backup {
-    client: Client,
     storage: Storage,
     options: Options,
     metrics: Metrics,
@@ -106,13 +106,7 @@ pub async fn run(
         }
         None => None,
     };
-    let backup = Backup {
-        client,
-        storage,
-        options,
-        metrics: Metrics::default(),
-        is_stopping: watch::Sender::new(false),
-    };
+    let backup = Backup::new(storage, options);
     let serving = async {
         match listener {
             Some(listener) => http::serve(listener, &backup).await,
@@ -125,19 +119,28 @@ pub async fn run(
         sleep(STOP_TIMEOUT).await;
     };
     tokio::select! {
-        ended = backup.record_chains() => ended,
+        ended = backup.record_chains(&client) => ended,
         () = stopping => Err(Error::Unfinished),
         never = serving => match never {},
     }
 }
 
 impl Backup {
-    async fn record_chains(&self) -> Result<(), Error> {
+    fn new(storage: Storage, options: Options) -> Backup {
+        Backup {
+            storage,
+            options,
+            metrics: Metrics::default(),
+            is_stopping: watch::Sender::new(false),
+        }
+    }
+
+    async fn record_chains(&self, client: &Client) -> Result<(), Error> {
         let mut is_first = true;
         loop {
             let next = Instant::now() + RETRY_PAUSE;
             let start = tokio::select! {
-                start = start::find(self, is_first) => start?,
+                start = start::find(self, client, is_first) => start?,
                 () = self.stopped() => return Ok(()),
                 never = inspection::watch_earlier(self) => match never {},
             };
@@ -169,12 +172,25 @@ impl Backup {
             recorder::record(self, &queue, source, place.feed, place.opened, until).await;
             queue.close();
         };
-        let storing = async { tokio::join!(recording, uploader::upload(self, &queue)) };
+        let take_snapshot = async || Ok(SnapshotFile::take(source).await?.0);
+        self.store_chain(&queue, recording, first, take_snapshot)
+            .await;
+    }
+
+    /// Does all work on the storage, while `recording` fills the queue and finally closes it.
+    async fn store_chain(
+        &self,
+        queue: &Queue,
+        recording: impl Future<Output = ()>,
+        first: Option<SnapshotFile>,
+        take_snapshot: impl AsyncFn() -> Result<SnapshotFile, Error>,
+    ) {
+        let storing = async { tokio::join!(recording, uploader::upload(self, queue)) };
         tokio::select! {
             _ = storing => {}
-            () = inspection::watch(self, &queue) => {}
-            never = snapshots::keep(self, &queue, source, first) => match never {},
-            never = retention::apply(self, &queue) => match never {},
+            () = inspection::watch(self, queue) => {}
+            never = snapshots::keep(self, queue, first, take_snapshot) => match never {},
+            never = retention::apply(self, queue) => match never {},
         }
     }
 

@@ -4,7 +4,7 @@
 use std::convert::Infallible;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -40,10 +40,17 @@ pub(super) struct SnapshotFile {
 impl SnapshotFile {
     /// Also returns the feed that continues after the snapshot.
     pub(super) async fn take(source: &Source) -> Result<(SnapshotFile, Feed), Error> {
+        SnapshotFile::saved_by(async |path| Ok(source.snapshot(path).await?)).await
+    }
+
+    /// Lets `save` write the file, and passes on its second result.
+    pub(super) async fn saved_by<T>(
+        save: impl AsyncFnOnce(&Path) -> Result<(keystead_feed::Snapshot, T), Error>,
+    ) -> Result<(SnapshotFile, T), Error> {
         let dir = Scratch::new()?;
         let path = dir.path().join(FILE_NAME);
         let (time, began) = (Time::now(), Instant::now());
-        let (snapshot, feed) = source.snapshot(&path).await?;
+        let (snapshot, rest) = save(&path).await?;
         let file = File::open(&path).map_err(Error::Temporary)?;
         let size_bytes = file.metadata().map_err(Error::Temporary)?.len();
         let name = Snapshot {
@@ -63,7 +70,7 @@ impl SnapshotFile {
             size_bytes,
             dir,
         };
-        Ok((taken, feed))
+        Ok((taken, rest))
     }
 
     pub(super) fn path(&self) -> PathBuf {
@@ -93,8 +100,8 @@ impl SnapshotFile {
 pub(super) async fn keep(
     backup: &Backup,
     queue: &Queue,
-    source: &Source,
     first: Option<SnapshotFile>,
+    take: impl AsyncFn() -> Result<SnapshotFile, Error>,
 ) -> Infallible {
     if let Some(file) = first {
         store_parts(backup, queue, &file).await;
@@ -105,7 +112,7 @@ pub(super) async fn keep(
     }
     loop {
         let coverage = until_due(backup, queue).await;
-        if let Err(error) = add(backup, queue, source, coverage).await {
+        if let Err(error) = add(backup, queue, &take, coverage).await {
             backup.failed("take a snapshot", &error).await;
         }
         sleep(backup.options.snapshot_interval.min(ATTEMPT_INTERVAL)).await;
@@ -143,11 +150,11 @@ async fn until_due(backup: &Backup, queue: &Queue) -> Coverage {
 async fn add(
     backup: &Backup,
     queue: &Queue,
-    source: &Source,
+    take: impl AsyncFn() -> Result<SnapshotFile, Error>,
     coverage: Coverage,
 ) -> Result<(), Error> {
     let before = queue.read(UploadState::received).head;
-    let (mut file, _) = SnapshotFile::take(source).await?;
+    let mut file = take().await?;
     let (arrived, cursor, own) = (Instant::now(), file.snapshot.cursor, before.cursor);
     let is_own = (cursor.origin, cursor.by_revision) == (own.origin, own.by_revision);
     if !is_own || cursor.position < coverage.from {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use keystead_client::Kind;
+use keystead_client::{Client, Kind};
 use keystead_feed::{
     Ancestry, EarlierHistory, Feed, FeedError, GapReason, NoPrimary, Primary, RolePoller, descends,
 };
@@ -52,9 +52,9 @@ pub(super) enum Origin {
 
 /// Tries until it succeeds. When the backup agent has just started, a refusal is an error in its configuration and is
 /// returned.
-pub(super) async fn find(backup: &Backup, is_first: bool) -> Result<Start, Error> {
+pub(super) async fn find(backup: &Backup, client: &Client, is_first: bool) -> Result<Start, Error> {
     loop {
-        let error = match try_to_find(backup, is_first).await {
+        let error = match try_to_find(backup, client, is_first).await {
             Ok(Some(start)) => return Ok(start),
             Ok(None) => continue,
             Err(error) => error,
@@ -83,7 +83,11 @@ pub(super) async fn find(backup: &Backup, is_first: bool) -> Result<Start, Error
 }
 
 /// `None` if the endpoints have changed their cluster meanwhile.
-async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, Error> {
+async fn try_to_find(
+    backup: &Backup,
+    client: &Client,
+    is_first: bool,
+) -> Result<Option<Start>, Error> {
     let storage = &backup.storage;
     let chains = inspection::begun_chains(storage).await?;
     let newest = match chains.iter().max_by_key(|it| it.rank()) {
@@ -96,7 +100,7 @@ async fn try_to_find(backup: &Backup, is_first: bool) -> Result<Option<Start>, E
             backup.metrics.set_found(chain.dir, head);
         }
     }
-    let poller = RolePoller::start(&backup.client)?;
+    let poller = RolePoller::start(client)?;
     let known = newest.and_then(|(chain, _)| chain.label.timeline.as_ref());
     let primary = poller.primary(known).await.map_err(|error| match error {
         NoPrimary::Call(error) => Error::Cluster(error),
