@@ -15,13 +15,14 @@
 //! |---|---|
 //! | `recording` | The change arrives in the primary's feed (`keystead_feed`), and waits up to a second in a bounded queue. |
 //! | `layout` | The queued changes become a chunk, which is compressed, optionally encrypted, and checksummed. |
-//! | `storage` | The chunk is stored, and later a new head. |
+//! | `storage` | The chunk is stored, and later a new head. Minutes later, the agent merges it with its neighbours. |
 //! | `restoring` | A restore loads the last snapshot before its target, replays the chunks, and writes a snapshot file. |
 //!
 //! # Invariants
 //!
 //! - Histories never mix: where the source cannot continue a chain, a new one begins.
 //! - Objects are never overwritten. Two agents write overlapping chunks to the newest chain, and a restore uses either.
+//! - A chunk is deleted only if it has expired, or if a merged one with its changes was read back.
 //! - A restore never skips a change. It fails if it finds no intact object with that change.
 //! - A jump of the wall clock neither reorders chains nor expires a restorable state.
 //! - The reported lag is finite only while listings show the objects that a restore needs.

@@ -138,6 +138,11 @@ impl Chunk {
         let (after, end) = (Mark::parse(after)?, Mark::parse(end)?);
         (after.order() < end.order()).then_some(Chunk { after, end })
     }
+
+    /// Whether it has the changes that directly follow `mark`.
+    pub(crate) fn continues(&self, mark: &Mark) -> bool {
+        (self.after.order()..self.end.order()).contains(&mark.order())
+    }
 }
 
 impl fmt::Display for Chunk {

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! start ─► recorder ─► queue ─► uploader      one primary and one chain; when either changes, it starts again
+//!          merger                             one chunk in the place of many small ones
 //!          snapshots                          the chain's first snapshot, and one at each interval
 //!          inspection, retention              what a restore would find, and what it no longer needs
 //! metrics                                     updated concurrently
@@ -11,6 +12,7 @@
 
 mod http;
 mod inspection;
+mod merger;
 mod metrics;
 mod queue;
 mod recorder;
@@ -185,7 +187,9 @@ impl Backup {
         first: Option<SnapshotFile>,
         take_snapshot: impl AsyncFn() -> Result<SnapshotFile, Error>,
     ) {
-        let storing = async { tokio::join!(recording, uploader::upload(self, queue)) };
+        let (collector, merging) = merger::start(self, queue);
+        let uploading = uploader::upload(self, queue, collector);
+        let storing = async { tokio::join!(recording, uploading, merging) };
         tokio::select! {
             _ = storing => {}
             () = inspection::watch(self, queue) => {}

@@ -17,7 +17,7 @@ use crate::time::{RunTime, Time};
 /// outage of about five minutes at 1,000 small writes a second.
 const QUEUE_BYTES: usize = 64 << 20;
 /// The size at which a chunk is full.
-const CHUNK_BYTES: usize = 8 << 20;
+pub(super) const CHUNK_BYTES: usize = 8 << 20;
 
 pub(super) struct Queue {
     pub dir: ChainDir,

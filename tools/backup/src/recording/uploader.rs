@@ -8,6 +8,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use super::Backup;
+use super::merger::Collector;
 use super::queue::{Queue, UploadState};
 use crate::layout;
 use crate::time::RunTime;
@@ -16,7 +17,7 @@ use crate::time::RunTime;
 pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
 
 /// Returns when the queue is closed, and everything is stored with the first snapshot.
-pub(super) async fn upload(backup: &Backup, queue: &Queue) {
+pub(super) async fn upload(backup: &Backup, queue: &Queue, collector: Collector) {
     let reporting = async {
         let report = |state: &UploadState| {
             backup.metrics.observe(queue.dir, state);
@@ -25,13 +26,13 @@ pub(super) async fn upload(backup: &Backup, queue: &Queue) {
         queue.wait_until(report).await;
     };
     tokio::select! {
-        () = write_all(backup, queue) => {}
+        () = write_all(backup, queue, collector) => {}
         () = reporting => {}
     }
     queue.read(|state| backup.metrics.observe(queue.dir, state));
 }
 
-async fn write_all(backup: &Backup, queue: &Queue) {
+async fn write_all(backup: &Backup, queue: &Queue, mut collector: Collector) {
     let (mut last_chunk, mut next_head) = (None::<Instant>, Instant::now());
     while !queue.read(|state| state.is_closed && state.is_empty()) {
         let has_work = queue.wait_until(|state| state.is_closed || !state.is_empty());
@@ -41,8 +42,9 @@ async fn write_all(backup: &Backup, queue: &Queue) {
                 let _ = timeout_at(last + backup.options.write_interval, is_due).await;
             }
             last_chunk = Some(Instant::now());
-            write_chunk(backup, queue).await;
+            write_chunk(backup, queue, &mut collector).await;
         }
+        collector.complete_if_old();
         if Instant::now() >= next_head {
             if queue.read(|state| state.has_snapshot) {
                 write_head(backup, queue).await;
@@ -50,11 +52,12 @@ async fn write_all(backup: &Backup, queue: &Queue) {
             next_head = Instant::now() + HEAD_INTERVAL;
         }
     }
+    collector.finish();
     queue.wait_until(|state| state.has_snapshot).await;
     write_head(backup, queue).await;
 }
 
-async fn write_chunk(backup: &Backup, queue: &Queue) {
+async fn write_chunk(backup: &Backup, queue: &Queue, collector: &mut Collector) {
     let Some((chunk, end, content)) = queue.read(UploadState::next_chunk) else {
         return;
     };
@@ -70,6 +73,7 @@ async fn write_chunk(backup: &Backup, queue: &Queue) {
     };
     backup.write("store changes", write).await;
     queue.remove(content.len());
+    collector.add(chunk, end, content);
 }
 
 /// Writes a new head, and removes the one before it.

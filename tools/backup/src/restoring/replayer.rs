@@ -1,6 +1,6 @@
 //! Loads a snapshot of a chain and applies the chunks after it. It checks every object, and compares the revision with the
 //! source's wherever a batch includes it. A chunk that cannot be used is replaced by one from another backup agent, if
-//! there is one.
+//! there is one. So is a chunk that a running agent has merged since the listing.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -129,6 +129,7 @@ impl<'a> Reading<'a> {
         limit: Limit,
     ) -> Result<Ended, Error> {
         let (storage, identities, dir) = (self.storage, self.identities, self.chain.dir);
+        let (mut replacement, mut missing) = (None::<Chunk>, HashSet::new());
         'path: loop {
             let read = async |chunk| {
                 (
@@ -136,7 +137,10 @@ impl<'a> Reading<'a> {
                     layout::read_chunk(storage, identities, &dir.chunk(&chunk)).await,
                 )
             };
-            let path = self.path(replayer.mark);
+            let path = match replacement.take() {
+                Some(chunk) => [vec![chunk], self.path(chunk.end)].concat(),
+                None => self.path(replayer.mark),
+            };
             let mut chunks = stream::iter(path).map(read).buffered(READS_AT_ONCE);
             loop {
                 if replayer.mark.time >= limit.time || replayer.position >= limit.position {
@@ -145,6 +149,13 @@ impl<'a> Reading<'a> {
                 let Some((chunk, entries)) = chunks.next().await else {
                     return Ok(Ended::AtLastChunk);
                 };
+                if let Err(Error::Problem(Problem::Missing(_))) = entries {
+                    missing.insert(chunk);
+                    replacement = self.replacement(replayer.mark, &missing).await?;
+                    if replacement.is_some() {
+                        continue 'path;
+                    }
+                }
                 let Some(entries) = self.note(entries)? else {
                     self.unusable.insert(chunk);
                     continue 'path;
@@ -161,6 +172,20 @@ impl<'a> Reading<'a> {
         }
     }
 
+    /// The chunk that now leads furthest from `mark`. A merged chunk is stored before its originals
+    /// are deleted, so a listing that begins after one was `missing` shows it.
+    async fn replacement(
+        &self,
+        mark: Mark,
+        missing: &HashSet<Chunk>,
+    ) -> Result<Option<Chunk>, Error> {
+        let listed = layout::list_chunks(self.storage, self.chain.dir, Some(mark)).await?;
+        let chunks = listed.into_iter().map(|(chunk, _)| chunk);
+        let usable = chunks.filter(|it| !missing.contains(it) && !self.unusable.contains(it));
+        let continuing = usable.filter(|it| it.continues(&mark));
+        Ok(continuing.max_by_key(|it| it.end.order()))
+    }
+
     /// The usable chunks that continue after a mark without a hole. It stays with one backup agent for as long as it
     /// can, because a backup agent reports an etcd's leases only when they differ from its own last report.
     fn path(&self, mut mark: Mark) -> Vec<Chunk> {
@@ -169,7 +194,7 @@ impl<'a> Reading<'a> {
         let successors: HashMap<_, _> = later(&mark).map(|chunk| (chunk.after, chunk)).collect();
         let mut path = Vec::new();
         loop {
-            let overlapping = || later(&mark).find(|chunk| chunk.after.order() <= mark.order());
+            let overlapping = || later(&mark).find(|chunk| chunk.continues(&mark));
             let Some(chunk) = successors.get(&mark).copied().or_else(overlapping) else {
                 return path;
             };

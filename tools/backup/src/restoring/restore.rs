@@ -82,7 +82,8 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
     let origin = Origin {
         timeline: choice.chain.timeline(),
         revision: replayer.replay.revision(),
-        highest_revision,
+        // A chunk that was merged meanwhile may lead further than the listing.
+        highest_revision: highest_revision.max(replayer.replay.revision()),
     };
     let saved = save(replayer.replay, origin, path).map_err(unwritable)?;
     let mut problems = choice.chain.problems();
