@@ -120,7 +120,7 @@ impl Chain {
     async fn of_heads(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let (heads, last) = read_heads(storage, dir).await?;
         let (head, label) = match last {
-            Ok((head, label)) => (Ok(head), label),
+            Ok(last) => (Ok(last.head), last.label),
             Err(problem) => (Err(problem), Label::default()),
         };
         Ok(Chain {

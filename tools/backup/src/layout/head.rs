@@ -1,5 +1,7 @@
 //! The small objects that describe a chain. They have no keys or values, and are not encrypted.
 
+use std::time::Duration;
+
 use keystead_proto::internal::{Cursor, Timeline};
 use prost::Message;
 
@@ -29,6 +31,14 @@ impl Head {
     }
 }
 
+/// The content of an object in `heads/`.
+pub(crate) struct HeadObject {
+    pub head: Head,
+    pub label: Label,
+    /// When the next one follows at the latest, if its agent is idle and has slowed down.
+    pub idle_interval: Option<Duration>,
+}
+
 /// The metadata that orders a chain and identifies its source. All fields are 0 in format 1.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Label {
@@ -56,15 +66,18 @@ pub(super) struct StoredHead {
     current_ms: i64,
     #[prost(message, optional, tag = "4")]
     label: Option<Label>,
+    #[prost(uint64, optional, tag = "5")]
+    idle_interval_secs: Option<u64>,
 }
 
 impl StoredHead {
-    pub(super) fn new(head: &Head, label: Option<Label>) -> StoredHead {
+    pub(super) fn new(head: &Head) -> StoredHead {
         StoredHead {
             mark: head.mark.to_string(),
             cursor: head.cursor,
             current_ms: head.current.0,
-            label,
+            label: None,
+            idle_interval_secs: None,
         }
     }
 
@@ -81,10 +94,13 @@ impl StoredHead {
 pub(crate) async fn write_head(
     storage: &Storage,
     name: &str,
-    head: &Head,
-    label: &Label,
+    object: &HeadObject,
 ) -> Result<u64, Error> {
-    let stored = StoredHead::new(head, Some(label.clone()));
+    let stored = StoredHead {
+        label: Some(object.label.clone()),
+        idle_interval_secs: object.idle_interval.map(|it| it.as_secs()),
+        ..StoredHead::new(&object.head)
+    };
     frame::write(storage, name, &stored.encode_to_vec()).await
 }
 
@@ -95,7 +111,7 @@ pub(crate) async fn write_head(
 pub(crate) async fn read_heads(
     storage: &Storage,
     dir: ChainDir,
-) -> Result<(Vec<RunTime>, Result<(Head, Label), Problem>), Error> {
+) -> Result<(Vec<RunTime>, Result<HeadObject, Problem>), Error> {
     for _ in 0..LISTINGS {
         let mut heads = Vec::new();
         let add = |name: &str, _| heads.extend(name.parse().map(RunTime));
@@ -116,10 +132,14 @@ pub(crate) async fn read_heads(
     Ok((Vec::new(), Err(Problem::Missing(dir.heads()))))
 }
 
-async fn read_head(storage: &Storage, name: &str) -> Result<(Head, Label), Error> {
+async fn read_head(storage: &Storage, name: &str) -> Result<HeadObject, Error> {
     let (_, content) = frame::read(storage, name).await?;
     let stored = StoredHead::decode(content).map_err(|error| damaged(name, error))?;
-    Ok((stored.head(name)?, stored.label.unwrap_or_default()))
+    Ok(HeadObject {
+        head: stored.head(name)?,
+        label: stored.label.unwrap_or_default(),
+        idle_interval: stored.idle_interval_secs.map(Duration::from_secs),
+    })
 }
 
 /// Writes a snapshot's `.stored` or `.oldest` marker.

@@ -19,7 +19,7 @@ mod runs;
 
 pub(crate) use chain::{Chain, StoredSnapshot, dirs, list_chunks};
 pub(crate) use frame::check;
-pub(crate) use head::{Head, Label, read_heads, write_head, write_marker};
+pub(crate) use head::{Head, HeadObject, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;
 pub(crate) use names::{ChainDir, Chunk, Mark, Role, Snapshot};
 pub(crate) use packed::{ChunkEnd, Entry, read, read_chunk, read_end, write};

@@ -73,7 +73,7 @@ pub(crate) async fn write(
     content: Vec<Bytes>,
     end: Option<&Head>,
 ) -> Result<u64, Error> {
-    let (recipients, end) = (recipients.clone(), end.map(|it| StoredHead::new(it, None)));
+    let (recipients, end) = (recipients.clone(), end.map(StoredHead::new));
     let packed = spawn_blocking(move || {
         let packed = pack(&content, &recipients);
         packed.map(|packed| Packed { end, ..packed }.encode_to_vec())

@@ -22,6 +22,8 @@ const PAUSE_OF_BUCKET: Duration = Duration::from_secs(10);
 /// The pause is this many times as long as the inspection has taken, up to the longest one.
 const PAUSE_FACTOR: u32 = 20;
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// Added to the pause while the agent saves requests and the backup is restorable.
+const IDLE_PAUSE: Duration = Duration::from_secs(170);
 
 /// Inspects the chain periodically. Returns once a restore would no longer use it, so that the agent starts over.
 pub(super) async fn watch(backup: &Backup, queue: &Queue) {
@@ -40,8 +42,16 @@ pub(super) async fn watch(backup: &Backup, queue: &Queue) {
                 backup.report("inspect the backup", &error);
             }
         }
-        let pause = pause(backup, began.elapsed());
-        let _ = timeout(pause, queue.new_snapshot.notified()).await;
+        let due = async {
+            sleep(pause(backup, began.elapsed())).await;
+            let is_needed =
+                queue.wait_until(|it| !backup.saves_requests(it) || !is_restorable(it.coverage));
+            let _ = timeout(IDLE_PAUSE, is_needed).await;
+        };
+        tokio::select! {
+            () = due => {}
+            () = queue.new_snapshot.notified() => {}
+        }
     }
 }
 

@@ -52,6 +52,8 @@ const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
 const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
 /// The times of a chain never go back. If the clock is further behind them, a new chain begins with the right ones.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
+/// A source without a change for this long is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(30);
 
 /// How a backup is kept.
 #[derive(Clone)]
@@ -221,6 +223,11 @@ impl Backup {
             }
         }
         FINAL_READ_TIMEOUT_ON_SWITCH
+    }
+
+    /// Whether periodic work slows down: the source is idle, and a bucket charges for each request.
+    fn saves_requests(&self, state: &UploadState) -> bool {
+        !self.storage.is_directory() && !state.is_closed && state.last_chunk.elapsed() >= IDLE_AFTER
     }
 
     async fn stopped(&self) {

@@ -34,6 +34,8 @@ pub(super) struct UploadState {
     pub bytes: usize,
     /// The end of what is stored.
     pub stored: End,
+    /// When the last chunk was stored, or else when the recording began.
+    pub last_chunk: Instant,
     /// When the head was written that the next one replaces.
     pub last_head: Option<RunTime>,
     /// Whether the chain's first snapshot is stored. Before that, the chain restores nothing.
@@ -114,6 +116,7 @@ impl Queue {
             entries: VecDeque::new(),
             bytes: 0,
             stored: End { head, confirmed },
+            last_chunk: Instant::now(),
             last_head: None,
             has_snapshot: false,
             coverage: None,
@@ -180,6 +183,7 @@ impl Queue {
                 state.bytes -= entry.len();
                 state.stored = end;
             }
+            state.last_chunk = Instant::now();
         });
     }
 

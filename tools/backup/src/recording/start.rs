@@ -1,7 +1,5 @@
 //! Finds where to record: after the end of the newest chain if the primary can continue there, or else in a new chain.
 
-use std::time::Duration;
-
 use keystead_client::{Client, Kind};
 use keystead_feed::{
     Ancestry, EarlierHistory, Feed, FeedError, GapReason, NoPrimary, Primary, RolePoller, descends,
@@ -21,8 +19,8 @@ use crate::time::{RunTime, Time};
 
 /// The generation of a chain in format 1 once it is continued. New chains have higher ones.
 const UPGRADED_GENERATION: u64 = 1;
-/// How often the head of another backup agent is read, to see whether that still runs.
-const HEAD_POLL: Duration = Duration::from_millis(500);
+/// How often the head of another backup agent is read in its interval, to see whether that runs.
+const HEAD_POLLS: u32 = 8;
 
 /// The primary, a chain, and the feed that continues it.
 pub(super) struct Start {
@@ -279,17 +277,21 @@ async fn begin(
 }
 
 /// Whether another backup agent still works on the chain. One that is just leaving it writes one more head.
-async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
+pub(super) async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
     let last_head = async || {
-        let (heads, _) = layout::read_heads(storage, dir).await?;
-        Ok::<_, Error>(heads.last().copied())
+        let (heads, last) = layout::read_heads(storage, dir).await?;
+        let interval = last.ok().and_then(|it| it.idle_interval);
+        Ok::<_, Error>((heads.last().copied(), interval.unwrap_or(HEAD_INTERVAL)))
     };
-    let (mut latest, mut since, mut advances) = (last_head().await?, Instant::now(), 0);
-    while advances < 2 && since.elapsed() < HEAD_INTERVAL * 3 / 2 {
-        sleep(HEAD_POLL).await;
-        let now = last_head().await?;
+    let (mut latest, mut interval) = last_head().await?;
+    let (mut since, mut advances) = (Instant::now(), 0);
+    tracing::info!(chain = %dir.chain, "waiting to see whether another backup agent records the chain");
+    while advances < 2 && since.elapsed() < interval * 3 / 2 {
+        sleep(interval / HEAD_POLLS).await;
+        let (now, next_interval) = last_head().await?;
         if now > latest {
             (latest, since, advances) = (now, Instant::now(), advances + 1);
+            interval = next_interval;
         }
     }
     Ok(advances == 2)

@@ -10,11 +10,13 @@ use tokio::time::{Instant, timeout_at};
 use super::Backup;
 use super::merger::Collector;
 use super::queue::{Queue, UploadState};
-use crate::layout;
+use crate::layout::{self, HeadObject};
 use crate::time::RunTime;
 
 /// How often a head is written.
 pub(super) const HEAD_INTERVAL: Duration = Duration::from_secs(4);
+/// The same while the agent saves requests. The next change is still stored at once.
+const IDLE_HEAD_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Returns when the queue is closed, and everything is stored with the first snapshot.
 pub(super) async fn upload(backup: &Backup, queue: &Queue, collector: Collector) {
@@ -43,13 +45,15 @@ async fn write_all(backup: &Backup, queue: &Queue, mut collector: Collector) {
             }
             last_chunk = Some(Instant::now());
             write_chunk(backup, queue, &mut collector).await;
+            next_head = next_head.min(Instant::now() + HEAD_INTERVAL);
         }
         collector.complete_if_old();
         if Instant::now() >= next_head {
-            if queue.read(|state| state.has_snapshot) {
-                write_head(backup, queue).await;
-            }
-            next_head = Instant::now() + HEAD_INTERVAL;
+            let interval = match queue.read(|state| state.has_snapshot) {
+                true => write_head(backup, queue).await,
+                false => HEAD_INTERVAL,
+            };
+            next_head = Instant::now() + interval;
         }
     }
     collector.finish();
@@ -76,13 +80,19 @@ async fn write_chunk(backup: &Backup, queue: &Queue, collector: &mut Collector) 
     collector.add(chunk, end, content);
 }
 
-/// Writes a new head, and removes the one before it.
-pub(super) async fn write_head(backup: &Backup, queue: &Queue) {
+/// Writes a new head, and removes the one before it. Returns the time until the next one.
+pub(super) async fn write_head(backup: &Backup, queue: &Queue) -> Duration {
     let (head, before) = queue.read(|state| (state.stored.head, state.last_head));
+    let is_idle = queue.read(|state| backup.saves_requests(state));
+    let object = HeadObject {
+        head,
+        label: queue.label.clone(),
+        idle_interval: is_idle.then_some(IDLE_HEAD_INTERVAL),
+    };
     let unused = RunTime(before.map_or(0, |it| it.0 + 1));
     let now = queue.run_time().max(unused);
     let name = queue.dir.head(now);
-    let write = || layout::write_head(&backup.storage, &name, &head, &queue.label);
+    let write = || layout::write_head(&backup.storage, &name, &object);
     backup.write("store the chain's head", write).await;
     queue.set_last_head(now);
     let names = Vec::from_iter(before.map(|it| queue.dir.head(it)));
@@ -90,4 +100,5 @@ pub(super) async fn write_head(backup: &Backup, queue: &Queue) {
         // A bucket may lock its objects for a time. The retention removes the head later.
         tracing::debug!(%error, "cannot remove a head");
     }
+    object.idle_interval.unwrap_or(HEAD_INTERVAL)
 }
