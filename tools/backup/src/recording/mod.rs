@@ -17,6 +17,8 @@ mod metrics;
 mod queue;
 mod recorder;
 mod retention;
+#[cfg(test)]
+mod simulation;
 mod snapshots;
 mod start;
 mod uploader;

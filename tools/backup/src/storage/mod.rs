@@ -33,7 +33,7 @@ pub struct Storage {
 
 #[derive(Clone)]
 enum Objects {
-    Directory(Arc<dyn ObjectStore>),
+    Fixed(Arc<dyn ObjectStore>),
     Bucket(Arc<ReopeningBucket>),
 }
 
@@ -48,7 +48,7 @@ impl Storage {
     pub fn open(url: &str, instance_credentials: bool) -> Result<Storage, Error> {
         let directory = Directory::named_by(url)?;
         let objects = match &directory {
-            Some(directory) => Objects::Directory(directory.open()?),
+            Some(directory) => Objects::Fixed(directory.open()?),
             None => Objects::Bucket(Arc::new(ReopeningBucket::open(url, instance_credentials)?)),
         };
         Ok(Storage {
@@ -70,9 +70,19 @@ impl Storage {
         Storage::open(url, instance_credentials)
     }
 
+    #[cfg(test)]
+    pub(crate) fn of_bucket(objects: impl ObjectStore) -> Storage {
+        Storage {
+            url: objects.to_string(),
+            objects: Objects::Fixed(Arc::new(objects)),
+            directory: None,
+            needs_condition: Arc::default(),
+        }
+    }
+
     fn objects(&self) -> Arc<dyn ObjectStore> {
         match &self.objects {
-            Objects::Directory(objects) => objects.clone(),
+            Objects::Fixed(objects) => objects.clone(),
             Objects::Bucket(bucket) => bucket.objects(),
         }
     }
