@@ -5,6 +5,7 @@ use std::cell::RefCell;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{self, IsTerminal as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -230,7 +231,12 @@ async fn with_input(path: PathBuf, work: impl AsyncFnOnce(PathBuf) -> Result<()>
     }
     with_scratch(async |scratch| {
         let path = scratch.join("stdin");
-        let mut file = File::create(&path)?;
+        let mut options = File::options();
+        let mut file = options
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)?;
         let copied = blocking(move || io::copy(&mut io::stdin(), &mut file)).await;
         copied.map_err(|error| {
             CommandError::new(Exit::Io, format!("cannot copy stdin to TMPDIR: {error}"))

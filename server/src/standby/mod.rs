@@ -21,6 +21,7 @@ pub(crate) mod role_status;
 pub(crate) mod ticket;
 
 use std::hash::{BuildHasher, RandomState};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 use std::{fs, io};
@@ -90,7 +91,7 @@ impl Standby {
             fs::remove_dir_all(&scratch_dir)?;
         }
         if member.config.replicator.is_some() {
-            fs::create_dir_all(&scratch_dir)?;
+            fs::DirBuilder::new().mode(0o700).create(&scratch_dir)?;
         }
         Ok(Self {
             member: Arc::downgrade(member),

@@ -18,6 +18,7 @@ pub mod data_dir;
 pub mod flusher;
 pub mod halt;
 mod position;
+mod private;
 pub mod wal;
 
 pub use position::{Position, position_after};

@@ -4,6 +4,7 @@ mod access;
 mod caller;
 mod certificates;
 mod damaged_secrets;
+mod file_modes;
 mod members;
 mod methods;
 mod secrets;

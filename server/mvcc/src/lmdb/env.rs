@@ -10,6 +10,7 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::ops::Bound;
+use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -19,6 +20,7 @@ use heed::{
     CommitOrAbort, EnvFlags, EnvOpenOptions, FlagSetMode, PutFlags, ReservedSpace, RoTxn, RwTxn,
     WithoutTls,
 };
+use keystead_atomic_file::PRIVATE;
 use keystead_checksum::{crc32c, crc32c_append};
 use keystead_platform as platform;
 
@@ -70,6 +72,7 @@ fn preallocate_reader_table(dir: &Path, max_readers: u32) -> Result<(), StorageE
         .write(true)
         .create(true)
         .truncate(false)
+        .mode(PRIVATE)
         .open(dir.join(READER_TABLE_FILE))?;
     let bytes = READER_SLOT_BYTES * u64::from(max_readers) + READER_TABLE_HEADER_BYTES;
     match platform::allocate(&table, bytes) {

@@ -9,7 +9,7 @@ use std::fs;
 use std::io::{self, Write};
 use std::path::Path;
 
-use keystead_atomic_file::{DEFAULT_MODE, Draft, Staged};
+use keystead_atomic_file::{Draft, PRIVATE, Staged};
 
 use super::env::{EnvNumber, Environment, sync_dir};
 use crate::StorageError;
@@ -110,7 +110,7 @@ pub(crate) fn write(dir: &Path, number: EnvNumber) -> Result<(), StorageError> {
 
 /// Writes `CURRENT` under its temporary name and syncs the directory.
 pub(crate) fn write_temporary(dir: &Path, number: EnvNumber) -> Result<Staged, StorageError> {
-    let draft = Draft::kept_at(&dir.join(POINTER_TMP), &dir.join(POINTER), DEFAULT_MODE)?;
+    let draft = Draft::kept_at(&dir.join(POINTER_TMP), &dir.join(POINTER), PRIVATE)?;
     writeln!(draft.file(), "{}", number.name())?;
     let staged = draft.sync()?;
     sync_dir(dir)?;

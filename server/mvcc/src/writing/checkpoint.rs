@@ -15,7 +15,7 @@ use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
 use std::path::Path;
 
-use keystead_atomic_file::{DEFAULT_MODE, Draft};
+use keystead_atomic_file::{Draft, PRIVATE};
 
 use super::checkpoint_state::{Checkpoints, PartialCheckpoint, WrittenCheckpoint};
 use super::flush::Flusher;
@@ -128,7 +128,7 @@ impl Flusher {
         Ok(PartialCheckpoint {
             revision,
             frames: Checkpoint::new(revision, &self.shared.options),
-            draft: Draft::kept_at(&path, &target, DEFAULT_MODE)?,
+            draft: Draft::kept_at(&path, &target, PRIVATE)?,
         })
     }
 

@@ -4,7 +4,7 @@
 //! flusher removes the ballast, and creates it again once there is enough space. A start that finds the disk full removes it
 //! too. The file grows with the log and is extended in place, so that no space that it reserved is free meanwhile.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -12,6 +12,7 @@ use keystead_platform::allocate;
 use rustix::fs::statvfs;
 
 use super::names::{BALLAST, MEMBER};
+use crate::private;
 
 /// The ballast of one data directory.
 #[derive(Debug, Clone)]
@@ -62,9 +63,7 @@ impl Ballast {
 
     /// Extends the file. After an error it has its old size. Returns false if the file system cannot reserve space.
     fn extend(&self, from: u64, to: u64) -> bool {
-        let mut options = File::options();
-        let opened = options.write(true).create(true).truncate(false);
-        let extended = opened.open(&self.path).and_then(|file| {
+        let extended = private::options().open(&self.path).and_then(|file| {
             // A part may have been reserved.
             allocate(&file, to).or_else(|error| file.set_len(from).and(Err(error)))
         });

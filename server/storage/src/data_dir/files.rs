@@ -1,8 +1,8 @@
 //! Operations on files and directories that are durable, or that may be repeated.
 
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::DirBuilderExt as _;
 use std::path::Path;
 
 use keystead_atomic_file::{Draft, PRIVATE};
@@ -11,6 +11,7 @@ use rustix::fs::{FlockOperation, flock};
 
 use super::error::DataDirError;
 use super::names::LOCK;
+use crate::private;
 
 /// Creates a directory and its missing parents, and syncs their parents, so that the directory survives a power cut.
 pub fn make(path: &Path) -> io::Result<()> {
@@ -100,13 +101,7 @@ pub(super) fn remove(path: &Path) -> io::Result<()> {
 /// Locks the file `LOCK` in `subdir` of the data directory `dir`, until the result is dropped.
 pub(super) fn lock(dir: &Path, subdir: &Path) -> Result<File, DataDirError> {
     let fail = DataDirError::io(dir, "lock the directory");
-    let file = OpenOptions::new()
-        .create(true)
-        .truncate(false)
-        .write(true)
-        .mode(0o600)
-        .open(subdir.join(LOCK))
-        .map_err(&fail)?;
+    let file = private::options().open(subdir.join(LOCK)).map_err(&fail)?;
     match flock(&file, FlockOperation::NonBlockingLockExclusive) {
         Ok(()) => Ok(file),
         Err(rustix::io::Errno::WOULDBLOCK) => Err(DataDirError::InUse(dir.to_owned())),

@@ -3,13 +3,14 @@
 //! The store is replaced before the log is purged up to it, and between these steps the two do not match. If a start finds
 //! the marker, it completes the purge. Without the marker, the same mismatch is reported as damage.
 
-use std::fs::{self, File};
+use std::fs;
 use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::names::{INSTALLING, MEMBER};
 use crate::position::Position;
+use crate::private;
 
 /// The marker of one data directory.
 pub struct InstallMarker {
@@ -29,7 +30,7 @@ impl InstallMarker {
 
     /// Writes the marker for a store that contains the log up to `position`. It is durable on return. Blocks on the disk.
     pub fn announce(&self, position: Position) -> io::Result<()> {
-        let mut file = File::create(self.path())?;
+        let mut file = private::create(&self.path())?;
         writeln!(file, "{position}")?;
         keystead_platform::sync_all(&file)?;
         keystead_platform::sync_dir(&self.dir)?;

@@ -1,6 +1,5 @@
 //! Empty files that record an event in the member's life for its later starts.
 
-use std::fs::File;
 use std::path::{Path, PathBuf};
 
 use keystead_platform::sync_dir;
@@ -8,6 +7,7 @@ use keystead_platform::sync_dir;
 use super::error::DataDirError;
 use super::files;
 use super::names::{COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, MEMBER, REMOVED, RESTORED};
+use crate::private;
 
 /// An event that a data directory records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,7 +43,7 @@ impl Marker {
     /// # Errors
     /// [`DataDirError::Io`].
     pub fn set(self, data_dir: &Path) -> Result<(), DataDirError> {
-        File::create(self.path(data_dir))
+        private::create(&self.path(data_dir))
             .and_then(|_| sync_dir(&data_dir.join(MEMBER)))
             .map_err(DataDirError::io(data_dir, "create a marker"))
     }

@@ -50,6 +50,7 @@ pub use marker::Marker;
 pub use restored::RestoredDir;
 pub use set_aside::{has_set_aside, set_aside};
 
+use crate::private;
 use layout::Layout;
 use names::{
     COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL,
@@ -133,6 +134,7 @@ impl DataDir {
         for part in [data_dir.wal(), data_dir.store()] {
             make(&part).map_err(fail("make a sub-directory"))?;
         }
+        private::tighten_below(&data_dir.store());
         Ok(data_dir)
     }
 

@@ -29,6 +29,7 @@ use super::names::{
     RESTORING, STORE, WAL,
 };
 use super::{etcd_files, format_file};
+use crate::private;
 
 /// A data directory that is being restored. It is locked until this value is dropped, which removes an incomplete restore.
 pub struct RestoredDir {
@@ -96,7 +97,7 @@ impl RestoredDir {
         };
         let prepare = || {
             if origin == Origin::Etcd {
-                File::create(begun.member().join(CONVERTING))?;
+                private::create(&begun.member().join(CONVERTING))?;
                 sync_dir(&begun.member())?;
             }
             begun.discard()?;
@@ -121,7 +122,7 @@ impl RestoredDir {
         let fail = DataDirError::io(&path, "complete the restore");
         let complete = || {
             InstallMarker::of(&path).announce(position)?;
-            File::create(member.join(RESTORED))?;
+            private::create(&member.join(RESTORED))?;
             format_file::write(&member, self.identity)?;
             fs::rename(self.store(), member.join(STORE))
         };

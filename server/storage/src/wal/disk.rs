@@ -3,13 +3,14 @@
 
 use std::fs;
 use std::io::{self, IoSlice};
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt as _, FileExt};
 use std::path::{Path, PathBuf};
 
 use keystead_platform as platform;
 use rustix::io::{Errno, pwritev};
 
 use super::files::{File, Files};
+use crate::private;
 
 /// The limit for the slices of one write call (`IOV_MAX`), on Linux and on macOS.
 const SLICES_PER_CALL: usize = 1024;
@@ -27,7 +28,10 @@ impl Disk {
     /// The file system's error. The call can be repeated.
     pub fn open(path: &Path) -> io::Result<Disk> {
         if !path.is_dir() {
-            fs::create_dir_all(path)?;
+            fs::DirBuilder::new()
+                .recursive(true)
+                .mode(0o700)
+                .create(path)?;
         }
         if let Some(parent) = path
             .parent()
@@ -58,17 +62,15 @@ impl Files for Disk {
             .read(true)
             .write(true)
             .open(self.path(name))?;
+        private::tighten(&self.path(name));
         Ok(Box::new(file))
     }
 
     fn create(&self, name: &str) -> io::Result<Box<dyn File>> {
-        let mut options = fs::File::options();
-        let file = options
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .open(self.path(name))?;
+        let path = self.path(name);
+        let file = private::options().read(true).truncate(true).open(&path)?;
+        // A file that was left behind keeps its mode.
+        private::tighten(&path);
         Ok(Box::new(file))
     }
 
