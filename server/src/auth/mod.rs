@@ -28,8 +28,10 @@ mod credential;
 mod deleted_users;
 mod jwt;
 mod keys;
+mod login_times;
 mod password;
 mod simple;
+mod token_gaps;
 mod tokens;
 mod verified;
 

@@ -2,7 +2,8 @@
 //! them.
 //!
 //! Every member learns a token when it applies the login, and keeps only its digest. It forgets the token when it has not
-//! been used for the TTL, by its own clock.
+//! been used for the TTL, by its own clock. The first TTL counts from the [earliest time](LoginTimes)
+//! of the login, so replaying the log brings no expired token back.
 //!
 //! A [`TokenList`] carries tokens to other members and over a restart. It is merged only at the auth revision at which it
 //! was made. Every revocation changes that revision, so a list cannot bring a revoked token back.
@@ -20,6 +21,9 @@ use keystead_state::AuthChange;
 use parking_lot::RwLock;
 use sha2::{Digest as _, Sha256};
 
+use super::login_times::LoginTimes;
+use super::token_gaps::TokenGaps;
+
 /// How many random letters a token has.
 const LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
@@ -35,8 +39,7 @@ pub(crate) struct SimpleTokens {
     table: RwLock<Table>,
     /// A restart would lose tokens.
     is_unsaved: AtomicBool,
-    /// A snapshot has skipped logins.
-    has_gap: AtomicBool,
+    pub(crate) gaps: TokenGaps,
 }
 
 type Digest = [u8; 32];
@@ -48,6 +51,7 @@ struct Table {
     auth_revision: u64,
     /// A list whose revision this member has yet to reach, and when it arrived.
     early: Option<(TokenList, u64)>,
+    login_times: LoginTimes,
 }
 
 struct Token {
@@ -63,7 +67,7 @@ impl SimpleTokens {
             begin: Instant::now(),
             table: RwLock::default(),
             is_unsaved: AtomicBool::new(false),
-            has_gap: AtomicBool::new(false),
+            gaps: TokenGaps::default(),
         }
     }
 
@@ -84,8 +88,33 @@ impl SimpleTokens {
         letters
     }
 
-    /// Notes the changes of an applied entry, and the auth revision after it.
-    pub(crate) fn follow(&self, changes: &[AuthChange], auth_revision: u64) {
+    /// Notes that a read barrier has succeeded, which began at this time.
+    pub(crate) fn passed_barrier(&self, began: Instant) {
+        let began_ms = began.duration_since(self.begin).as_millis() as u64;
+        self.table.write().login_times.passed_barrier(began_ms);
+    }
+
+    /// Notes that this member has become the leader.
+    pub(crate) fn elected(&self, term: u64) {
+        self.table.write().login_times.elected(term, self.now_ms());
+    }
+
+    /// False after a long freeze of the process, when a list may have waited in a socket while its
+    /// tokens expired.
+    pub(crate) fn has_recent_contact(&self) -> bool {
+        self.is_recent(self.table.read().login_times.contact_ms())
+    }
+
+    /// Gives a whole TTL to a token that this member is about to return to its client.
+    pub(crate) fn issued(&self, token: &str, user: &str, auth_revision: u64) {
+        let mut table = self.table.write();
+        if table.auth_revision == auth_revision {
+            table.extend(digest(token), user, self.end_ms());
+        }
+    }
+
+    /// Notes the changes of an applied entry of `term`, and the auth revision after it.
+    pub(crate) fn follow(&self, term: u64, changes: &[AuthChange], auth_revision: u64) {
         if changes.is_empty() && self.table.read().auth_revision == auth_revision {
             return;
         }
@@ -93,7 +122,13 @@ impl SimpleTokens {
         for change in changes {
             match change {
                 AuthChange::TokenAssigned { user, token } => {
-                    table.extend(digest(token), user, self.end_ms())
+                    let login_ms = table.login_times.earliest_ms(term);
+                    if let Some(login_ms) = login_ms {
+                        table.extend(digest(token), user, login_ms.saturating_add(self.ttl_ms()));
+                    }
+                    if !self.is_recent(login_ms) {
+                        self.gaps.open();
+                    }
                 }
                 AuthChange::TokensRevoked { user } => {
                     table.tokens.retain(|_, token| *token.user != **user)
@@ -113,7 +148,7 @@ impl SimpleTokens {
             table.tokens.clear();
         }
         table.reach(auth_revision);
-        self.has_gap.store(true, Ordering::Relaxed);
+        self.gaps.open();
     }
 
     /// Returns the user of a token and renews the token for a whole TTL.
@@ -166,11 +201,6 @@ impl SimpleTokens {
         self.is_unsaved.swap(false, Ordering::Relaxed)
     }
 
-    /// Whether this member has skipped log entries since the last call.
-    pub(crate) fn take_gap(&self) -> bool {
-        self.has_gap.swap(false, Ordering::Relaxed)
-    }
-
     pub(crate) fn ttl(&self) -> Duration {
         self.ttl
     }
@@ -196,8 +226,16 @@ impl SimpleTokens {
     }
 
     fn end_ms(&self) -> u64 {
-        let ttl_ms = u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX);
-        self.now_ms().saturating_add(ttl_ms)
+        self.now_ms().saturating_add(self.ttl_ms())
+    }
+
+    fn ttl_ms(&self) -> u64 {
+        u64::try_from(self.ttl.as_millis()).unwrap_or(u64::MAX)
+    }
+
+    /// Whether a TTL from this time lasts until the regular exchanges have corrected it.
+    fn is_recent(&self, time_ms: Option<u64>) -> bool {
+        time_ms.is_some_and(|it| self.now_ms().saturating_sub(it) < self.ttl_ms() / 2)
     }
 }
 
@@ -251,16 +289,22 @@ mod tests {
     use super::*;
 
     const TTL: Duration = Duration::from_secs(60);
+    const TERM: u64 = 7;
 
     impl SimpleTokens {
         fn assign(&self, token: &str, user: &str) {
+            self.passed_barrier(Instant::now());
+            self.replay(token, user);
+        }
+
+        fn replay(&self, token: &str, user: &str) {
             let (user, token) = (user.to_owned(), token.to_owned());
-            self.follow(&[AuthChange::TokenAssigned { user, token }], 1);
+            self.follow(TERM, &[AuthChange::TokenAssigned { user, token }], 1);
         }
 
         fn revoke(&self, user: &str) {
             let user = user.to_owned();
-            self.follow(&[AuthChange::TokensRevoked { user }], 2);
+            self.follow(TERM, &[AuthChange::TokensRevoked { user }], 2);
         }
     }
 
@@ -268,6 +312,48 @@ mod tests {
         let tokens = SimpleTokens::new(TTL);
         tokens.assign("a.1", "alice");
         tokens
+    }
+
+    #[test]
+    fn a_login_counts_from_the_earliest_time_at_which_it_can_have_happened() {
+        let start: fn(&SimpleTokens) = |_| {};
+        let barrier: fn(&SimpleTokens) = |it| it.passed_barrier(Instant::now());
+        for (case, event, age, is_valid, asks_leader) in [
+            ("just started", start, Duration::ZERO, false, true),
+            ("current", barrier, TTL / 5, true, false),
+            ("briefly cut off", barrier, TTL / 2, true, true),
+            ("cut off", barrier, TTL, false, true),
+            ("own term", |it| it.elected(TERM), TTL / 5, true, false),
+            ("frozen leader", |it| it.elected(TERM), TTL, false, true),
+            (
+                "older term",
+                |it| it.elected(TERM + 1),
+                TTL / 5,
+                false,
+                true,
+            ),
+        ] {
+            let mut tokens = SimpleTokens::new(TTL);
+            event(&tokens);
+            tokens.begin -= age;
+            tokens.replay("a.1", "alice");
+            assert_eq!(tokens.list().tokens.len(), usize::from(is_valid), "{case}");
+            assert_eq!(tokens.gaps.is_open(), asks_leader, "{case}");
+            tokens.begin -= TTL - age;
+            assert_eq!(tokens.user_of("a.1"), None, "{case}");
+            assert!(!tokens.has_recent_contact(), "{case}");
+        }
+    }
+
+    #[test]
+    fn a_member_accepts_a_token_that_it_issues_unless_that_is_already_revoked() {
+        let tokens = SimpleTokens::new(TTL);
+        tokens.replay("a.1", "alice");
+        tokens.issued("a.1", "alice", 1);
+        assert!(tokens.user_of("a.1").is_some());
+        tokens.revoke("alice");
+        tokens.issued("a.1", "alice", 1);
+        assert_eq!(tokens.user_of("a.1"), None);
     }
 
     #[test]
@@ -289,7 +375,7 @@ mod tests {
             let tokens = SimpleTokens::new(TTL);
             tokens.merge(with_token().list(), age);
             assert_eq!(tokens.user_of("a.1"), None);
-            tokens.follow(&[], reached);
+            tokens.follow(TERM, &[], reached);
             assert_eq!(
                 tokens.user_of("a.1").is_some(),
                 is_valid,
@@ -352,7 +438,7 @@ mod tests {
         tokens.revoke("alice");
         assert_eq!((tokens.user_of("a.1"), tokens.user_of("c.3")), (None, None));
         assert_eq!(tokens.user_of("b.2").as_deref(), Some("bob"));
-        tokens.follow(&[AuthChange::Disabled], 3);
+        tokens.follow(TERM, &[AuthChange::Disabled], 3);
         assert_eq!(tokens.user_of("b.2"), None);
     }
 

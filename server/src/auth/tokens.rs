@@ -65,7 +65,10 @@ impl Tokens {
         applied: String,
     ) -> Result<String, NoToken> {
         match self {
-            Self::Simple(_) => Ok(applied),
+            Self::Simple(tokens) => {
+                tokens.issued(&applied, user, revision);
+                Ok(applied)
+            }
             Self::Jwt(jwt) => jwt
                 .sign(user, revision)
                 .map_err(|VerifyOnly| NoToken::VerifyOnly),

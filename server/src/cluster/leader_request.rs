@@ -35,7 +35,7 @@ pub(crate) async fn respond(
             encode_result(changes.submit(read_change(change)?).await)
         }
         leader_request::Body::Tokens(list) => {
-            let tokens = tokens.simple()?;
+            let tokens = tokens.simple().filter(|it| it.has_recent_contact())?;
             tokens.merge(list, Duration::ZERO);
             leader_response::Body::Tokens(tokens.list())
         }

@@ -64,9 +64,9 @@ impl ApplyObserver {
         }
     }
 
-    fn follow_tokens(&self, changes: &[AuthChange]) {
+    fn follow_tokens(&self, term: u64, changes: &[AuthChange]) {
         if let (Some(tokens), Some(reader)) = (self.tokens.simple(), self.opened.get()) {
-            tokens.follow(changes, reader.auth().revision());
+            tokens.follow(term, changes, reader.auth().revision());
         }
     }
 
@@ -100,16 +100,16 @@ impl Observer for ApplyObserver {
         let tracker = RevocationTracker::new(reader.clone(), self.revocations.clone());
         *self.revocation_tracker.lock() = Some(tracker);
         self.opened.get_or_init(|| reader.clone());
-        self.follow_tokens(&[]);
+        self.follow_tokens(0, &[]);
         if let Some(tokens) = self.tokens.simple() {
             token_upkeep::load(tokens, &self.data_dir);
         }
     }
 
-    fn applied(&self, _: EntryId, applied: &Applied) {
+    fn applied(&self, id: EntryId, applied: &Applied) {
         self.follow_revocations();
         self.lessor.applied(&applied.lease_changes);
-        self.follow_tokens(&applied.auth_changes);
+        self.follow_tokens(id.term, &applied.auth_changes);
         for change in &applied.auth_changes {
             match change {
                 AuthChange::Enabled => self.peer_port.authentication_is_on(),
@@ -158,6 +158,9 @@ impl Observer for ApplyObserver {
     fn leader_changed(&self, leading: bool, term: u64) {
         self.headers.set_term(term);
         self.lessor.leader_changed(leading.then_some(term));
+        if let Some(tokens) = self.tokens.simple().filter(|_| leading) {
+            tokens.elected(term);
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use keystead_proto::peer::TokenList;
 use keystead_storage::data_dir::token_file;
 use prost::Message as _;
 use tokio::task::spawn_blocking;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::auth::SimpleTokens;
 use crate::cluster::leader_request;
@@ -22,6 +22,8 @@ use crate::member::local_member::LocalMember;
 const TICK: Duration = Duration::from_secs(1);
 /// A use takes two exchanges to reach another follower. The rest of the TTL is for failed exchanges and for downtime.
 const ROUNDS_PER_TTL: u32 = 5;
+/// Limits the rate of exchanges while a member catches up with many logins.
+const MIN_PAUSE: Duration = Duration::from_millis(100);
 
 /// Adds the tokens that the member has saved before its start.
 pub(super) fn load(tokens: &SimpleTokens, data_dir: &Path) {
@@ -73,18 +75,24 @@ async fn keep_shared(member: &LocalMember, tokens: &SimpleTokens) {
     let interval = tokens.ttl() / ROUNDS_PER_TTL;
     let mut backoff = TICK;
     loop {
+        let is_current = catch_up(member, tokens).await;
+        let is_merged = tokens.gaps.close_by(exchange(member, tokens)).await;
         // A leader of an earlier release refuses every exchange.
         let pause;
-        (pause, backoff) = match exchange(member, tokens).await {
+        (pause, backoff) = match is_current && is_merged {
             true => (interval, TICK),
-            false => (backoff, backoff.saturating_mul(2).min(interval)),
+            false => (backoff.min(interval), backoff.saturating_mul(2)),
         };
-        let exchanged = Instant::now();
-        member.consensus.cadence().tick(TICK).await;
-        while !tokens.take_gap() && exchanged.elapsed() < pause {
-            member.consensus.cadence().tick(TICK).await;
-        }
+        let _ = tokio::join!(sleep(MIN_PAUSE), timeout(pause, tokens.gaps.opened()));
     }
+}
+
+/// Passes a read barrier, which dates the logins after it. It does so while authentication is off
+/// too, because a login may directly follow the entry that enables it.
+async fn catch_up(member: &LocalMember, tokens: &SimpleTokens) -> bool {
+    let began = Instant::now().into_std();
+    let passed = member.consensus.read_barrier().await;
+    passed.inspect(|()| tokens.passed_barrier(began)).is_ok()
 }
 
 /// Returns false if the exchange should be repeated soon.
@@ -93,12 +101,12 @@ async fn exchange(member: &LocalMember, tokens: &SimpleTokens) -> bool {
         return true;
     }
     let (own, timeout) = (tokens.list(), member.config.request_timeout());
-    let auth_revision = own.auth_revision;
+    let (auth_revision, sent) = (own.auth_revision, Instant::now());
     let Some(leaders) = leader_request::exchange_tokens(&member.consensus, own, timeout).await
     else {
         return false;
     };
     let is_merged = leaders.auth_revision == auth_revision;
-    tokens.merge(leaders, Duration::ZERO);
+    tokens.merge(leaders, sent.elapsed());
     is_merged
 }

@@ -277,6 +277,54 @@ async fn a_token_outlives_restarts_until_its_password_changes() {
     }
 }
 
+/// Not on etcd, whose returning member accepts the token for another TTL.
+#[tokio::test]
+async fn an_expired_token_does_not_return_with_a_member() {
+    let short = ["--bcrypt-cost", "4", "--auth-token-ttl", "2"];
+    let (mut cluster, away, token) = login_without_one_member(&short).await;
+    // Asking whether the token has expired would renew it.
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    cluster.member(away).launch();
+    for member in [away, (away + 1) % 3, (away + 2) % 3] {
+        assert!(!accepts(&cluster, member, &token).await, "member {member}");
+    }
+}
+
+#[tokio::test]
+async fn a_returning_member_never_refuses_a_valid_token_that_it_has_missed() {
+    let (mut cluster, away, token) = login_without_one_member(&CHEAP).await;
+    cluster.member(away).launch();
+    assert!(accepts(&cluster, away, &token).await);
+}
+
+/// Returns the cluster, the follower that is down, and root's token.
+async fn login_without_one_member(flags: &[&str]) -> (Cluster, usize, String) {
+    let cluster = Cluster::start(Kind::Keystead, 3, flags).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let leader = cluster.leader().await;
+    let (channel, away) = (cluster.channel(leader), (leader + 1) % 3);
+    let added = user_add("root", "pw").send(channel.clone()).await;
+    added.expect("the user is new");
+    let granted = user_grant("root", "root").send(channel.clone()).await;
+    granted.expect("the user exists");
+    let enabled = AuthEnableRequest {}.send(channel.clone()).await;
+    enabled.expect("the user root exists");
+    cluster.member(away).kill();
+    let log_in = async || login("root", "pw").send(channel.clone()).await.ok();
+    (cluster, away, eventually("a login", log_in).await.token)
+}
+
+/// A member's first decision on a token.
+async fn accepts(cluster: &Cluster, member: usize, token: &str) -> bool {
+    eventually("a decision on the token", async || {
+        match get("k").send_as(cluster.channel(member), Some(token)).await {
+            Ok(_) => Some(true),
+            Err(status) => (status.code() == Code::Unauthenticated).then_some(false),
+        }
+    })
+    .await
+}
+
 #[tokio::test]
 async fn a_token_is_valid_on_every_member() {
     for kind in both_kinds() {

@@ -1,6 +1,7 @@
 //! Finds out who makes a call. While authentication is off, this costs one atomic load.
 
 use keystead_state::{Auth, Refusal};
+use tokio::time::timeout;
 
 use super::ROOT;
 use crate::auth::Caller;
@@ -9,7 +10,7 @@ use crate::net::grpc::Metadata;
 
 impl LocalMember {
     /// Identifies the caller. Returns None if the token may come from a log entry that is not
-    /// applied here yet. Then [`LocalMember::caller`] must wait for it.
+    /// applied here yet, or from the leader's list. Then [`LocalMember::caller`] must wait for it.
     pub(crate) fn caller_now(&self, metadata: &Metadata) -> Option<Result<Caller, Refusal>> {
         if !self.reader.auth_enabled() {
             return Some(self.without_auth(metadata));
@@ -18,6 +19,7 @@ impl LocalMember {
             return Some(Ok(self.certified(metadata)));
         };
         let applied = self.consensus.applied();
+        let has_gap = self.tokens.simple().is_some_and(|it| it.gaps.is_open());
         let found = self.tokens.read(token, self.reader.auth().revision());
         if let (Some(Caller::User { name, .. }), Some(credential)) = (&found, &metadata.credential)
         {
@@ -25,7 +27,7 @@ impl LocalMember {
         }
         match (found, self.tokens.known_from(token)) {
             (Some(caller), _) => Some(Ok(caller)),
-            (None, Some(position)) if position > applied => None,
+            (None, Some(position)) if position > applied || has_gap => None,
             (None, _) => Some(Err(Refusal::InvalidAuthToken)),
         }
     }
@@ -62,6 +64,10 @@ impl LocalMember {
             return caller;
         }
         self.consensus.read_barrier().await?;
+        if let Some(tokens) = self.tokens.simple() {
+            let limit = self.config.request_timeout();
+            timeout(limit, tokens.gaps.closed()).await.ok();
+        }
         self.caller_now(metadata)
             .unwrap_or(Err(Refusal::InvalidAuthToken))
     }
