@@ -1,15 +1,17 @@
 //! etcd's simple tokens: sixteen random letters and the log position of the login that created
 //! them.
 //!
-//! Every member learns a token when it applies the login, and keeps only its digest. It forgets the token when it has not
-//! been used for the TTL, by its own clock. The first TTL counts from the [earliest time](LoginTimes)
-//! of the login, so replaying the log brings no expired token back.
+//! Every member learns a token when it applies the login, and keeps only its digest. It forgets the
+//! token when it has not been used for the TTL, by its own clock. The first TTL counts from the
+//! [earliest time](LoginTimes) of the login, so replaying the log brings no expired token back.
 //!
-//! A [`TokenList`] carries tokens to other members and over a restart. It is merged only at the auth revision at which it
-//! was made. Every revocation changes that revision, so a list cannot bring a revoked token back.
+//! A [`TokenList`] carries tokens to other members and over a restart. It is merged only at the
+//! auth revision at which it was made. Every revocation changes that revision, so a list cannot
+//! bring a revoked token back.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
+use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -29,7 +31,7 @@ const LETTERS: usize = 16;
 const ALPHABET: &[u8; 52] = b"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 /// About 15 MB. Repeated logins are cheap, so the TTL alone would allow millions of tokens.
 const MAX_TOKENS: usize = 100_000;
-/// About 500 KB, which a member may write once a second.
+/// About 500 KB, which a member writes a few times per TTL.
 const MAX_LISTED: usize = 10_000;
 
 /// The tokens that this member knows. Any thread may use it.
@@ -37,7 +39,7 @@ pub(crate) struct SimpleTokens {
     ttl: Duration,
     begin: Instant,
     table: RwLock<Table>,
-    /// A restart would lose tokens.
+    /// The saved list is outdated by more than logins.
     is_unsaved: AtomicBool,
     pub(crate) gaps: TokenGaps,
 }
@@ -52,6 +54,8 @@ struct Table {
     /// A list whose revision this member has yet to reach, and when it arrived.
     early: Option<(TokenList, u64)>,
     login_times: LoginTimes,
+    /// At most [`MAX_LISTED`].
+    unsaved_logins: Vec<Digest>,
 }
 
 struct Token {
@@ -126,6 +130,9 @@ impl SimpleTokens {
                     if let Some(login_ms) = login_ms {
                         table.extend(digest(token), user, login_ms.saturating_add(self.ttl_ms()));
                     }
+                    if table.unsaved_logins.len() < MAX_LISTED {
+                        table.unsaved_logins.push(digest(token));
+                    }
                     if !self.is_recent(login_ms) {
                         self.gaps.open();
                     }
@@ -137,8 +144,10 @@ impl SimpleTokens {
                 AuthChange::Enabled | AuthChange::Replaced => {}
             }
         }
+        if table.auth_revision != auth_revision {
+            self.is_unsaved.store(true, Ordering::Relaxed);
+        }
         table.reach(auth_revision);
-        self.is_unsaved.store(true, Ordering::Relaxed);
     }
 
     /// Notes that a snapshot has replaced the state. If users or roles have changed, any token may be revoked.
@@ -164,10 +173,29 @@ impl SimpleTokens {
 
     /// Lists the valid tokens, or the most recently used if there are too many.
     pub(crate) fn list(&self) -> TokenList {
-        let (table, now_ms) = (self.table.read(), self.now_ms());
+        let table = self.table.read();
+        self.list_of(table.tokens.iter(), table.auth_revision)
+    }
+
+    /// Lists the valid tokens of the logins since the last call.
+    pub(crate) fn take_logins(&self) -> TokenList {
+        let logins = mem::take(&mut self.table.write().unsaved_logins);
+        let table = self.table.read();
+        let tokens = logins
+            .iter()
+            .filter_map(|it| table.tokens.get_key_value(it));
+        self.list_of(tokens, table.auth_revision)
+    }
+
+    fn list_of<'a>(
+        &self,
+        tokens: impl Iterator<Item = (&'a Digest, &'a Token)>,
+        auth_revision: u64,
+    ) -> TokenList {
+        let now_ms = self.now_ms();
         let remaining_ms =
             |token: &Token| token.end_ms.load(Ordering::Relaxed).saturating_sub(now_ms);
-        let all = table.tokens.iter().map(|it| (remaining_ms(it.1), it));
+        let all = tokens.map(|it| (remaining_ms(it.1), it));
         let mut valid = Vec::from_iter(all.filter(|it| it.0 > 0));
         if valid.len() > MAX_LISTED {
             valid.select_nth_unstable_by_key(MAX_LISTED, |it| Reverse(it.0));
@@ -181,22 +209,35 @@ impl SimpleTokens {
                 remaining_ms,
             });
         TokenList {
-            auth_revision: table.auth_revision,
+            auth_revision,
             tokens: tokens.collect(),
         }
     }
 
     /// Adds or extends the tokens of a list that was made `age` ago, once this member is at its auth revision.
-    pub(crate) fn merge(&self, mut list: TokenList, age: Duration) {
-        for token in &mut list.tokens {
-            let remaining = Duration::from_millis(token.remaining_ms).min(self.ttl);
-            token.remaining_ms = remaining.saturating_sub(age).as_millis() as u64;
+    pub(crate) fn merge(&self, list: TokenList, age: Duration) {
+        self.merge_all([(list, age)]);
+    }
+
+    /// [Merges](Self::merge) those lists that have the latest auth revision among them.
+    pub(crate) fn merge_all(&self, lists: impl IntoIterator<Item = (TokenList, Duration)>) {
+        let mut all = TokenList::default();
+        for (mut list, age) in lists {
+            for token in &mut list.tokens {
+                let remaining = Duration::from_millis(token.remaining_ms).min(self.ttl);
+                token.remaining_ms = remaining.saturating_sub(age).as_millis() as u64;
+            }
+            if list.auth_revision > all.auth_revision {
+                all = list;
+            } else if list.auth_revision == all.auth_revision {
+                all.tokens.append(&mut list.tokens);
+            }
         }
-        self.table.write().merge(list, self.now_ms());
+        self.table.write().merge(all, self.now_ms());
         self.is_unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Whether the list has changed since the last call, other than by the use of tokens.
+    /// Whether the list has changed since the last call, other than by logins and uses.
     pub(crate) fn take_unsaved(&self) -> bool {
         self.is_unsaved.swap(false, Ordering::Relaxed)
     }
@@ -312,6 +353,29 @@ mod tests {
         let tokens = SimpleTokens::new(TTL);
         tokens.assign("a.1", "alice");
         tokens
+    }
+
+    #[test]
+    fn a_login_is_saved_alone_and_counts_only_at_its_auth_revision() {
+        let tokens = with_token();
+        let mut saved = vec![tokens.take_logins()];
+        assert!(tokens.take_unsaved());
+        tokens.assign("b.2", "bob");
+        assert!(!tokens.take_unsaved());
+        saved.push(tokens.take_logins());
+        assert_eq!(saved[1].tokens.len(), 1);
+
+        let valid_after_restart = |saved: &[TokenList], auth_revision| {
+            let restarted = SimpleTokens::new(TTL);
+            restarted.merge_all(saved.iter().map(|it| (it.clone(), Duration::ZERO)));
+            restarted.follow(TERM, &[], auth_revision);
+            ["a.1", "b.2"].map(|token| restarted.user_of(token).is_some())
+        };
+        assert_eq!(valid_after_restart(&saved, 1), [true, true]);
+        tokens.revoke("bob");
+        assert!(tokens.take_unsaved());
+        saved[0] = tokens.list();
+        assert_eq!(valid_after_restart(&saved, 2), [true, false]);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use keystead_proto::peer::TokenList;
-use keystead_storage::data_dir::token_file;
+use keystead_storage::data_dir::{DataDirError, token_file};
 use prost::Message as _;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
@@ -24,29 +24,36 @@ const TICK: Duration = Duration::from_secs(1);
 const ROUNDS_PER_TTL: u32 = 5;
 /// Limits the rate of exchanges while a member catches up with many logins.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
+/// The whole list is saved once this many logins were appended, which take less than 1 MB.
+const MAX_APPENDED: usize = 10_000;
 
 /// Adds the tokens that the member has saved before its start.
 pub(super) fn load(tokens: &SimpleTokens, data_dir: &Path) {
-    if let Some((list, age)) = token_file::read(data_dir, SystemTime::now())
-        && let Ok(list) = TokenList::decode(&*list)
-    {
-        tokens.merge(list, age);
-    }
+    let saved = token_file::read(data_dir, SystemTime::now()).into_iter();
+    tokens.merge_all(saved.filter_map(|(list, age)| Some((TokenList::decode(&*list).ok()?, age))));
 }
 
-/// Saves the member's tokens, and blocks meanwhile.
-pub(super) fn save(member: &LocalMember) {
+/// Saves all the member's tokens, and blocks meanwhile. Returns whether it has written a list.
+pub(super) fn save(member: &LocalMember) -> bool {
     let list = member.tokens.simple().map(|tokens| tokens.list());
     // Without tokens, those of an earlier file have expired or are from an earlier auth revision.
-    if let Some(list) = list.filter(|list| !list.tokens.is_empty())
-        && let Err(error) = token_file::write(
-            &member.config.data_dir,
-            &list.encode_to_vec(),
-            SystemTime::now(),
-        )
-    {
+    list.is_some_and(|list| !list.tokens.is_empty() && store(member, &list, token_file::write))
+}
+
+fn store(
+    member: &LocalMember,
+    list: &TokenList,
+    write: fn(&Path, &[u8], SystemTime) -> Result<(), DataDirError>,
+) -> bool {
+    let stored = write(
+        &member.config.data_dir,
+        &list.encode_to_vec(),
+        SystemTime::now(),
+    );
+    if let Err(error) = &stored {
         tracing::warn!(%error, "could not save the auth tokens; clients may have to log in again after a restart");
     }
+    stored.is_ok()
 }
 
 /// Expires, saves and exchanges tokens until it is dropped.
@@ -56,17 +63,33 @@ pub(super) async fn run(member: Arc<LocalMember>) {
     }
 }
 
+/// Appends new logins at each tick, and saves the whole list once per round to record the uses.
 async fn keep_saved(member: &Arc<LocalMember>, tokens: &SimpleTokens) {
     let mut saved = Instant::now();
+    // How many logins may be appended. None may follow a write that can have been torn.
+    let mut room = 0;
     loop {
         member.consensus.cadence().tick(TICK).await;
         tokens.sweep();
+        if !member.reader.auth_enabled() {
+            continue;
+        }
+
+        let logins = tokens.take_logins();
+        let (count, member) = (logins.tokens.len(), member.clone());
         let is_due = tokens.take_unsaved() || saved.elapsed() >= tokens.ttl() / ROUNDS_PER_TTL;
-        if is_due && member.reader.auth_enabled() {
-            // Leases expire on this thread, so it must not wait for a disk.
-            let member = member.clone();
-            spawn_blocking(move || save(&member)).await.ok();
-            saved = Instant::now();
+        // Leases expire on this thread, so it must not wait for a disk.
+        let writing = if is_due || count > room {
+            (saved, room) = (Instant::now(), MAX_APPENDED);
+            spawn_blocking(move || save(&member))
+        } else if count > 0 {
+            room -= count;
+            spawn_blocking(move || store(&member, &logins, token_file::append))
+        } else {
+            continue;
+        };
+        if !writing.await.unwrap_or(false) {
+            room = 0;
         }
     }
 }

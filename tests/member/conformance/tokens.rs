@@ -277,6 +277,35 @@ async fn a_token_outlives_restarts_until_its_password_changes() {
     }
 }
 
+#[tokio::test]
+async fn a_login_outlives_a_crash_without_a_rewrite_of_all_tokens() {
+    let long = ["--bcrypt-cost", "4", "--auth-token-ttl", "86400"];
+    let server = Server::start(Kind::Keystead, &long, &[]).await;
+    let mut s = Session::new(server.expect("only etcd may be missing"));
+    enable(&mut s).await;
+    let dir = Path::new(s.server().flag("--data-dir")).join("member");
+    let saved = async |name: &str| {
+        let content = async || fs::read(dir.join(name)).ok().filter(|it| !it.is_empty());
+        eventually(name, content).await
+    };
+    let root = token_of(&s, "root", "rootpw").await.expect("a token");
+    let list = saved("TOKENS").await;
+    let alice = token_of(&s, "alice", "alicepw").await.expect("a token");
+    eventually("the appended login", async || {
+        let logins = saved("LOGINS").await;
+        String::from_utf8_lossy(&logins).find("alice")
+    })
+    .await;
+    assert_eq!(saved("TOKENS").await, list);
+
+    s.server().kill();
+    s.server().restart().await;
+    for token in [root, alice] {
+        let read = get("a/1").send_as(s.server().channel(), Some(&token)).await;
+        read.expect("the token is valid");
+    }
+}
+
 /// Not on etcd, whose returning member accepts the token for another TTL.
 #[tokio::test]
 async fn an_expired_token_does_not_return_with_a_member() {

@@ -6,7 +6,7 @@
 //!   LOCK            locked by the running member (flock)
 //!   FORMAT          which format, which cluster and which member; written once
 //!   INCARNATION     which life of that cluster; see `incarnation`
-//!   TOKENS          digests of the valid simple tokens; see `token_file`
+//!   TOKENS, LOGINS  digests of the valid simple tokens; see `token_file`
 //!   BALLAST         reserved disk space; see `ballast`
 //!   INSTALLING      marker for the installation of a snapshot; see `install_marker`
 //!   RESTORING/      the store while it is restored; see `restored`
@@ -53,7 +53,8 @@ pub use set_aside::{has_set_aside, set_aside};
 use crate::private;
 use layout::Layout;
 use names::{
-    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, MEMBER, REMOVED, STORE, TOKENS, WAL,
+    COMPACTS, DAMAGED, DIVERGED, FORCED, FULL, INCARNATION, LOGINS, MEMBER, REMOVED, STORE, TOKENS,
+    WAL,
 };
 
 /// An open data directory. It is locked until this value is dropped.
@@ -118,6 +119,7 @@ impl DataDir {
             for name in [
                 INCARNATION,
                 TOKENS,
+                LOGINS,
                 FORCED,
                 DIVERGED,
                 DAMAGED,

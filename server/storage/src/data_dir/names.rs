@@ -14,6 +14,7 @@ pub(super) const INCARNATION: &str = "INCARNATION";
 pub(super) const INCARNATION_DRAFT: &str = "INCARNATION.draft";
 pub(super) const TOKENS: &str = "TOKENS";
 pub(super) const TOKENS_DRAFT: &str = "TOKENS.draft";
+pub(super) const LOGINS: &str = "LOGINS";
 pub(super) const COMPACTS: &str = "COMPACTS";
 pub(super) const FORCED: &str = "FORCED";
 pub(super) const DIVERGED: &str = "DIVERGED";
