@@ -1,8 +1,12 @@
 //! Automatic compaction, as set by etcd's flags `--auto-compaction-mode` and
 //! `--auto-compaction-retention`.
 //!
-//! It runs on every member, but only the leader of a primary compacts. [`Schedule`] decides when and
-//! what to compact. It reads no clock, so tests can run it through hours.
+//! It runs on every member, but only the leader of a primary compacts. [`Schedule`] decides when
+//! and what to compact. It reads no clock, so tests can run it through hours.
+//!
+//! The periodic mode measures the time since the member's start by the monotonic clock, and the
+//! rest of the retention by the stored times of revisions. It never compares those with the wall
+//! clock, so a long stop or the restore of an old backup does not discard the history.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,7 +15,7 @@ use std::time::{Duration, Instant};
 use keystead_mvcc::Read;
 use keystead_proto::etcdserverpb::CompactionRequest;
 use keystead_proto::internal::{RecordKind, Role};
-use keystead_state::Refusal;
+use keystead_state::{Refusal, history};
 use prost::Message;
 
 use crate::config::AutoCompaction;
@@ -23,6 +27,9 @@ const HOUR: Duration = Duration::from_secs(60 * 60);
 const REVISION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 /// How often the periodic mode records the current revision between two compactions.
 const SAMPLES: u32 = 10;
+/// A pause between two stored times counts as at most this part of the retention. So much history
+/// may be compacted early after a jump of the clock.
+const PAUSE_PART: u32 = 10;
 
 /// Compacts on schedule, for ever.
 pub async fn run(member: Arc<LocalMember>) {
@@ -35,6 +42,8 @@ pub async fn run(member: Arc<LocalMember>) {
         member.consensus.announce_retention(retention);
     }
 
+    // The first sample must not be that of a member which has yet to catch up.
+    while member.auth_confirmed(HOUR).await.is_err() {}
     let Some(mut schedule) = Schedule::new(compaction, Instant::now()) else {
         return;
     };
@@ -44,10 +53,30 @@ pub async fn run(member: Arc<LocalMember>) {
         if !member.consensus.status().is_leader || member.role() != Role::Primary {
             continue;
         }
-        if let Some(revision) = schedule.due(Instant::now(), member.reader.store().current())
+        if let Some(target) = schedule.due(Instant::now(), member.reader.store().current())
+            && let Some(revision) = resolve(&member, target).await
             && compact(&member, revision).await
         {
             schedule.compacted(revision, Instant::now());
+        }
+    }
+}
+
+/// Returns None if the history does not reach back to the target.
+async fn resolve(member: &LocalMember, target: Target) -> Option<i64> {
+    match target {
+        Target::Revision(revision) => Some(revision),
+        Target::Before {
+            revision,
+            span,
+            max_pause,
+        } => {
+            let reader = member.reader.clone();
+            let search = move || history::revision_before(&reader, revision, span, max_pause);
+            member.readers.read(search).await.unwrap_or_else(|refusal| {
+                tracing::warn!(%refusal, "scheduled compaction failed");
+                None
+            })
         }
     }
 }
@@ -78,18 +107,30 @@ enum Schedule {
     Revision { keep: i64, last: i64 },
 }
 
+/// Up to where to compact.
+enum Target {
+    Revision(i64),
+    /// See [`history::revision_before`].
+    Before {
+        revision: i64,
+        span: Duration,
+        max_pause: Duration,
+    },
+}
+
 /// Keeps the history of a window of time.
 struct Periodic {
     /// The revisions recorded within the window, oldest first.
     samples: VecDeque<i64>,
     /// The most samples: as many as the window covers.
     max_samples: usize,
-    /// The time between the last compaction and the next. Before the first compaction it is the
-    /// whole window.
-    wait: Duration,
+    window: Duration,
+    /// The time of the first sample.
+    started: Instant,
+    /// The time between two compactions.
     interval: Duration,
     last: i64,
-    last_at: Instant,
+    last_at: Option<Instant>,
 }
 
 impl Schedule {
@@ -117,12 +158,12 @@ impl Schedule {
         }
     }
 
-    fn due(&mut self, now: Instant, current: i64) -> Option<i64> {
+    fn due(&self, now: Instant, current: i64) -> Option<Target> {
         match self {
             Self::Periodic(periodic) => periodic.due(now),
             Self::Revision { keep, last } => {
                 let revision = current - *keep;
-                (revision > 0 && revision != *last).then_some(revision)
+                (revision > 0 && revision != *last).then_some(Target::Revision(revision))
             }
         }
     }
@@ -131,7 +172,7 @@ impl Schedule {
         match self {
             Self::Periodic(periodic) => {
                 periodic.last = revision;
-                periodic.last_at = now;
+                periodic.last_at = Some(now);
             }
             Self::Revision { last, .. } => *last = revision,
         }
@@ -148,20 +189,27 @@ impl Periodic {
         Self {
             samples: VecDeque::new(),
             max_samples,
-            wait: window,
+            window,
+            started: now,
             interval,
             last: 0,
-            last_at: now,
+            last_at: None,
         }
     }
 
-    fn due(&mut self, now: Instant) -> Option<i64> {
+    fn due(&self, now: Instant) -> Option<Target> {
         let oldest = *self.samples.front()?;
-        if now.duration_since(self.last_at) < self.wait || oldest == self.last {
+        if self.last_at.is_some_and(|it| now - it < self.interval) || oldest == self.last {
             return None;
         }
-        self.wait = self.interval;
-        Some(oldest)
+        Some(match self.window.saturating_sub(now - self.started) {
+            Duration::ZERO => Target::Revision(oldest),
+            span => Target::Before {
+                revision: oldest,
+                span,
+                max_pause: self.window / PAUSE_PART,
+            },
+        })
     }
 }
 
@@ -178,7 +226,7 @@ mod tests {
         for tick in 1..=ticks {
             schedule.record(tick);
             now += schedule.interval();
-            if let Some(revision) = schedule.due(now, tick + 1) {
+            if let Some(Target::Revision(revision)) = schedule.due(now, tick + 1) {
                 schedule.compacted(revision, now);
                 compactions.push((tick, revision));
             }
@@ -196,6 +244,17 @@ mod tests {
     fn a_window_above_an_hour_is_kept_by_one_compaction_per_hour() {
         let window = AutoCompaction::Periodic(Duration::from_secs(3 * 60 * 60));
         assert_eq!(run_for(window, 50), [(30, 1), (40, 10), (50, 20)]);
+    }
+
+    #[test]
+    fn stored_times_cover_the_part_of_the_window_before_the_start() {
+        let start = Instant::now();
+        let mut periodic = Periodic::new(168 * HOUR, start);
+        periodic.samples.extend([500, 600]);
+        let Some(Target::Before { revision, span, .. }) = periodic.due(start + 8 * HOUR) else {
+            panic!("the samples do not cover the window")
+        };
+        assert_eq!((revision, span), (500, 160 * HOUR));
     }
 
     #[test]

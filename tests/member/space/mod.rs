@@ -6,6 +6,7 @@ mod auto_disarm;
 mod cluster;
 mod default_retention;
 mod readers;
+mod restarts;
 
 use std::fs::File;
 use std::process::Command;

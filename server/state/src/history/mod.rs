@@ -1,8 +1,8 @@
-//! When keys were changed, and by whom: the two queries of the History service.
+//! When keys were changed, and by whom: the queries of the History service and of the compactor.
 
 mod changes;
 mod times;
 
 pub use crate::stamp::from_address;
 pub use changes::changes;
-pub use times::revision_at;
+pub use times::{revision_at, revision_before};

@@ -1,8 +1,10 @@
 //! Times and authors: which revisions have them, for how long, and what they respond.
 
+use std::time::Duration;
+
 use keystead_proto::history::{Cause, ChangesRequest};
 use keystead_proto::internal::{Author, Record};
-use keystead_state::history::{changes, revision_at};
+use keystead_state::history::{changes, revision_at, revision_before};
 use keystead_state::{Format, Requests};
 use proptest::prelude::*;
 
@@ -131,6 +133,35 @@ fn a_time_gives_its_revision_or_says_that_it_is_not_known() {
     let record = at(10, follow(&loaded, &[put("k", "v")], false));
     apply(&mut loaded, &[record]);
     assert_eq!(found(&loaded, 9), (0, 10), "the source was not empty then");
+}
+
+#[test]
+fn a_span_of_history_is_not_used_up_by_a_stop_or_a_jump_of_the_clock() {
+    let before_newest = |machine: &Machine| {
+        let [span, max_pause] = [30, 10].map(Duration::from_millis);
+        revision_before(&machine.reader, 7, span, max_pause).expect("readable")
+    };
+    // The times of the revisions 2 to 7, where 0 stands for none.
+    for (case, times_ms, expected) in [
+        ("steady", [10, 20, 30, 40, 50, 60], Some(4)),
+        ("bursts", [10, 10, 20, 20, 30, 40], Some(3)),
+        ("young", [10, 11, 12, 20, 30, 39], None),
+        ("stop or jump", [10, 20, 30, 40, 50, 9000], Some(4)),
+        ("young before a stop", [10, 11, 12, 13, 14, 9000], None),
+        ("set back", [910, 920, 930, 940, 10, 20], None),
+        ("briefly wrong", [910, 911, 912, 1, 2, 913], None),
+        ("upgraded", [0, 0, 0, 40, 50, 60], None),
+    ] {
+        let mut machine = Machine::new();
+        let records = times_ms.map(|time_ms| match time_ms {
+            0 => put("k", "v"),
+            _ => at(time_ms, put("k", "v")),
+        });
+        apply(&mut machine, &records);
+        assert_eq!(before_newest(&machine), expected, "{case}");
+        apply(&mut machine, &[compact(4)]);
+        assert_eq!(before_newest(&machine), None, "{case}, compacted");
+    }
 }
 
 #[test]
