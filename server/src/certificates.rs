@@ -8,6 +8,8 @@ use keystead_raft::PeerTls;
 use keystead_tls::{Acceptor, Connector, Expiry, Handshakes, ReloadStatus, Validity};
 use tokio::task::spawn_blocking;
 
+use crate::client_certificates::ClientCertificates;
+
 /// How often the member looks for certificates that must be renewed.
 const CHECK: Duration = Duration::from_secs(60);
 /// How often it repeats the same warnings.
@@ -19,6 +21,7 @@ pub(crate) struct Certificates {
     acceptors: Vec<Arc<Acceptor>>,
     connector: Option<Arc<Connector>>,
     replicator_files: Vec<PathBuf>,
+    pub(crate) of_clients: ClientCertificates,
 }
 
 impl Certificates {
@@ -32,6 +35,7 @@ impl Certificates {
             acceptors: ports.map(Handshakes::acceptor).collect(),
             connector: peers.map(|it| it.connector.clone()),
             replicator_files: replicator_files.to_vec(),
+            of_clients: ClientCertificates::default(),
         }
     }
 

@@ -11,6 +11,7 @@ pub mod auth;
 mod auto_disarm;
 pub mod budget;
 mod certificates;
+mod client_certificates;
 mod cluster;
 mod compactor;
 pub mod config;

@@ -14,6 +14,7 @@ PAGE = (REPOSITORY / "docs/cluster.md").read_text()
 SECTIONS = sections("cluster.md")
 START = "keystead_certificate_start_timestamp_seconds"
 EXPIRY = "keystead_certificate_expiry_timestamp_seconds"
+OF_CLIENTS = [name.replace("keystead_", "keystead_client_") for name in (START, EXPIRY)]
 
 
 @pytest.fixture
@@ -151,10 +152,11 @@ def test_keystead_ui_serves_the_page_with_a_profile(single: Site) -> None:
 
 def test_the_end_of_a_certificate_causes_a_warning_and_alerts(site: Site) -> None:
     # Certificates begin five minutes in the past, so these are in the last third of their life.
-    site.run("keystead init cluster localhost && keystead cert renew cluster m1 --validity 1m && touch log")
+    site.run("keystead init cluster localhost && keystead cert renew cluster m1 admin --validity 2m && touch log")
     site.background("keystead serve --config-file cluster/m1/keystead.yaml 2> log")
     until(lambda: (site.home / "log").read_text().count('"a certificate ') >= 2)
-    assert site.run("keystead cert list cluster").count(", expire") == 2
+    assert site.run("keystead cert list cluster").count(", expire") == 3
+    assert site.voters() == {"m1"}
     until(lambda: site.metric(EXPIRY, OWN_ADDRESS))
     if not shutil.which("promtool"):
         pytest.skip("promtool is not installed")
@@ -162,11 +164,15 @@ def test_the_end_of_a_certificate_causes_a_warning_and_alerts(site: Site) -> Non
     now = int(time.time())
     series = [
         {"series": f"{name}{labels}", "values": f"{value - now}+0x9"}
-        for name in (START, EXPIRY)
+        for name in (START, EXPIRY, *OF_CLIENTS)
         for labels, value in site.metric(name, OWN_ADDRESS).items()
     ]
-    soon, ends = ({"labels": f'{{alertname="KeysteadCertificate{it}"}}', "value": 2} for it in ("EndsSoon", "Ends"))
-    firing = {"expr": "count by (alertname) (ALERTS)", "eval_time": "3m", "exp_samples": [soon, ends]}
+    alerts = [
+        {"labels": f'{{alertname="Keystead{kind}{when}"}}', "value": count}
+        for kind, count in (("Certificate", 2), ("ClientCertificate", 1))
+        for when in ("EndsSoon", "Ends")
+    ]
+    firing = {"expr": "count by (alertname) (ALERTS)", "eval_time": "3m", "exp_samples": alerts}
     test = {
         "rule_files": [str(REPOSITORY / "packaging/certificate-alerts.yml")],
         "tests": [{"interval": "1m", "input_series": series, "promql_expr_test": [firing]}],

@@ -1,5 +1,5 @@
-//! Metrics for the validity periods of the member's certificates and CA certificates, for failed reloads, and for the
-//! revocations that it enforces.
+//! Metrics for the validity periods of the certificates of the member, its CAs and its clients, for
+//! failed reloads, and for the revocations that the member enforces.
 
 use keystead_metrics::Families;
 use keystead_tls::{ReloadStatus, Revocations, Validity};
@@ -46,5 +46,22 @@ pub(super) fn collect(
         "keystead_certificate_revocations",
         "Number of certificate revocations made with `keystead cert` that this member enforces.",
         revocations.count() as f64,
+    );
+}
+
+pub(super) fn collect_clients(certificates: &[Validity], families: &mut Families) {
+    let series = |time_secs: fn(&Validity) -> i64| {
+        let all = certificates.iter();
+        all.map(move |it| ([("user", it.subject.clone())], time_secs(it) as f64))
+    };
+    families.gauges(
+        "keystead_client_certificate_expiry_timestamp_seconds",
+        "Earliest expiry time among the certificates of a user's open and recent connections.",
+        series(|it| it.end_secs),
+    );
+    families.gauges(
+        "keystead_client_certificate_start_timestamp_seconds",
+        "Start of the validity period of the user's certificate that expires first.",
+        series(|it| it.start_secs),
     );
 }

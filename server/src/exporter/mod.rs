@@ -35,6 +35,8 @@ pub(crate) fn render(member: &LocalMember) -> String {
     lease::collect(member.metrics.lessor.metrics(), &mut families);
     network::collect(member, &mut families);
     handshakes::collect(&member.handshake_queue, &mut families);
+    let clients = member.certificates.of_clients.by_user(&member.revocations);
+    certificates::collect_clients(&clients, &mut families);
     certificates::collect(
         &member.certificates.in_use(),
         &member.certificates.reloads(),

@@ -488,6 +488,7 @@ fn start_background(
     let checkpoints = Checkpoints::new(member.consensus.clone());
     let cadence = member.consensus.cadence();
     let checked = member.clone();
+    let clients = member.certificates.of_clients.clone();
     let tasks = [
         auth::confirmation::run(member.clone()).boxed(),
         lease::reap(lessor.clone(), revocations, cadence).boxed(),
@@ -498,6 +499,7 @@ fn start_background(
         token_upkeep::run(member.clone()).boxed(),
         auto_promotion::run(member.clone()).boxed(),
         member.certificates.clone().warn_in_time().boxed(),
+        clients.warn_in_time(member.revocations.clone()).boxed(),
         compactor::run(member.clone()).boxed(),
         auto_disarm::run(member.clone()).boxed(),
         history_warning::run(member.clone()).boxed(),
@@ -535,6 +537,7 @@ fn start_shards(
         max_concurrent_streams: config.max_concurrent_streams,
         keepalive: config.keepalive,
         drain: DRAIN,
+        certificates: member.certificates.of_clients.clone(),
         budget: member.budget.clone(),
         revocations: member.revocations.clone(),
     };

@@ -82,6 +82,8 @@ pub(super) async fn serve(
         is_gateway: false,
     };
 
+    let session = accepted.session.as_ref();
+    let _certificate = session.and_then(|it| limits.certificates.connected(it));
     let socket: ClientSocket = match (accepted.session, accepted.socket) {
         (None, Socket::Tcp(socket)) => Box::new(TcpStream::from_std(socket)?),
         (None, Socket::Unix(socket)) => Box::new(UnixStream::from_std(socket)?),

@@ -46,6 +46,7 @@ pub(crate) use backlog::Backlog;
 pub use call::{Call, Responder};
 
 use crate::budget::Budget;
+use crate::client_certificates::ClientCertificates;
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
@@ -106,6 +107,8 @@ pub struct ConnectionLimits {
     pub keepalive: Keepalive,
     /// How long open calls may continue after the member begins to stop.
     pub drain: Duration,
+    /// Where connections report their certificates.
+    pub certificates: ClientCertificates,
     /// The memory that all connections share.
     pub budget: Budget,
     /// A connection is closed when its certificate is revoked.

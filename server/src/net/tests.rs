@@ -138,6 +138,7 @@ impl Port {
             max_concurrent_streams: u32::MAX,
             keepalive,
             drain,
+            certificates: Default::default(),
             budget,
             revocations: keystead_tls::Revocations::default(),
         };

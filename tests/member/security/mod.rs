@@ -3,6 +3,7 @@
 mod access;
 mod caller;
 mod certificates;
+mod client_expiry;
 mod damaged_secrets;
 mod file_modes;
 mod members;

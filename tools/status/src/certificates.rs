@@ -30,7 +30,7 @@ pub const PROFILE_ADVICE: &str = "`keystead init` clusters need a profile: add -
                                   other clusters with TLS need --cacert, and perhaps --cert and --key";
 
 /// The warning begins this long before expiry, or a third of the certificate's life if that is shorter.
-const NOTICE_SECS: f64 = 30.0 * 86400.0;
+pub(crate) const NOTICE_SECS: f64 = 30.0 * 86400.0;
 
 struct Certificate<'a> {
     member: &'a str,

@@ -9,7 +9,7 @@ use crate::finding::Finding;
 use crate::finding::Severity::{Bad, Good, Neutral, Warning};
 use crate::formatting::{distinct, duration, list, number, percent};
 use crate::status::Role;
-use crate::{certificates, comparison};
+use crate::{certificates, client_certificates, comparison};
 
 /// The share of the quota from which the verdict warns.
 const NEARLY_FULL: f64 = 0.8;
@@ -46,14 +46,16 @@ pub fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     problems.extend(cluster.members.iter().filter_map(absence));
     problems.extend(commits(cluster));
     problems.extend(certificates::findings(cluster, now_secs));
+    problems.extend(client_certificates::expired(cluster, now_secs));
     problems.extend(space(cluster));
     problems.extend(history(cluster));
     problems.extend(cluster.members.iter().filter_map(lag));
     problems.extend(versions(cluster));
-    problems.sort_by_key(|problem| problem.severity);
     if problems.is_empty() {
         problems.push(all_well(cluster));
     }
+    problems.extend(client_certificates::expiring(cluster, now_secs));
+    problems.sort_by_key(|problem| problem.severity);
     problems
 }
 

@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::IpAddr;
+use std::path::Path;
 use std::sync::Arc;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -54,6 +55,7 @@ pub struct Session {
     config: Arc<ServerConfig>,
     connection: ServerConnection,
     pub(crate) client: ClientIdentity,
+    pub(crate) client_validity: Option<Validity>,
 }
 
 impl Acceptor {
@@ -125,6 +127,7 @@ impl Acceptor {
         let (socket, connection) = stream.into_inner();
         let certificates = connection.peer_certificates();
         let mut client = ClientIdentity::default();
+        let mut client_validity = None;
         if let Some(certificate) = certificates.and_then(<[_]>::first) {
             let certificate = Certificate::parse(certificate).map_err(unusable)?;
             if let Some(address) = address.filter(|_| self.settings.checks_address) {
@@ -132,6 +135,7 @@ impl Acceptor {
                     .check(&certificate, address.to_canonical())
                     .await?;
             }
+            client_validity = Some(Validity::of(Path::new(""), &certificate));
             client.holder = Holder::of(&certificate).map(Arc::new);
             client.common_name = Some(certificate.subject.common_name.into());
         }
@@ -139,6 +143,7 @@ impl Acceptor {
             config,
             connection,
             client,
+            client_validity,
         };
         Ok((socket, session))
     }

@@ -153,6 +153,14 @@ impl Connector {
         all
     }
 
+    /// The validity of this side's own certificate in the next handshake. It reads changed files.
+    pub fn own_validity(&self) -> Option<Validity> {
+        let identity = self.0.identity.as_ref()?;
+        let files = self.0.settings.identity.clone().unwrap_or_default();
+        let chain = without_fork(|| Validity::of_identity(&files, identity));
+        chain.into_iter().next()
+    }
+
     /// Reads changed files, and reports for each file whether that has failed.
     pub fn reloads(&self) -> Vec<ReloadStatus> {
         let identity = self.0.identity.as_ref().and_then(Reload::status);

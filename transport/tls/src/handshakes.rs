@@ -20,6 +20,7 @@ use tokio::time::{Instant, timeout};
 use tokio_util::either::Either;
 
 use crate::acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
+use crate::validity::Validity;
 
 /// How long a client may take for its part of a handshake, as in etcd. The wait for a [`Turn`] does not count.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -278,5 +279,10 @@ impl Session {
     /// The client's identity.
     pub fn client(&self) -> &ClientIdentity {
         &self.client
+    }
+
+    /// The validity of the client's own certificate, if it has sent one.
+    pub fn client_validity(&self) -> Option<&Validity> {
+        self.client_validity.as_ref()
     }
 }

@@ -18,7 +18,7 @@ const NOTICE_SECS: i64 = 30 * 24 * 60 * 60;
 /// The time in which one certificate of a file is valid.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Validity {
-    /// The file with the certificate.
+    /// The file with the certificate. Empty if it comes from memory or from a handshake.
     pub file: PathBuf,
     /// The common name. Without one, the name of its [`Holder`] or the whole subject.
     pub subject: String,
@@ -74,7 +74,7 @@ impl Validity {
         roots.get().iter().map(|it| Self::of(file, it)).collect()
     }
 
-    fn of(file: &Path, certificate: &Certificate) -> Self {
+    pub(crate) fn of(file: &Path, certificate: &Certificate) -> Self {
         Self {
             file: file.to_owned(),
             subject: Holder::of(certificate)

@@ -7,6 +7,8 @@ import { duration, list } from "../formats/units.js";
 
 const EXPIRY = "keystead_certificate_expiry_timestamp_seconds";
 const START = "keystead_certificate_start_timestamp_seconds";
+const CLIENT_EXPIRY = "keystead_client_certificate_expiry_timestamp_seconds";
+const CLIENT_START = "keystead_client_certificate_start_timestamp_seconds";
 const RELOAD_FAILED = "keystead_certificate_reload_failed";
 const REVOKED = "keystead_peer_certificate_revoked";
 
@@ -46,6 +48,40 @@ export function* certificates({ members }, nowSecs) {
         "The previous ones stay in use, but a restart would fail. Copy each certificate together with its key; the member's log has the cause.",
     };
   }
+}
+
+/**
+ * The finding for the clients whose certificates are in this state.
+ * @param {Cluster} cluster
+ * @param {number} nowSecs
+ * @param {"expired" | "expiring"} state
+ * @returns {Generator<Finding>}
+ */
+export function* clientCertificates({ members }, nowSecs, state) {
+  const hasExpired = state === "expired";
+  const due = members.flatMap(({ metrics }) => {
+    const starts = new Map(metrics?.samples(CLIENT_START).map(({ labels, value }) => [labels.get("user"), value]));
+    return (metrics?.samples(CLIENT_EXPIRY) ?? []).flatMap(({ labels, value }) => {
+      const user = labels.get("user") ?? "";
+      const [lifeSecs, leftSecs] = [value - (starts.get(user) ?? 0), value - nowSecs];
+      const isDue = leftSecs <= Math.min(NOTICE_SECS, lifeSecs / 3);
+      return isDue && leftSecs <= 0 === hasExpired ? [{ user, leftSecs }] : [];
+    });
+  });
+  if (due.length === 0) return;
+  due.sort((a, b) => a.leftSecs - b.leftSecs);
+  const [first, ...others] = new Set(due.map(({ user }) => user));
+  const time = duration(Math.abs(due[0].leftSecs));
+  const more = others.length > 0 ? ` Also affected: ${list(others)}.` : "";
+  yield {
+    tone: "warning",
+    sentence: `The client certificate of ${first} ${hasExpired ? `expired ${time} ago` : `expires in ${time}`}.`,
+    advice: `Renew it and copy it to its clients, which cannot reconnect with an expired one. Then disconnect them, so that the members see the new one.${more}`,
+    commands: [
+      "keystead cert renew DIRECTORY USER   # the directory created by keystead init",
+      "keystead top disconnect --of-user USER",
+    ],
+  };
 }
 
 /**

@@ -3,7 +3,7 @@
 // about slow syncs is the web UI's alone, because it needs several samples.
 
 import { count, duration, hexId, latency, list, percent } from "../formats/units.js";
-import { certificates, isRevoked, revocations } from "./certificates.js";
+import { certificates, clientCertificates, isRevoked, revocations } from "./certificates.js";
 import { buildOf, releaseOf } from "./cluster.js";
 import { disks, inService, withdrawals } from "./conditions.js";
 
@@ -58,13 +58,15 @@ export function findings(cluster, rates, nowSecs = Date.now() / 1000) {
     ...availability(cluster),
     ...commits(cluster),
     ...certificates(cluster, nowSecs),
+    ...clientCertificates(cluster, nowSecs, "expired"),
     ...space(cluster),
     ...history(cluster),
     ...speed(cluster, rates),
     ...versions(cluster),
   ];
-  problems.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
-  return problems.length > 0 ? problems : [allWell(cluster)];
+  if (problems.length === 0) problems.push(allWell(cluster));
+  problems.push(...clientCertificates(cluster, nowSecs, "expiring"));
+  return problems.sort((a, b) => TONES.indexOf(a.tone) - TONES.indexOf(b.tone));
 }
 
 /**
