@@ -50,6 +50,8 @@ mod address;
 mod attempts;
 mod auth;
 mod balancer;
+#[cfg(feature = "tls")]
+mod certificate_expiry;
 mod classification;
 mod connection;
 mod dial;

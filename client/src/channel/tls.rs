@@ -14,6 +14,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::task::spawn_blocking;
 
+use super::certificate_expiry::{ExpiryMonitor, ExpiryWarning};
 use crate::error::{Error, Result};
 use crate::mutex::Mutex;
 use crate::options::{Pem, Tls};
@@ -25,6 +26,7 @@ pub(super) struct Encryption {
     alpn: &'static str,
     /// `None` until the files were read without an error for the first time.
     connector: Mutex<Option<Arc<Connector>>>,
+    expiry: ExpiryWarning,
 }
 
 impl Encryption {
@@ -44,6 +46,7 @@ impl Encryption {
             options,
             alpn,
             connector: Mutex::new(connector.map(Arc::new)),
+            expiry: ExpiryWarning::new(),
         })
     }
 
@@ -57,8 +60,10 @@ impl Encryption {
         host: &str,
         socket: TcpStream,
     ) -> io::Result<ClientStream<SingleWrites>> {
-        let socket = SingleWrites(socket);
-        let wrapped = self.connector().await?.connect(host, socket).await;
+        let connector = self.connector().await?;
+        let _expiry = self.expiry.monitor(connector.clone());
+        let socket = SingleWrites { socket, _expiry };
+        let wrapped = connector.connect(host, socket).await;
         wrapped.map_err(not_encrypted)
     }
 
@@ -97,7 +102,11 @@ fn not_encrypted(error: io::Error) -> io::Error {
 
 /// A socket that writes one buffer at a time. TLS would write several with `writev`, which raises SIGPIPE when the server has closed the
 /// connection, and that signal ends a host program in C. Single writes use `send`, which can suppress it.
-pub(super) struct SingleWrites(TcpStream);
+pub(super) struct SingleWrites {
+    socket: TcpStream,
+    /// Lives as long as the connection.
+    _expiry: ExpiryMonitor,
+}
 
 impl AsyncRead for SingleWrites {
     fn poll_read(
@@ -105,7 +114,7 @@ impl AsyncRead for SingleWrites {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_read(context, buffer)
+        Pin::new(&mut self.socket).poll_read(context, buffer)
     }
 }
 
@@ -115,15 +124,15 @@ impl AsyncWrite for SingleWrites {
         context: &mut Context<'_>,
         buffer: &[u8],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.0).poll_write(context, buffer)
+        Pin::new(&mut self.socket).poll_write(context, buffer)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_flush(context)
+        Pin::new(&mut self.socket).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.0).poll_shutdown(context)
+        Pin::new(&mut self.socket).poll_shutdown(context)
     }
 }
 

@@ -1,0 +1,100 @@
+//! Warns in the application's log before the client's own certificate expires. A connection
+//! outlives its certificate, so nothing else would fail until the client next connects.
+//!
+//! It checks the certificate of the next handshake, so replacing the file ends the warnings.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use keystead_tls::{Connector, Expiry, Validity};
+use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::time::sleep;
+
+use crate::mutex::Mutex;
+
+const HOUR_SECS: i64 = 60 * 60;
+const DAY_SECS: i64 = 24 * HOUR_SECS;
+
+/// The last warning of a client. Its connections share it, so that they do not repeat each other.
+#[derive(Clone)]
+pub(super) struct ExpiryWarning(Arc<Mutex<Option<String>>>);
+
+/// Checks the certificate until it is dropped.
+pub(super) struct ExpiryMonitor(JoinHandle<()>);
+
+impl ExpiryWarning {
+    pub(super) fn new() -> Self {
+        Self(Arc::new(Mutex::new(None)))
+    }
+
+    /// Checks the certificate now, then every hour, and when it expires.
+    pub(super) fn monitor(&self, connector: Arc<Connector>) -> ExpiryMonitor {
+        ExpiryMonitor(tokio::spawn(self.clone().run(connector)))
+    }
+
+    async fn run(self, connector: Arc<Connector>) {
+        let read = move || connector.own_validity();
+        while let Ok(Some(certificate)) = spawn_blocking(read.clone()).await {
+            let now = SystemTime::now();
+            if let Some(error) = self.due(&certificate, now) {
+                let file = certificate.file.display();
+                tracing::warn!(%error, %file, "renew the client certificate; new connections cannot use an expired one");
+            }
+            let pause_secs = match left_secs(&certificate, now) {
+                left @ 1..HOUR_SECS => left,
+                _ => HOUR_SECS,
+            };
+            sleep(Duration::from_secs(pause_secs.unsigned_abs())).await;
+        }
+    }
+
+    /// The warning, unless it was already given. Its text changes once a day.
+    fn due(&self, certificate: &Validity, now: SystemTime) -> Option<String> {
+        let days = left_secs(certificate, now).abs() / DAY_SECS;
+        let time = match days {
+            0 => "less than a day".to_owned(),
+            1 => "1 day".to_owned(),
+            _ => format!("{days} days"),
+        };
+        let user = &certificate.subject;
+        let text = match certificate.expiry(now) {
+            Expiry::Distant => None,
+            Expiry::Near => Some(format!("the certificate of {user} expires in {time}")),
+            Expiry::Past => Some(format!("the certificate of {user} expired {time} ago")),
+        };
+        let last = std::mem::replace(&mut *self.0.lock(), text.clone());
+        text.filter(|text| last.as_ref() != Some(text))
+    }
+}
+
+impl Drop for ExpiryMonitor {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+fn left_secs(certificate: &Validity, now: SystemTime) -> i64 {
+    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
+    certificate.end_secs.saturating_sub_unsigned(now.as_secs())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_client_warns_once_a_day_from_thirty_days_before_the_expiry() {
+        let certificate = Validity {
+            file: "client.crt".into(),
+            subject: "api".to_owned(),
+            start_secs: 0,
+            end_secs: 365 * DAY_SECS,
+        };
+        let warning = ExpiryWarning::new();
+        let hours = (0..367 * 24).map(|hour| UNIX_EPOCH + Duration::from_secs(hour * 3600 + 1));
+        let warnings = Vec::from_iter(hours.filter_map(|now| warning.due(&certificate, now)));
+        assert_eq!(warnings.len(), 32);
+        assert_eq!(warnings[0], "the certificate of api expires in 29 days");
+        assert_eq!(warnings[31], "the certificate of api expired 1 day ago");
+    }
+}
