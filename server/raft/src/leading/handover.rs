@@ -18,7 +18,7 @@ use parking_lot::MutexGuard;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::disks::{Disk, SAMPLES};
+use crate::disks::SAMPLES;
 use crate::health::backoff::Backoff;
 use crate::health::condition::{Condition, Grade};
 use crate::health::ranking::Reason;
@@ -202,12 +202,8 @@ impl Handover {
     async fn hand_over(&self, successor: u64, reason: Reason) {
         let to = format!("{successor:016x}");
         tracing::warn!(to, "giving up the leadership, because {}", reason.text());
-        // openraft abandons an ordinary transfer unless the successor has the whole log by then.
-        let limit = self.peers.shared.timing.election * 2 / 5;
-        let prompt = self
-            .table()
-            .able(|_, it| it.waits[Disk::Log as usize] < limit);
-        let is_ordinary = reason != Reason::Link && prompt.contains(&successor);
+        let is_ordinary =
+            reason != Reason::Link && self.transfer.is_prompt(&self.table(), successor);
         let vote = self.raft.metrics().borrow_watched().vote;
         if !is_ordinary || self.transfer.briefly_to(successor).await.is_err() {
             self.transfer.force(vote, successor).await;

@@ -15,7 +15,9 @@ use openraft::{Instant as _, LogIdOptionExt as _, LogIndexOptionExt as _, RaftMe
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::config::Config;
+use crate::disks::Disk;
 use crate::health::condition::Condition;
+use crate::health::table::Table;
 use crate::peers::{Peers, translate};
 use crate::raft_handle::Raft;
 use crate::types::type_config::{TypeConfig, Vote};
@@ -188,8 +190,17 @@ impl LeadershipTransfer {
         is_responsive && last <= entries(metrics, id) + LAG_ENTRIES
     }
 
-    /// The other voter among `candidates` that ranks best, and then has the longest log. It must
-    /// have almost all committed entries. `None` also if this member does not lead.
+    /// Whether a member syncs the last entries before openraft abandons the transfer to it.
+    pub(super) fn is_prompt(&self, table: &Table, id: u64) -> bool {
+        let wait = table
+            .reports
+            .get(&id)
+            .map(|it| it.waits[Disk::Log as usize]);
+        wait < Some(self.election_timeout * 2 / 5)
+    }
+
+    /// The other voter among `candidates` that ranks best, and then takes over soonest. It must have
+    /// almost all committed entries. `None` also if this member does not lead.
     pub(crate) fn successor(&self, candidates: impl Iterator<Item = u64>) -> Option<u64> {
         let table = self.peers.shared.member_state.table.lock();
         let metrics = self.raft.metrics();
@@ -201,7 +212,13 @@ impl LeadershipTransfer {
             .filter(|id| {
                 entries(metrics, *id) + LAG_ENTRIES >= metrics.local_committed.next_index()
             })
-            .max_by_key(|id| (ranks.get(id).copied(), entries(metrics, *id)))
+            .max_by_key(|id| {
+                (
+                    ranks.get(id).copied(),
+                    self.is_prompt(&table, *id),
+                    entries(metrics, *id),
+                )
+            })
     }
 }
 
