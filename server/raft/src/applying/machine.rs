@@ -118,7 +118,7 @@ impl Machine {
         };
 
         if self.context.member_state.cannot_apply() {
-            return Ok(self.skip(&entry.log_id, &origins, records.len()));
+            return Ok(self.skip(&origins, records.len()));
         }
         self.note_disarmed(&records);
 
@@ -146,7 +146,7 @@ impl Machine {
                 self.context
                     .member_state
                     .report(|it| it.cannot_apply = true);
-                return Ok(self.skip(&entry.log_id, &origins, records.len()));
+                return Ok(self.skip(&origins, records.len()));
             }
             applied => applied.map_err(io::Error::other)?,
         };
@@ -176,19 +176,7 @@ impl Machine {
     }
 
     /// Passes over an entry. The store and the applied position stay before it, so the log keeps it.
-    fn skip(&self, id: &LogId, origins: &[Origin], records: usize) -> Vec<Outcome> {
-        // A single voter has acknowledged nothing newer, and serves reads as the leader. Any
-        // other must not act as a leader, for example on leases that it does not know.
-        let is_alone = self
-            .applied_state
-            .membership()
-            .membership()
-            .voter_ids()
-            .count()
-            == 1;
-        let term = if is_alone { id.leader_id.term } else { 0 };
-        self.context.member_state.set_applied_term(term);
-
+    fn skip(&self, origins: &[Origin], records: usize) -> Vec<Outcome> {
         // The entry is committed, so the refusal must leave its outcome open.
         let mut outcomes = Vec::from_iter((0..records).map(|_| Err(Refusal::Timeout)));
         self.context.forwards.applied(origins, &mut outcomes);

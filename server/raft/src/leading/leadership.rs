@@ -60,10 +60,11 @@ pub(crate) async fn follow(
 ) {
     let mut metrics = raft.server_metrics();
     let mut votes = member_state.vote.subscribe();
+    let mut faults = member_state.faults.subscribe();
     let mut known_term = 0;
     let mut known_membership = None;
     loop {
-        let (term, leader) = {
+        let (term, now) = {
             let metrics = metrics.borrow_watched();
             let term = metrics.vote.leader_id.term;
             let membership = &metrics.membership_config;
@@ -77,11 +78,20 @@ pub(crate) async fn follow(
                 // After a restart, a former leader still finds itself in its stored vote.
                 _ => Leader::Unknown,
             };
-            (term, leader)
-        };
-        let now = Leadership {
-            leader,
-            applied_term: member_state.applied_term(),
+            let applied_term = match member_state.cannot_apply() {
+                false => member_state.applied_term(),
+                // A single voter has the newest state that can be had, and serves reads from it.
+                true if membership.membership().voter_ids().eq([me]) => term,
+                // Any other must not act as the leader, for example on leases that it does not know.
+                true => 0,
+            };
+            (
+                term,
+                Leadership {
+                    leader,
+                    applied_term,
+                },
+            )
         };
         let before = *leading.borrow();
         if before.leader != now.leader {
@@ -101,6 +111,7 @@ pub(crate) async fn follow(
             changed = metrics.changed() => if changed.is_err() { return },
             () = member_state.term_applied.notified() => {}
             _ = votes.changed() => {}
+            _ = faults.changed() => {}
         }
     }
 }

@@ -157,10 +157,7 @@ impl MemberState {
         self.applied
             .store(position_after(last.index), Ordering::Release);
         self.applied_more.notify_one();
-        self.set_applied_term(last.leader_id.term);
-    }
-
-    pub(crate) fn set_applied_term(&self, term: u64) {
+        let term = last.leader_id.term;
         if self.applied_term.swap(term, Ordering::AcqRel) != term {
             self.term_applied.notify_one();
         }
