@@ -17,6 +17,10 @@ pub(super) struct Activity {
     /// Nothing was read since the last write.
     wrote_last: AtomicBool,
     partial_frame: Mutex<Option<Instant>>,
+    /// The bytes that the socket has accepted.
+    sent_bytes: AtomicU64,
+    /// When a slow upload last advanced.
+    uploaded: Mutex<Option<Instant>>,
     /// Running calls and streams.
     active: AtomicU32,
     /// Running calls with a single response.
@@ -49,9 +53,22 @@ impl Activity {
         self.wrote_last.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
     }
 
-    /// When data last arrived, if its frame is still incomplete.
-    pub(super) fn partial_frame(&self) -> Option<Instant> {
-        *self.partial_frame.lock()
+    pub(super) fn record_sent(&self, bytes: usize) {
+        self.sent_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub(super) fn sent_bytes(&self) -> u64 {
+        self.sent_bytes.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn record_upload(&self) {
+        *self.uploaded.lock() = Some(Instant::now());
+    }
+
+    /// When a transfer that holds up all calls last advanced: an incomplete frame, or an upload.
+    pub(super) fn last_transfer(&self) -> Option<Instant> {
+        let uploaded = *self.uploaded.lock();
+        uploaded.max(*self.partial_frame.lock())
     }
 
     /// A number that changes whenever data arrives.

@@ -15,7 +15,7 @@ use super::connection::Connection;
 use super::keepalive::{Driver, Keepalive, PingBackoff};
 use super::socket::{BufferedSocket, Socket};
 use super::tls::Encryption;
-use crate::platform::{self, public::RegisteredDescriptor};
+use crate::platform::{self, Descriptor, public::RegisteredDescriptor};
 use crate::telemetry::Sink;
 
 /// HTTP/2 window of a stream: the most unread data that a stream may hold.
@@ -33,12 +33,14 @@ pub(super) struct Dialled {
     /// Dropped before the socket, whose number the application may reuse as soon as it is closed.
     registered: RegisteredDescriptor,
     pub socket: Box<dyn Socket>,
+    tcp: Option<Descriptor>,
 }
 
 impl Dialled {
     fn new(socket: impl Socket + 'static, registered: RegisteredDescriptor) -> Dialled {
         Dialled {
             socket: Box::new(socket),
+            tcp: None,
             registered,
         }
     }
@@ -111,12 +113,14 @@ pub(super) async fn open_socket(
             let descriptor = platform::descriptor(&socket);
             // Only after the handshake, because a failed one closes the socket.
             let register = || RegisteredDescriptor::new(&descriptor);
-            if *encrypted {
-                let wrapped = encryption.wrap(host, socket).await;
-                Ok(Dialled::new(wrapped?, register()))
-            } else {
-                Ok(Dialled::new(socket, register()))
-            }
+            let dialled = match *encrypted {
+                true => Dialled::new(encryption.wrap(host, socket).await?, register()),
+                false => Dialled::new(socket, register()),
+            };
+            Ok(Dialled {
+                tcp: Some(descriptor),
+                ..dialled
+            })
         }
     }
 }
@@ -144,7 +148,13 @@ async fn handshake(
         ))
         .await
         .map_err(io::Error::other)?;
-    let mut driver = Driver::new(connection, activity.clone(), keepalive, ping_backoff);
+    let mut driver = Driver::new(
+        connection,
+        dialled.tcp,
+        activity.clone(),
+        keepalive,
+        ping_backoff,
+    );
     // The kernel accepts connections even if the server process hangs, so wait for data from the server itself.
     poll_fn(|context| match driver.poll_until_first_read(context) {
         Poll::Ready(Ok(())) => Poll::Ready(Ok(())),

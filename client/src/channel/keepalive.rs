@@ -19,6 +19,8 @@ use tokio::time::{Instant, Sleep, sleep};
 
 use super::activity::Activity;
 use super::socket::BufferedSocket;
+use super::upload::Upload;
+use crate::platform::{Descriptor, unacknowledged_bytes};
 use crate::telemetry::{self, ConnectionEvent, Sink, TelemetrySink};
 
 /// How often a connection in use is checked.
@@ -67,6 +69,9 @@ fn asks_for_fewer_pings(error: &h2::Error) -> bool {
 /// has no open streams.
 pub(super) struct Driver {
     connection: h2::client::Connection<BufferedSocket, Bytes>,
+    /// The socket that `connection` owns, if it uses TCP.
+    tcp: Option<Descriptor>,
+    upload: Upload,
     pings: Option<PingPong>,
     activity: Arc<Activity>,
     keepalive: Keepalive,
@@ -83,12 +88,15 @@ pub(super) struct Driver {
 impl Driver {
     pub(super) fn new(
         mut connection: h2::client::Connection<BufferedSocket, Bytes>,
+        tcp: Option<Descriptor>,
         activity: Arc<Activity>,
         keepalive: Keepalive,
         ping_backoff: &PingBackoff,
     ) -> Driver {
         Driver {
             pings: connection.ping_pong(),
+            tcp,
+            upload: Upload::default(),
             connection,
             activity,
             keepalive: Keepalive {
@@ -146,7 +154,15 @@ impl Driver {
             let Some(pings) = &mut self.pings else {
                 return Poll::Pending;
             };
+            let measure = || unacknowledged_bytes(self.tcp?);
+            let uploads = self
+                .upload
+                .has_advanced(self.activity.sent_bytes(), measure);
+            if uploads {
+                self.activity.record_upload();
+            }
             let observation = Observation {
+                uploads,
                 reads: self.activity.reads(),
                 round_trips: self.activity.round_trips(),
                 awaits_response: self.activity.awaits_response(),
@@ -217,6 +233,7 @@ impl Drop for Driver {
 
 /// The state of the connection at a check.
 struct Observation {
+    uploads: bool,
     reads: u64,
     round_trips: u64,
     awaits_response: bool,
@@ -278,7 +295,7 @@ impl Liveness {
 
     fn check(&mut self, now: Instant, observation: Observation, keepalive: Keepalive) -> Next {
         let was_paused = self.quiet_for.take().is_none() && now - self.last_check > PAUSE;
-        if observation.reads != self.reads || was_paused {
+        if observation.reads != self.reads || observation.uploads || was_paused {
             self.follows_response = observation.round_trips != self.round_trips;
             (self.reads, self.round_trips) = (observation.reads, observation.round_trips);
             self.awaited_since = None;
@@ -359,6 +376,7 @@ mod tests {
 
     fn silent() -> Observation {
         Observation {
+            uploads: false,
             reads: 0,
             round_trips: 0,
             awaits_response: false,
@@ -423,6 +441,18 @@ mod tests {
                 reads: responses,
                 round_trips: responses,
                 awaits_response: at >= secs(30),
+                ..silent()
+            }
+        });
+        assert_eq!(results, [(secs(31), Next::Ping), (secs(34), Next::GiveUp)]);
+    }
+
+    #[test]
+    fn silence_counts_from_the_end_of_an_upload() {
+        let (begin, secs) = (Instant::now(), Duration::from_secs);
+        let results = run(&mut Liveness::new(begin), begin, secs(34), |at| {
+            Observation {
+                uploads: at <= secs(30),
                 ..silent()
             }
         });
@@ -512,7 +542,7 @@ mod tests {
             let socket = BufferedSocket::new(Box::new(ours), registered, activity.clone());
             let handshake = h2::client::handshake(socket).await;
             let (mut requests, connection) = handshake.expect("the server accepts it");
-            let driver = Driver::new(connection, activity.clone(), keepalive, &backoff);
+            let driver = Driver::new(connection, None, activity.clone(), keepalive, &backoff);
             assert_eq!(
                 driver.keepalive.interval,
                 Duration::from_millis(interval_ms)

@@ -72,6 +72,7 @@ mod stream;
 mod sync;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;
+mod upload;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;

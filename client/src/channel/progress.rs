@@ -1,8 +1,8 @@
 //! Tells a slow response from a silent one, for the time limits of streams and scans.
 //!
-//! A call makes progress when a part of its own response arrives, and while its connection is receiving a frame. That
-//! frame is its own or ahead of its own. Whole frames of other calls do not count: a proxy may serve those while this
-//! call hangs.
+//! A call makes progress when a part of its own response arrives, and while its connection is
+//! receiving a frame or uploading. That data is its own or ahead of its own. Whole frames of other
+//! calls do not count: a proxy may serve those while this call hangs.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -43,8 +43,8 @@ impl Progress {
             return start;
         }
         let state = self.0.lock();
-        let partial = state.connection.as_ref().and_then(|it| it.partial_frame());
-        state.received.max(partial).unwrap_or(start).max(start)
+        let transfer = state.connection.as_ref().and_then(|it| it.last_transfer());
+        state.received.max(transfer).unwrap_or(start).max(start)
     }
 
     /// Runs `call` until it has made no progress for `limit`.

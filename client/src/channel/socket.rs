@@ -59,7 +59,10 @@ impl BufferedSocket {
             let unsent = &self.buffered[self.sent..];
             match ready!(Pin::new(&mut self.socket).poll_write(context, unsent))? {
                 0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
-                written => self.sent += written,
+                written => {
+                    self.sent += written;
+                    self.activity.record_sent(written);
+                }
             }
         }
         self.sent = 0;

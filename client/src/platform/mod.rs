@@ -11,7 +11,10 @@ pub mod process;
 #[cfg_attr(windows, path = "windows.rs")]
 mod system;
 
-pub(crate) use system::{NO_UNIX_SOCKETS, connect_unix, descriptor, host_name, time_with_suspend};
+pub(crate) use system::{
+    Descriptor, NO_UNIX_SOCKETS, connect_unix, descriptor, host_name, time_with_suspend,
+    unacknowledged_bytes,
+};
 
 /// The part that the crate exports, for language bindings.
 pub(crate) mod public {

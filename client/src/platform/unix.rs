@@ -34,6 +34,24 @@ pub async fn connect_unix(path: &Path) -> io::Result<UnixStream> {
 }
 
 /// The number by which the system knows a socket.
-pub fn descriptor(socket: &TcpStream) -> RawFd {
+pub type Descriptor = RawFd;
+
+pub fn descriptor(socket: &TcpStream) -> Descriptor {
     socket.as_raw_fd()
+}
+
+/// How much of what was written to a TCP socket its peer has yet to acknowledge.
+pub fn unacknowledged_bytes(socket: Descriptor) -> Option<u64> {
+    let mut bytes: libc::c_int = 0;
+    // SAFETY: the call writes one `int`.
+    #[cfg(not(target_vendor = "apple"))]
+    let status = unsafe { libc::ioctl(socket, libc::TIOCOUTQ, &raw mut bytes) };
+    // SAFETY: the call writes at most `len` bytes.
+    #[cfg(target_vendor = "apple")]
+    let status = unsafe {
+        let mut len = size_of_val(&bytes) as libc::socklen_t;
+        let value = (&raw mut bytes).cast();
+        libc::getsockopt(socket, libc::SOL_SOCKET, libc::SO_NWRITE, value, &mut len)
+    };
+    u64::try_from(bytes).ok().filter(|_| status == 0)
 }

@@ -49,8 +49,15 @@ pub async fn connect_unix(_path: &Path) -> io::Result<TcpStream> {
 }
 
 /// The number by which the system knows a socket.
-pub fn descriptor(socket: &TcpStream) -> RawSocket {
+pub type Descriptor = RawSocket;
+
+pub fn descriptor(socket: &TcpStream) -> Descriptor {
     socket.as_raw_socket()
+}
+
+/// Always `None`: Windows does not report the length of a socket's send queue.
+pub fn unacknowledged_bytes(_socket: Descriptor) -> Option<u64> {
+    None
 }
 
 /// On Unix, marks a socket that a forked child must close. Windows has no `fork`.
