@@ -9,12 +9,14 @@ use prost::Message;
 
 use crate::background::{Executor, Tasks};
 use crate::channel::{Boxed, Channel, Rpc};
+use crate::connection_status::ConnectionStatus;
 use crate::error::{Code, Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
 use crate::once_slots::Slots;
 use crate::options::{CallOptions, ConnectOptions, Pem};
 use crate::process::Process;
+use crate::profile::LiveProfile;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
 use crate::wait_queue::deletions::QueueWatches;
@@ -62,7 +64,17 @@ debug_fields!(Client, |it| endpoints: it.endpoints(), namespace: it.namespace);
 pub(crate) struct Settings {
     pub options: ConnectOptions,
     pub pem: Pem,
+    pub profile: Option<LiveProfile>,
     pub executor: Option<Executor>,
+}
+
+impl Settings {
+    /// Uses only `endpoints`, whatever the member list and the profile say.
+    pub(crate) fn restrict_to(&mut self, endpoints: Vec<String>) {
+        self.options.endpoints = endpoints;
+        self.options.sync_interval = None;
+        self.profile = self.profile.take().map(LiveProfile::without_endpoints);
+    }
 }
 
 impl Client {
@@ -74,6 +86,23 @@ impl Client {
         self.channel.connect(self.call).await
     }
 
+    /// Whether the cluster is available to this client, with counts for metrics. It never waits.
+    ///
+    /// The client learns the state from its requests. If it is idle or disconnected, this method
+    /// sends one in the background, whose result a later call reports.
+    ///
+    /// ```no_run
+    /// # fn readiness(client: &keystead_client::Client) -> (u16, String) {
+    /// match client.connection_status().cause {
+    ///     None => (200, "ready".to_owned()),
+    ///     Some(cause) => (503, cause),
+    /// }
+    /// # }
+    /// ```
+    pub fn connection_status(&self) -> ConnectionStatus {
+        self.channel.status(self.call.requires_leader)
+    }
+
     pub(crate) fn new(settings: Settings) -> Result<Client> {
         let options = &settings.options;
         if options.endpoints.is_empty() {
@@ -83,6 +112,7 @@ impl Client {
         let channel = Channel::new(
             options,
             &settings.pem,
+            settings.profile.as_ref(),
             Tasks::new(settings.executor.clone()),
         )?;
         Ok(Client {
@@ -113,8 +143,7 @@ impl Client {
     /// Like [`Client::at`], for several endpoints.
     pub(crate) fn among(&self, endpoints: Vec<String>) -> Result<Client> {
         let mut settings = Settings::clone(&self.settings);
-        settings.options.endpoints = endpoints;
-        settings.options.sync_interval = None;
+        settings.restrict_to(endpoints);
         Ok(Client {
             namespace: self.namespace.clone(),
             call: self.call,

@@ -1,9 +1,12 @@
 //! Creates clients.
 
+use std::path::Path;
+
 use crate::background::Executor;
 use crate::client::{Client, Settings};
 use crate::error::Result;
 use crate::options::{ConnectOptions, Pem};
+use crate::profile::LiveProfile;
 
 impl Client {
     /// Connects to a randomly chosen endpoint, so that many clients spread over the members.
@@ -22,18 +25,21 @@ impl Client {
         Client::builder(options).lazy()
     }
 
-    /// Prepares a client whose certificates are in memory instead of files.
+    /// Prepares a client that follows a profile, or whose certificates are in memory.
     pub fn builder(options: ConnectOptions) -> ClientBuilder {
         ClientBuilder(Settings {
             options,
             pem: Pem::default(),
+            profile: None,
             executor: None,
         })
     }
 }
 
-/// Creates a [`Client`] with certificates from memory, such as those of a secret manager. They take precedence over the
-/// files in [`Tls`](crate::Tls). Unlike those, they cannot be replaced while the client runs.
+/// Creates a [`Client`] with more than its options.
+///
+/// Certificates from memory, such as those of a secret manager, take precedence over the files in
+/// [`Tls`](crate::Tls). Unlike those, they cannot be replaced while the client runs.
 ///
 /// ```no_run
 /// # use keystead_client::{Client, ConnectOptions, Result};
@@ -50,6 +56,38 @@ impl Client {
 pub struct ClientBuilder(Settings);
 
 impl ClientBuilder {
+    /// Reads the profile's endpoints again for every connection, and its password for every login.
+    /// Endpoints or credentials in the options that differ from the profile's stay as they are.
+    ///
+    /// # Errors
+    /// See [`ConnectOptions::from_profile`], which has an example.
+    pub fn follow_profile(mut self, dir: impl AsRef<Path>) -> Result<ClientBuilder> {
+        let options = &self.0.options;
+        let login = options.credentials.clone().map(|it| (it.user, it.password));
+        self.0.profile = Some(LiveProfile::new(dir.as_ref(), &options.endpoints, login)?);
+        Ok(self)
+    }
+
+    /// Keeps the endpoints of the options, because the user has chosen them.
+    #[doc(hidden)]
+    pub fn ignore_profile_endpoints(mut self) -> ClientBuilder {
+        self.0.profile = self.0.profile.map(LiveProfile::without_endpoints);
+        self
+    }
+
+    /// Like [`Client::at`].
+    #[doc(hidden)]
+    pub fn at(mut self, endpoint: String) -> ClientBuilder {
+        self.0.restrict_to(vec![endpoint]);
+        self
+    }
+
+    /// The options that it was created with.
+    #[doc(hidden)]
+    pub fn options(&self) -> &ConnectOptions {
+        &self.0.options
+    }
+
     /// Trusts these certificate authorities.
     #[cfg(feature = "tls")]
     pub fn ca_pem(mut self, certificates: impl AsRef<[u8]>) -> ClientBuilder {

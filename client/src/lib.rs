@@ -241,12 +241,14 @@
 //!
 //! # Metrics and logs
 //!
+//! [`Client::connection_status`] reports whether the cluster is available, and counts calls and failures.
+//!
 //! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of watches and
 //! sessions. For logs, the client uses the crate `tracing`. Each call runs in a span `call` at level debug with the
 //! field `rpc`, such as `/etcdserverpb.KV/Put`. Events of connections, streams and sessions have the field `endpoint`
 //! or `error`. Their level is debug, or info when an endpoint is ejected. It is warn when a server does not respond to
 //! a ping, a cluster was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or
-//! TLS files cannot be used.
+//! TLS files cannot be used, and once for an outage that lasts 5 s.
 //!
 //! # Memory
 //!
@@ -305,6 +307,7 @@ mod maintenance;
 
 mod backoff;
 mod channel;
+mod connection_status;
 mod deadline;
 mod denial;
 mod endpoints;
@@ -348,10 +351,13 @@ pub use auth::users::{User, Users};
 pub use bytes;
 pub use cache::subscription::{CacheNotice, Subscription};
 pub use cache::{Cache, CacheOptions, CacheView};
+#[doc(hidden)]
+pub use channel::OUTAGE_LOG;
 pub use channel::srv::look_up_endpoints;
 pub use client::Client;
 pub use cluster::members::{AddedMember, Member, Members};
 pub use connect::ClientBuilder;
+pub use connection_status::ConnectionStatus;
 pub use election::observe::{LeaderEvent, Observer};
 pub use election::{Election, Leadership};
 #[doc(hidden)]

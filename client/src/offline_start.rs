@@ -30,7 +30,7 @@ impl Client {
         client
     }
 
-    /// Runs `start`. A client that starts offline gives up before the deadline, once every endpoint has failed.
+    /// Runs `start`. A client that starts offline gives up before the deadline, if the cluster is unavailable.
     pub(crate) async fn unless_offline(
         &self,
         start: impl Future<Output = Result<()>>,

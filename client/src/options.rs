@@ -34,7 +34,7 @@ pub struct ConnectOptions {
     /// `unix:///path`. `srv://domain` stands for the DNS SRV records `_etcd-client-ssl._tcp.domain` (https) and
     /// `_etcd-client._tcp.domain` (http). `srv://domain/name` stands for `_etcd-client-ssl-name` and
     /// `_etcd-client-name` there, like `--discovery-srv` and `--discovery-srv-name` of etcdctl. All names are resolved
-    /// again for every new connection; if DNS fails or is slow, their last addresses are used.
+    /// again for every new connection; while DNS does not respond, their last addresses are used.
     pub endpoints: Vec<String>,
     /// The DNS servers for `srv://` endpoints; empty for those of the system.
     pub nameservers: Vec<SocketAddr>,
@@ -55,7 +55,7 @@ pub struct ConnectOptions {
     pub call: CallOptions,
     /// How long an endpoint may take to accept a connection and send its first data, before it counts as unreachable.
     /// With the default of two seconds, the slow attempt continues for a minute alongside later ones. Any other timeout
-    /// ends it.
+    /// ends it, and includes the lookup of the host.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub dial_timeout: Duration,
     /// The minimum time between pings on a connection that is in use but silent. etcd closes connections that ping more
@@ -126,12 +126,13 @@ impl ConnectOptions {
 
     /// The default options with the endpoints and certificates of a profile: a directory that `keystead init` or
     /// `keystead cert user` wrote. The endpoints and a password are read now, and the certificates for every new
-    /// connection.
+    /// connection. A long-running client should [follow](crate::ClientBuilder::follow_profile) the whole profile:
     ///
     /// ```no_run
     /// # use keystead_client::{Client, ConnectOptions};
     /// # async fn connect() -> keystead_client::Result<Client> {
-    /// Client::connect(ConnectOptions::from_profile("/etc/worker/keystead")?).await
+    /// let dir = "/etc/worker/keystead";
+    /// Client::builder(ConnectOptions::from_profile(dir)?).follow_profile(dir)?.connect().await
     /// # }
     /// ```
     ///

@@ -4,6 +4,8 @@
 use std::fmt::Display;
 use std::io;
 use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::endpoints::split_endpoints;
 use crate::error::{Error, Result};
@@ -27,6 +29,7 @@ pub const PASSWORD: &str = "password";
 /// The contents of a profile. Its paths are absolute, because an application may change its directory before it
 /// reconnects.
 pub(crate) struct Profile {
+    dir: PathBuf,
     pub(crate) endpoints: Vec<String>,
     pub(crate) authority: Option<PathBuf>,
     /// The certificate and its key.
@@ -69,11 +72,78 @@ impl Profile {
             return Err(unusable(&format!("its file `{ENDPOINTS}` names none")));
         }
         Ok(Profile {
+            dir,
             endpoints,
             authority,
             identity,
             login,
         })
+    }
+
+    fn has_tls_files(&self) -> bool {
+        self.authority.is_some() || self.identity.is_some()
+    }
+}
+
+/// A profile that a running client reads again. Its methods return `None` for a part that the
+/// options have overridden, and while the profile is unusable, as in the middle of an update.
+#[derive(Clone, Debug)]
+pub(crate) struct LiveProfile {
+    dir: PathBuf,
+    has_endpoints: bool,
+    has_login: bool,
+    has_tls_files: bool,
+    is_failing: Arc<AtomicBool>,
+}
+
+impl LiveProfile {
+    /// Follows those of `endpoints` and `login` that equal the profile's.
+    pub(crate) fn new(
+        dir: &Path,
+        endpoints: &[String],
+        login: Option<(String, String)>,
+    ) -> Result<LiveProfile> {
+        let profile = Profile::read(dir)?;
+        Ok(LiveProfile {
+            has_endpoints: profile.endpoints == endpoints,
+            has_login: profile.login == login,
+            has_tls_files: profile.has_tls_files(),
+            dir: profile.dir,
+            is_failing: Arc::default(),
+        })
+    }
+
+    pub(crate) fn without_endpoints(self) -> LiveProfile {
+        LiveProfile {
+            has_endpoints: false,
+            ..self
+        }
+    }
+
+    pub(crate) fn endpoints<T>(&self, parse: fn(&[String]) -> Result<T>) -> Option<T> {
+        let take = |profile: Profile| {
+            // Endpoints without a scheme would become plain text.
+            if self.has_tls_files && !profile.has_tls_files() {
+                return Err(Error::invalid("its TLS files are missing"));
+            }
+            parse(&profile.endpoints)
+        };
+        self.has_endpoints.then(|| self.read(take))?
+    }
+
+    pub(crate) fn login(&self) -> Option<(String, String)> {
+        self.has_login.then(|| self.read(|it| Ok(it.login)))??
+    }
+
+    fn read<T>(&self, take: impl FnOnce(Profile) -> Result<T>) -> Option<T> {
+        let part = Profile::read(&self.dir).and_then(take);
+        let was_failing = self.is_failing.swap(part.is_err(), Ordering::Relaxed);
+        if let Err(error) = &part
+            && !was_failing
+        {
+            tracing::warn!(%error, "could not use the changed profile; keeping its previous contents");
+        }
+        part.ok()
     }
 }
 
@@ -114,6 +184,34 @@ mod tests {
             let secure = read(&[(ENDPOINTS, saved), (AUTHORITY, b"")]).expect("a profile");
             assert_eq!(secure, ["https://a:1", "http://b:1", "https://c:1"]);
         }
+    }
+
+    #[test]
+    fn a_live_profile_replaces_only_its_own_parts_and_never_drops_tls() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let write = |name, text| fs::write(dir.path().join(name), text).expect("written");
+        for (name, text) in [
+            (ENDPOINTS, "a:1"),
+            (AUTHORITY, ""),
+            (USER, "u"),
+            (PASSWORD, "old"),
+        ] {
+            write(name, text);
+        }
+        let login = |password: &str| Some(("u".to_owned(), password.to_owned()));
+        let [own, overridden] =
+            [("https://a:1", "old"), ("https://x:1", "other")].map(|(url, password)| {
+                LiveProfile::new(dir.path(), &[url.to_owned()], login(password)).expect("a profile")
+            });
+        let parts = |live: &LiveProfile| (live.endpoints(|it| Ok(it.concat())), live.login());
+
+        write(ENDPOINTS, "b:1");
+        write(PASSWORD, "new");
+        assert_eq!(parts(&own), (Some("https://b:1".to_owned()), login("new")));
+        assert_eq!(parts(&overridden), (None, None));
+
+        fs::remove_file(dir.path().join(AUTHORITY)).expect("removed");
+        assert_eq!(parts(&own), (None, login("new")));
     }
 
     #[test]

@@ -9,7 +9,6 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::Code;
 
 use crate::backoff::ATTEMPTS;
-use crate::channel::Effect;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result, is_transient};
 
@@ -123,7 +122,7 @@ impl TimeLimit {
         let cause = match timeout(left.saturating_add(self.overtime), wait).await {
             Ok(Err(error)) if error.kind == Kind::DeadlineExceeded => error,
             Ok(result) => return result,
-            Err(_) => Error::new(client.channel().timeout_failure(), Effect::Read, ""),
+            Err(_) => client.channel().timeout_error(),
         };
         Err(Error {
             kind: Kind::Unavailable,

@@ -24,7 +24,6 @@ use tokio::task::AbortHandle;
 use tokio::time::{timeout, timeout_at};
 use tonic::Code;
 
-use crate::channel::Effect;
 use crate::client::Client;
 use crate::deadline;
 use crate::denial::describe;
@@ -337,7 +336,7 @@ impl Cache {
         let deadline = deadline::after(self.0.client.call_options().deadline);
         timeout_at(deadline, wait).await.unwrap_or_else(|_| {
             let interruption = self.0.reflector.contents().interruption();
-            let late = || Error::new(self.0.client.channel().timeout_failure(), Effect::Read, "");
+            let late = || self.0.client.channel().timeout_error();
             Err(interruption.unwrap_or_else(late))
         })
     }

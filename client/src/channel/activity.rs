@@ -1,8 +1,9 @@
 //! Counts what happens on a connection, so that its driver knows when to ping and when to yield.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
+use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use crate::mutex::Mutex;
@@ -26,6 +27,7 @@ pub(super) struct Activity {
     /// Running calls with a single response.
     calls: AtomicU32,
     ended: AtomicBool,
+    driver: OnceLock<AbortHandle>,
 }
 
 impl Activity {
@@ -83,6 +85,17 @@ impl Activity {
 
     pub(super) fn end(&self) {
         self.ended.store(true, Ordering::Release);
+    }
+
+    pub(super) fn set_driver(&self, task: AbortHandle) {
+        let _ = self.driver.set(task);
+    }
+
+    pub(super) fn abort_driver(&self) {
+        self.end();
+        if let Some(task) = self.driver.get() {
+            task.abort();
+        }
     }
 
     pub(super) fn has_ended(&self) -> bool {

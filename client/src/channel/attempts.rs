@@ -90,7 +90,8 @@ impl Channel {
 
             let failure = match ended {
                 Ok(response) => {
-                    self.balancer.record_response(&connection, head.path);
+                    self.balancer
+                        .record_response(&connection, head.path, head.requires_leader);
                     return Ok(response);
                 }
                 Err(failure) => failure,
@@ -102,16 +103,22 @@ impl Channel {
             if self.may_have_moved(&failure, last) {
                 classification.retryable = true;
                 classification.endpoint_at_fault = true;
-                self.balancer.eject(&connection, Fault::NotPrimary);
+                self.balancer
+                    .eject(&connection, Fault::NotPrimary, &failure.message());
             } else if classification.endpoint_at_fault {
                 let fault = match failure {
                     Failure::GoneAway | Failure::Broken(_) => Fault::Interrupted,
                     _ if failure.is_refused_without_leader() => Fault::Refused,
                     _ => Fault::Failed,
                 };
-                self.balancer.eject(&connection, fault);
+                self.balancer.eject(&connection, fault, &failure.message());
             } else if matches!(failure, Failure::Unsent(_)) {
                 self.balancer.drop_connection(&connection);
+            } else if matches!(failure, Failure::Status { .. })
+                && !classification.retryable
+                && classification.outcome == Outcome::NotApplied
+            {
+                self.balancer.record_service(head.requires_leader);
             }
             if !classification.retryable {
                 return Err(failure);
@@ -162,7 +169,8 @@ impl Channel {
         {
             // No data has arrived since the attempt began. Keepalive may need longer to be certain,
             // but the next call should already use another endpoint.
-            self.balancer.eject(connection, Fault::Silent);
+            self.balancer
+                .eject(connection, Fault::Silent, "no response");
         }
         Failure::TimedOut { sent: true }
     }

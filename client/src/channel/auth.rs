@@ -8,10 +8,13 @@ use http::HeaderValue;
 use super::connection::Connection;
 use crate::mutex::Mutex;
 use crate::options::Credentials;
+use crate::profile::LiveProfile;
 
 /// The credentials and the current token.
 pub(super) struct Auth {
-    pub(super) credentials: Credentials,
+    credentials: Mutex<Credentials>,
+    /// Replaces the credentials.
+    profile: Option<LiveProfile>,
     token: Mutex<Option<Token>>,
     /// The connection of the last login.
     issuer: Mutex<Weak<Connection>>,
@@ -33,14 +36,23 @@ pub(super) struct Token {
 }
 
 impl Auth {
-    pub(super) fn new(credentials: Credentials) -> Auth {
+    pub(super) fn new(credentials: Credentials, profile: Option<LiveProfile>) -> Auth {
         Auth {
-            credentials,
+            credentials: Mutex::new(credentials),
+            profile,
             token: Mutex::new(None),
             issuer: Mutex::new(Weak::new()),
             renewal: tokio::sync::Mutex::new(()),
             background_renewal: tokio::sync::Mutex::new(()),
         }
+    }
+
+    /// The credentials for the next login.
+    pub(super) fn credentials(&self) -> Credentials {
+        if let Some((user, password)) = self.profile.as_ref().and_then(LiveProfile::login) {
+            *self.credentials.lock() = Credentials { user, password };
+        }
+        self.credentials.lock().clone()
     }
 
     /// The current token; `None` when a new one must be requested.
@@ -104,7 +116,7 @@ mod tests {
         let (requests, _driver) = h2::client::handshake(socket).await.expect("it has room");
         let address = Address::parse("localhost:1").expect("it is valid");
         let connection = Arc::new(Connection::new(requests, Arc::default(), &address, None));
-        let auth = Auth::new(Credentials::new("alice", "secret"));
+        let auth = Auth::new(Credentials::new("alice", "secret"), None);
         let token = auth.store(Some(HeaderValue::from_static("a.1")));
 
         auth.timed_out(&connection);

@@ -90,6 +90,11 @@ impl Connection {
         !self.activity.has_ended()
     }
 
+    /// Closes the connection, which fails its calls and streams.
+    pub(super) fn abort(&self) {
+        self.activity.abort_driver();
+    }
+
     pub(super) fn record_response(&self) {
         if !self.has_responded() {
             self.responded.store(true, Ordering::Relaxed);

@@ -163,7 +163,7 @@ async fn handshake(
     })
     .await?;
     driver.report_to(sink, address.name());
-    tokio::spawn(driver);
+    activity.set_driver(tokio::spawn(driver).abort_handle());
     Ok(Connection::new(requests, activity, address, user_agent))
 }
 

@@ -76,6 +76,10 @@ impl Failure {
         matches!(self, Failure::Status { message, .. } if message == "etcdserver: corrupt cluster")
     }
 
+    pub(super) fn message(&self) -> String {
+        self.clone().into_status().1
+    }
+
     /// The gRPC status code and the message.
     pub(crate) fn into_status(self) -> (Code, String) {
         match self {

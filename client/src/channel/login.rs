@@ -102,9 +102,10 @@ impl Channel {
         auth: &Auth,
         last: &mut Attempt,
     ) -> Result<Option<HeaderValue>, Failure> {
+        let credentials = auth.credentials();
         let request = AuthenticateRequest {
-            name: auth.credentials.user.clone(),
-            password: auth.credentials.password.clone(),
+            name: credentials.user,
+            password: credentials.password,
         };
         let head = Head {
             path: rpc::AUTHENTICATE.path,

@@ -32,7 +32,8 @@
 //! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
 //! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart. | `dials` |
 //! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
-//! | DNS is slow or fails. | Use the last good addresses. | `resolving` |
+//! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. | `lookups` |
+//! | Every endpoint keeps failing. | The cluster is unavailable. Only this state ends a wait early. | `outage` |
 //! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
 //! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
 //!
@@ -66,8 +67,10 @@ mod progress;
 mod race;
 mod routes;
 pub(crate) mod rpc;
+mod seeds;
 mod socket;
 pub mod srv;
+mod status_check;
 mod stream;
 mod sync;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
@@ -76,6 +79,7 @@ mod upload;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -88,9 +92,9 @@ use tracing::Instrument;
 pub(crate) use address::Address;
 use attempts::Attempt;
 use auth::Auth;
-pub use balancer::Pacer;
 pub(crate) use balancer::attempt_budget;
 use balancer::{Balancer, Configured, DrivenBy};
+pub use balancer::{OUTAGE_LOG, Pacer};
 use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
@@ -99,16 +103,20 @@ use keepalive::{Keepalive, PingBackoff};
 pub(crate) use login::RENEWALS;
 use progress::Progress;
 pub(crate) use rpc::{Effect, Rpc};
-use srv::Srv;
+use seeds::Seeds;
+use status_check::StatusCheck;
 use stream::Origin;
 pub(crate) use stream::{Receiver, Sender};
 use sync::MemberSync;
 use tls::Encryption;
 
 use crate::background::Tasks;
+use crate::connection_status::Counters;
 use crate::deadline;
 use crate::error::{Error, Result};
+use crate::mutex::Mutex;
 use crate::options::{CallOptions, ConnectOptions, Pem};
+use crate::profile::LiveProfile;
 use crate::telemetry::{Call, Failed, Sink};
 
 /// A client's access to a cluster. Clones share the same connections.
@@ -126,6 +134,7 @@ pub(crate) struct Channel {
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
     probes: Arc<Notify>,
+    status_check: StatusCheck,
     sink: Sink,
 }
 
@@ -148,29 +157,20 @@ impl Channel {
     ///
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
-    pub(crate) fn new(options: &ConnectOptions, pem: &Pem, tasks: Tasks) -> Result<Channel> {
-        let mut configured = Configured {
-            addresses: Vec::new(),
-            services: Vec::new(),
+    pub(crate) fn new(
+        options: &ConnectOptions,
+        pem: &Pem,
+        profile: Option<&LiveProfile>,
+        tasks: Tasks,
+    ) -> Result<Channel> {
+        let configured = Configured {
+            seeds: Mutex::new(Seeds::parse(&options.endpoints)?),
+            profile: profile.cloned(),
             nameservers: options.nameservers.clone(),
             wait_for_server: options.wait_for_server,
             dial_timeout: deadline::capped(options.dial_timeout),
             dial_limit: deadline::capped(options.dial_limit()),
         };
-
-        for name in &options.endpoints {
-            match Srv::parse(name)? {
-                Some(service) => configured.services.push(service),
-                None => configured.addresses.push(Address::parse(name)?),
-            }
-        }
-        if configured.addresses.is_empty() && configured.services.is_empty() {
-            return Err(Error::invalid("a client needs at least one endpoint"));
-        }
-        configured
-            .addresses
-            .iter()
-            .try_for_each(Address::check_supported)?;
         warn_of_plain_text(options, pem);
 
         let keepalive = Keepalive {
@@ -186,7 +186,10 @@ impl Channel {
         };
         let balancer = Balancer::new(configured, dialler, tasks);
 
-        let auth = options.credentials.clone().map(Auth::new);
+        let auth = options
+            .credentials
+            .clone()
+            .map(|it| Auth::new(it, profile.cloned()));
         let member_sync = options.sync_interval;
         let member_sync = member_sync.map(|interval| MemberSync::new(interval, options.call));
         Ok(Channel {
@@ -197,6 +200,7 @@ impl Channel {
             relayed_token: None,
             member_sync: member_sync.map(Arc::new),
             probes: Arc::default(),
+            status_check: StatusCheck::default(),
             sink: options.telemetry.clone(),
         })
     }
@@ -259,6 +263,10 @@ impl Channel {
         }
     }
 
+    pub(crate) fn counters(&self) -> &Arc<Counters> {
+        &self.balancer.counters
+    }
+
     /// The telemetry sink.
     pub(crate) fn sink(&self) -> &Sink {
         &self.sink
@@ -298,6 +306,11 @@ impl Channel {
             Err(_) => self.timeout_failure(),
         };
         Err(Error::new(failure, Effect::Read, ""))
+    }
+
+    /// Whether there is a connection, or one round of dials makes one.
+    pub(crate) async fn is_reachable(&self) -> bool {
+        self.balancer.is_reachable().await
     }
 
     /// Makes a unary call within the deadline. An attempt that certainly was not applied is
@@ -363,6 +376,11 @@ impl Channel {
         let deadline = begin + deadline::capped(exchange.options.deadline);
         let responded = self.await_response(exchange, deadline, accept, &mut last);
         let response = responded.instrument(span).await;
+
+        self.counters().calls.fetch_add(1, Ordering::Relaxed);
+        if response.is_err() {
+            self.counters().failures.fetch_add(1, Ordering::Relaxed);
+        }
         if let Some(sink) = &self.sink {
             sink.get().call(&Call {
                 rpc: path,
@@ -485,13 +503,14 @@ impl Channel {
             slot,
             progress,
             path,
+            requires_leader: options.requires_leader,
             token,
         };
         Ok((stream, origin))
     }
 
-    /// Waits until every endpoint has failed, and returns why. The caller's own requests must cause
-    /// the attempts.
+    /// Waits until the cluster is unavailable, and returns why. The caller's own requests must
+    /// cause the attempts.
     pub(crate) async fn outage(&self) -> Error {
         Error::new(self.balancer.outage().await, Effect::Read, "")
     }
@@ -525,9 +544,14 @@ impl Channel {
         self.balancer.is_closed()
     }
 
+    /// The error of a wait that has reached its deadline and leaves nothing behind.
+    pub(crate) fn timeout_error(&self) -> Error {
+        Error::new(self.timeout_failure(), Effect::Read, "")
+    }
+
     /// The failure of a call whose deadline passed before it was sent: the latest connection
     /// failure, if there is one.
-    pub(crate) fn timeout_failure(&self) -> Failure {
+    fn timeout_failure(&self) -> Failure {
         let unreachable = self.balancer.last_failure();
         unreachable.unwrap_or(Failure::TimedOut { sent: false })
     }

@@ -1,6 +1,7 @@
 //! Finds members through DNS SRV records, under the service names that etcd uses. The records are looked up for every
 //! new connection, so a cluster can be moved by changing only its DNS records.
 
+use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -40,9 +41,9 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
             continue;
         };
         let asked = service.look_up(&options.nameservers, options.dial_timeout);
-        let addresses = asked
-            .await
-            .map_err(|message| Error::new(Failure::Unreachable(message), Effect::Read, ""))?;
+        let addresses = asked.await.map_err(|error| {
+            Error::new(Failure::Unreachable(error.to_string()), Effect::Read, "")
+        })?;
         found.extend(addresses.iter().map(ToString::to_string));
     }
     Ok(found)
@@ -97,31 +98,36 @@ impl Srv {
     /// Looks up the members' endpoints. Those with TLS come first, as in etcd's clients.
     ///
     /// # Errors
-    /// A message for the user with the errors of both lookups.
+    /// A message for the user with the errors of both lookups. `NotFound`: there are no records.
     pub(super) async fn look_up(
         &self,
         nameservers: &[SocketAddr],
         limit: Duration,
-    ) -> Result<Vec<Address>, String> {
+    ) -> io::Result<Vec<Address>> {
         // The resolver initializes several statics on first use.
         let found = timeout(
             limit,
             poll_without_fork(Box::pin(self.resolve(nameservers))),
         )
         .await;
-        let found = found.unwrap_or_else(|_| Err(format!("no response within {limit:?}")));
-        found.map_err(|message| format!("{message} ({})", self.name))
+        let found = found.unwrap_or_else(|_| {
+            Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("no response within {limit:?}"),
+            ))
+        });
+        found.map_err(|error| io::Error::new(error.kind(), format!("{error} ({})", self.name)))
     }
 
     #[cfg(not(feature = "srv"))]
-    async fn resolve(&self, _: &[SocketAddr]) -> Result<Vec<Address>, String> {
-        Err(NEEDS_SRV.to_owned())
+    async fn resolve(&self, _: &[SocketAddr]) -> io::Result<Vec<Address>> {
+        Err(io::Error::other(NEEDS_SRV))
     }
 
     #[cfg(feature = "srv")]
-    async fn resolve(&self, nameservers: &[SocketAddr]) -> Result<Vec<Address>, String> {
+    async fn resolve(&self, nameservers: &[SocketAddr]) -> io::Result<Vec<Address>> {
         // Reads the system's configuration every time, because it may change while the process runs.
-        let dns = Dns::new(nameservers)?;
+        let dns = Dns::new(nameservers).map_err(io::Error::other)?;
         let (mut found, mut errors) = (Vec::new(), Vec::new());
         let [encrypted, plain] = self.queries();
         let answers = tokio::join!(dns.srv(&encrypted.0), dns.srv(&plain.0));
@@ -135,10 +141,15 @@ impl Srv {
         if !found.is_empty() {
             return Ok(found);
         }
+        let kind = match errors.iter().all(|it| Dns::is_unknown_name(it)) {
+            true => io::ErrorKind::NotFound,
+            false => io::ErrorKind::Other,
+        };
         if errors.is_empty() {
             errors.push("no SRV record has a valid host".to_owned());
         }
-        Err(format!("dns lookup errors: {}", errors.join(" and ")))
+        let message = format!("dns lookup errors: {}", errors.join(" and "));
+        Err(io::Error::new(kind, message))
     }
 }
 

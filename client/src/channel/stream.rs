@@ -68,9 +68,10 @@ impl<A: Message + Default> Receiver<A> {
                     balancer,
                     slot,
                     path,
+                    requires_leader,
                     ..
                 } = &self.origin;
-                balancer.record_response(&slot.connection, path);
+                balancer.record_response(&slot.connection, path, *requires_leader);
                 Ok(Some(message))
             }
             Err(failure) => Err(self.origin.error(failure, self.effect)),
@@ -119,7 +120,7 @@ impl<A> Receiver<A> {
     /// They go to another endpoint if there is one.
     pub(crate) fn eject_endpoint(&self) {
         if !failpoint!(KeepDeadConnection) {
-            self.origin.eject(Fault::Silent);
+            self.origin.eject(Fault::Silent, "no response");
         }
     }
 
@@ -130,7 +131,8 @@ impl<A> Receiver<A> {
 
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for it.
     pub(crate) fn skip_endpoint(&self) {
-        self.origin.eject(Fault::Refused);
+        self.origin
+            .eject(Fault::Refused, "it belongs to another cluster");
     }
 }
 
@@ -140,6 +142,7 @@ pub(super) struct Origin {
     pub slot: StreamSlot,
     pub progress: Progress,
     pub path: &'static str,
+    pub requires_leader: bool,
     /// Set when the client has a user.
     pub token: Option<(Arc<Auth>, Token)>,
 }
@@ -148,18 +151,19 @@ impl Origin {
     fn error(&self, failure: Failure, effect: Effect) -> Error {
         let failure = self.balancer.routes.interpret(self.path, failure);
         if failure.is_refused_by_role() {
-            self.eject(Fault::NotPrimary);
+            self.eject(Fault::NotPrimary, &failure.message());
         } else if Classification::of(&failure, effect).endpoint_at_fault {
-            self.eject(match failure.is_refused_without_leader() {
+            let fault = match failure.is_refused_without_leader() {
                 true => Fault::Refused,
                 false => Fault::Failed,
-            });
+            };
+            self.eject(fault, &failure.message());
         }
         self.refused(failure, effect)
     }
 
-    fn eject(&self, fault: Fault) {
-        self.balancer.eject(&self.slot.connection, fault);
+    fn eject(&self, fault: Fault, cause: &str) {
+        self.balancer.eject(&self.slot.connection, fault, cause);
     }
 
     fn refused(&self, failure: Failure, effect: Effect) -> Error {

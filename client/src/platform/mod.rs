@@ -12,8 +12,8 @@ pub mod process;
 mod system;
 
 pub(crate) use system::{
-    Descriptor, NO_UNIX_SOCKETS, connect_unix, descriptor, host_name, time_with_suspend,
-    unacknowledged_bytes,
+    Descriptor, NO_UNIX_SOCKETS, connect_unix, descriptor, host_name, is_unknown_name,
+    time_with_suspend, unacknowledged_bytes,
 };
 
 /// The part that the crate exports, for language bindings.

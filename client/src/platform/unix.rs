@@ -1,5 +1,6 @@
 //! The client's system calls on Linux and macOS.
 
+use std::ffi::CStr;
 use std::io;
 use std::os::fd::{AsRawFd as _, RawFd};
 use std::path::Path;
@@ -26,6 +27,18 @@ pub fn time_with_suspend() -> Duration {
 pub fn host_name() -> String {
     let system = rustix::system::uname();
     system.nodename().to_string_lossy().into_owned()
+}
+
+/// Whether a lookup failed because the name has no address. The standard library keeps only the
+/// text of the resolver's error.
+pub fn is_unknown_name(error: &io::Error) -> bool {
+    [libc::EAI_NONAME, libc::EAI_NODATA]
+        .into_iter()
+        .any(|code| {
+            // SAFETY: the function returns a static C string for every code.
+            let text = unsafe { CStr::from_ptr(libc::gai_strerror(code)) };
+            error.to_string().ends_with(&*text.to_string_lossy())
+        })
 }
 
 /// Connects to a Unix socket.

@@ -43,6 +43,13 @@ pub fn host_name() -> String {
     }
 }
 
+/// Whether a lookup failed because the name has no address.
+pub fn is_unknown_name(error: &io::Error) -> bool {
+    const WSAHOST_NOT_FOUND: i32 = 11001;
+    const WSANO_DATA: i32 = 11004;
+    matches!(error.raw_os_error(), Some(WSAHOST_NOT_FOUND | WSANO_DATA))
+}
+
 /// Always fails: see [`NO_UNIX_SOCKETS`].
 pub async fn connect_unix(_path: &Path) -> io::Result<TcpStream> {
     Err(io::ErrorKind::Unsupported.into())

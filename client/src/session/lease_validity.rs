@@ -10,11 +10,14 @@
 //! A renewal counts from the time it was sent. The server renews the lease some time later, so it
 //! always expires the lease after the client considers it lost.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use tokio::sync::watch;
 
 use super::clock::BootInstant;
+use crate::connection_status::Counters;
 use crate::header::Header;
 use crate::mutex::Mutex;
 use crate::session_state::{Loss, SessionState};
@@ -29,6 +32,7 @@ pub(crate) struct LeaseValidity {
     renewal: Mutex<RenewalState>,
     states: watch::Sender<SessionState>,
     sink: Sink,
+    counters: Arc<Counters>,
 }
 
 struct RenewalState {
@@ -83,6 +87,7 @@ impl LeaseValidity {
         sent: BootInstant,
         header: Header,
         sink: Sink,
+        counters: Arc<Counters>,
     ) -> LeaseValidity {
         let validity = LeaseValidity {
             lease,
@@ -97,6 +102,7 @@ impl LeaseValidity {
             }),
             states: watch::Sender::new(SessionState::Active),
             sink,
+            counters,
         };
         validity.report(SessionState::Active);
         validity
@@ -266,6 +272,7 @@ impl LeaseValidity {
     fn publish_observed(&self, state: SessionState) -> SessionState {
         let was_valid = self.states.borrow().loss().is_none();
         if let Some(loss) = state.loss().filter(|_| was_valid) {
+            self.counters.lost_sessions.fetch_add(1, Ordering::Relaxed);
             let lease = format_args!("{:x}", self.lease);
             tracing::warn!(%lease, %loss, "a session was lost, and with it its locks and keys");
         }
@@ -316,7 +323,14 @@ mod tests {
 
     /// A lease of ten seconds, requested at 0, whose renewing task runs on time.
     fn lease() -> LeaseValidity {
-        let validity = LeaseValidity::new(7, Duration::from_secs(10), at(0), CLUSTER, None);
+        let validity = LeaseValidity::new(
+            7,
+            Duration::from_secs(10),
+            at(0),
+            CLUSTER,
+            None,
+            Arc::default(),
+        );
         validity.due(at(9_000));
         validity
     }

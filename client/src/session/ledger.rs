@@ -128,7 +128,7 @@ impl Ledger {
     async fn unreachable(&self) {
         loop {
             sleep(REACHABILITY_CHECK).await;
-            if self.channel.connect(self.options).await.is_err() {
+            if !self.channel.is_reachable().await {
                 return;
             }
         }

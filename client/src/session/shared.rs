@@ -83,6 +83,7 @@ impl Sessions {
                 sent,
                 granted.header.into(),
                 sink,
+                channel.counters().clone(),
             );
             let validity = Arc::new(validity);
 

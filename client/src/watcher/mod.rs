@@ -10,7 +10,6 @@ use tokio::time::{sleep, sleep_until, timeout_at};
 use tonic::Code;
 
 use crate::backoff::ATTEMPTS;
-use crate::channel::Effect;
 use crate::client::Client;
 use crate::deadline;
 use crate::error::{Error, Kind, Result};
@@ -261,7 +260,7 @@ impl Watcher {
         match timeout_at(deadline, self.feed.started()).await {
             Ok(started) => started.map_err(|error| self.explain(error)),
             Err(_) => {
-                let late = || Error::new(self.client.channel().timeout_failure(), Effect::Read, "");
+                let late = || self.client.channel().timeout_error();
                 Err(self.feed.failure().unwrap_or_else(late))
             }
         }

@@ -115,6 +115,11 @@ impl Dns {
             .collect())
     }
 
+    /// Whether an error of this resolver says that the name has no such records.
+    pub fn is_unknown_name(error: &str) -> bool {
+        error.ends_with(NO_SUCH_HOST)
+    }
+
     /// Resolves `host:port`. Like Go, it prefers an IPv4 address.
     ///
     /// # Errors

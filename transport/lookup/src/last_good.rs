@@ -2,6 +2,9 @@
 //!
 //! This is not a cache: a restarted host may have a new address under the same name, so every call asks again. A lookup
 //! outlives a caller that gives up, and its result serves the next one.
+//!
+//! An error of the kind `NotFound` is an answer: the name does not exist, and its last good result
+//! is forgotten.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +13,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, timeout};
 
 /// How long a lookup may take before callers get the previous result. An election may be waiting for it.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
@@ -25,7 +28,17 @@ pub struct LastGood<T>(Mutex<BTreeMap<String, Lookup<T>>>);
 struct Lookup<T> {
     began: Instant,
     /// Holds the previous result at first, and is closed when the lookup ends.
-    result: watch::Receiver<Option<Result<T, Arc<io::Error>>>>,
+    result: watch::Receiver<Option<Result<Found<T>, Arc<io::Error>>>>,
+}
+
+/// The result of a lookup, or its substitute.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Found<T> {
+    /// What the name stands for.
+    pub value: T,
+    /// The value is that of an earlier lookup, because this one has failed or is still running.
+    pub is_fallback: bool,
 }
 
 impl<T> Default for LastGood<T> {
@@ -39,15 +52,30 @@ impl<T: Clone + Send + Sync + 'static> LastGood<T> {
     /// longer than 50 ms, returns the last good result instead. Only the first lookup of a name is awaited to its end.
     ///
     /// # Errors
-    /// No lookup of this name has succeeded yet. The error is that of the latest one to end.
+    /// The name has no good result. The error is that of the latest lookup to end.
     pub async fn get(
         &self,
         name: &str,
         lookup: impl Future<Output = io::Result<T>> + Send + 'static,
     ) -> io::Result<T> {
+        Ok(self.get_within(name, FRESH_WAIT, lookup).await?.value)
+    }
+
+    /// Like [`LastGood::get`], but the lookup may take `patience`. It is for callers that would
+    /// not notice that an old address now belongs to another service.
+    ///
+    /// # Errors
+    /// See [`LastGood::get`].
+    pub async fn get_within(
+        &self,
+        name: &str,
+        patience: Duration,
+        lookup: impl Future<Output = io::Result<T>> + Send + 'static,
+    ) -> io::Result<Found<T>> {
         let Lookup { began, mut result } = self.start(name, Box::pin(lookup));
         if result.borrow().is_some() {
-            timeout_at(began + FRESH_WAIT, result.changed()).await.ok();
+            let left = patience.saturating_sub(began.elapsed());
+            timeout(left, result.changed()).await.ok();
         }
         match result.wait_for(Option::is_some).await.as_deref() {
             Ok(Some(Ok(found))) => Ok(found.clone()),
@@ -62,15 +90,25 @@ impl<T: Clone + Send + Sync + 'static> LastGood<T> {
         lookup: Pin<Box<dyn Future<Output = io::Result<T>> + Send>>,
     ) -> Lookup<T> {
         let mut lookups = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let previous = match lookups.get(name) {
+        let mut previous = match lookups.get(name) {
             Some(running) if running.result.has_changed().is_ok() => return running.clone(),
             ended => ended.and_then(|it| it.result.borrow().clone()),
         };
+        if let Some(Ok(found)) = &mut previous {
+            found.is_fallback = true;
+        }
         let has_succeeded = matches!(previous, Some(Ok(_)));
         let (publish, result) = watch::channel(previous);
         tokio::spawn(async move {
-            let found = lookup.await;
-            if found.is_ok() || !has_succeeded {
+            let found = lookup.await.map(|value| Found {
+                value,
+                is_fallback: false,
+            });
+            let is_answer = found
+                .as_ref()
+                .err()
+                .is_none_or(|it| it.kind() == io::ErrorKind::NotFound);
+            if is_answer || !has_succeeded {
                 publish.send_replace(Some(found.map_err(Arc::new)));
             }
         });
@@ -88,7 +126,7 @@ impl<T: Clone + Send + Sync + 'static> LastGood<T> {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::{sleep, timeout};
+    use tokio::time::sleep;
 
     use super::*;
 

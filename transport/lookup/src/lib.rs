@@ -6,4 +6,4 @@ mod last_good;
 
 #[cfg(feature = "dns")]
 pub use dns::{Addresses, Dns};
-pub use last_good::LastGood;
+pub use last_good::{Found, LastGood};

@@ -12,11 +12,21 @@ use tokio::time::{Instant, sleep_until, timeout};
 
 use super::Balancer;
 use super::dials::{Dials, Ended};
+use super::lookups::Fallback;
+use super::outage::{Setback, Success};
 use super::policy::{HEDGE_DELAY, Next, Unreachable};
 use super::pool::DrivenBy;
 use crate::channel::address::Address;
-use crate::channel::failure::Failure;
+use crate::channel::connection::Connection;
 use crate::telemetry::{self, ConnectionEvent};
+
+/// An address to dial.
+struct Candidate {
+    address: Address,
+    fallbacks: Vec<Fallback>,
+    /// What its lookup has left of the dial timeout.
+    timeout: Duration,
+}
 
 impl Balancer {
     /// Dials until there is one more connection. While no call waits, it starts no dial, but completes the running
@@ -54,24 +64,25 @@ impl Balancer {
 
     /// Gives the next address its turn. Returns whether any dial has connected.
     async fn take_turn<'a>(&'a self, dials: &mut Dials<'a>, driven_by: DrivenBy) -> bool {
-        let address = match dials.run_during(self.next_address()).await {
-            Some(Some(address)) => address,
+        let candidate = match dials.run_during(self.next_candidate()).await {
+            Some(Some(candidate)) => candidate,
             Some(None) => return false,
             None => return true,
         };
+        let (address, turn) = (candidate.address.clone(), candidate.timeout);
 
         // A lease overrides the backoff, unless a restart explains the slowness.
         let has_restarted = self.state.lock().policy.has_refused(&address);
-        if dials.is_due(&address, has_restarted)
-            || (!has_restarted && self.lease_budget().is_some())
-        {
+        let is_due = dials.is_due(&address, has_restarted)
+            || (!has_restarted && self.lease_budget().is_some());
+        if is_due {
             dials.start(address.clone(), |is_accepted| {
-                Box::pin(self.dial(address.clone(), driven_by, is_accepted))
+                Box::pin(self.dial(candidate, driven_by, is_accepted))
             });
         }
 
         let began = Instant::now();
-        let deadline = began + self.configured.dial_timeout;
+        let deadline = began + turn;
         // A pause counts from a failure. A hedge has already waited.
         let pause_from = loop {
             match dials
@@ -82,8 +93,10 @@ impl Balancer {
                 Some(Ended::Failed(failed)) if failed == address => break Instant::now(),
                 Some(Ended::Failed(_)) => {}
                 None if Instant::now() >= deadline => {
-                    // A caller of `first_connection` may have come after the dial reported its timeout.
-                    self.changed.notify_waiters();
+                    // A dial reports only its first timeout.
+                    if !is_due {
+                        self.record_setback(address.name(), Setback::DialTimedOut, None);
+                    }
                     break deadline;
                 }
                 None if self.lease_budget().is_some_and(|it| began.elapsed() >= it) => break began,
@@ -97,8 +110,8 @@ impl Balancer {
     }
 
     /// Waits for the end of a pause, and looks the next endpoint up. `None` if that gives no address in time.
-    async fn next_address(&self) -> Option<Address> {
-        self.resolve_services().await;
+    async fn next_candidate(&self) -> Option<Candidate> {
+        let old_records = self.resolve_seeds().await;
         let endpoint = loop {
             let now = Instant::now();
             let next = self.state.lock().policy.next(now);
@@ -111,18 +124,37 @@ impl Balancer {
         };
 
         let began = Instant::now();
-        let turn = self.configured.dial_timeout;
-        let turn = self.lease_budget().map_or(turn, |budget| budget.min(turn));
+        let (turn, is_strict) = (self.lookup_turn(), self.configured.is_strict());
         let pause_from = match timeout(turn, self.resolve_host(&endpoint)).await {
-            Ok(Ok(address)) => return Some(address),
+            Ok(Ok((address, host))) => {
+                let services = old_records
+                    .into_iter()
+                    .filter(|(_, found)| found.iter().any(|it| it.is_same_endpoint(&address)))
+                    .map(|(service, _)| Fallback::Service(service));
+                let spent = if is_strict {
+                    began.elapsed()
+                } else {
+                    Duration::ZERO
+                };
+                return Some(Candidate {
+                    fallbacks: services.chain(host).collect(),
+                    address,
+                    timeout: self.configured.dial_timeout.saturating_sub(spent),
+                });
+            }
             Ok(Err(error)) => {
                 self.record_failure(&endpoint, Unreachable::NoRoute, &error);
                 Instant::now()
             }
+            Err(_) if is_strict => {
+                let error = io::Error::new(io::ErrorKind::TimedOut, "no response from DNS");
+                self.record_failure(&endpoint, Unreachable::NoRoute, &error);
+                began
+            }
             // The lookup runs on, so the endpoint is not unreachable yet.
             Err(_) => {
                 let text = format!("connect to {endpoint}: no response from DNS");
-                self.state.lock().last_failure = Some(Failure::Unreachable(text));
+                self.record_setback(endpoint.name(), Setback::SlowLookup, Some(text));
                 began
             }
         };
@@ -130,25 +162,14 @@ impl Balancer {
         None
     }
 
-    /// How long a lease can wait for one attempt. It waits for none while there is a main connection.
-    fn lease_budget(&self) -> Option<Duration> {
-        let state = self.state.lock();
-        let waits = state.pool.main(self.background()?).is_none() && !failpoint!(WaitForSlowDial);
-        let budget = state.policy.budget(Instant::now()).filter(|_| waits)?;
-        Some(if state.met_silence {
-            budget / 2
-        } else {
-            budget
-        })
-    }
-
     /// Dials and records the result. Returns whether it has connected.
     async fn dial(
         &self,
-        address: Address,
+        candidate: Candidate,
         driven_by: DrivenBy,
         is_accepted: Arc<AtomicBool>,
     ) -> bool {
+        let address = candidate.address;
         let fail = |error: io::Error| {
             let cause = match error.kind() {
                 _ if is_accepted.load(Ordering::Relaxed) => Unreachable::Handshake,
@@ -164,7 +185,7 @@ impl Balancer {
         );
 
         let limit = self.configured.dial_timeout;
-        let mut dialled = timeout(limit, &mut dial).await;
+        let mut dialled = timeout(candidate.timeout, &mut dial).await;
         if dialled.is_err() {
             fail(io::Error::new(
                 io::ErrorKind::TimedOut,
@@ -177,8 +198,31 @@ impl Balancer {
         };
 
         tracing::debug!(endpoint = %address, "connected");
-        self.state.lock().add(Arc::new(connection), driven_by);
+        self.record_connection(Arc::new(connection), driven_by, candidate.fallbacks);
         true
+    }
+
+    fn record_connection(
+        &self,
+        connection: Arc<Connection>,
+        driven_by: DrivenBy,
+        fallbacks: Vec<Fallback>,
+    ) {
+        for fallback in fallbacks {
+            self.tasks.spawn(
+                self.lookups
+                    .clone()
+                    .recheck(fallback, Arc::downgrade(&connection)),
+            );
+        }
+
+        let mut state = self.state.lock();
+        if state.has_lost_connection {
+            self.counters.reconnections.fetch_add(1, Ordering::Relaxed);
+        }
+        state.add(connection, driven_by);
+        drop(state);
+        self.record_success(Success::Dial);
     }
 
     fn record_failure(&self, address: &Address, cause: Unreachable, error: &io::Error) {
@@ -194,18 +238,11 @@ impl Balancer {
             self.report_failed_handshake(&text);
         }
 
-        let mut state = self.state.lock();
-        state.refusals = state.refusals.map(|before| {
-            if cause == Unreachable::Refused {
-                before + 1
-            } else {
-                0
-            }
-        });
-        if state.policy.mark_unreachable(address, cause) {
-            state.last_failure = Some(Failure::Unreachable(text));
-        }
-        drop(state);
-        self.changed.notify_waiters();
+        let setback = match cause {
+            Unreachable::Refused => Setback::ClosedPort,
+            _ => Setback::of_dial(error),
+        };
+        let explains = self.state.lock().policy.mark_unreachable(address, cause);
+        self.record_setback(address.name(), setback, explains.then_some(text));
     }
 }

@@ -5,7 +5,7 @@
 //! on theirs. That helps with a single endpoint too, because one address may lead to several members.
 //!
 //! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials, `dials.rs` limits the
-//! running dials, and `pool.rs` shares the connections.
+//! running dials, and `pool.rs` shares the connections. `status.rs` knows whether the cluster is available.
 //!
 //! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
 //! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
@@ -13,36 +13,42 @@
 
 mod connecting;
 mod dials;
+mod lookups;
 mod outage;
 mod pacer;
 mod policy;
 mod pool;
 mod resolving;
+mod status;
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::Notify;
 use tokio::task::yield_now;
 use tokio::time::Instant;
 
+use self::lookups::Lookups;
+use self::outage::{Setback, Streak, Success};
 pub use self::pacer::Pacer;
 pub(super) use self::policy::HEDGE_DELAY;
 use self::policy::Policy;
 pub(crate) use self::policy::attempt_budget;
 pub(crate) use self::pool::DrivenBy;
 use self::pool::Pool;
-use self::resolving::Lookups;
+pub use self::status::OUTAGE_LOG;
 use super::address::Address;
 use super::connection::{Connection, StreamSlot};
 use super::dial::Dialler;
 use super::failure::Failure;
 use super::routes::Routes;
-use super::srv::Srv;
+use super::seeds::Seeds;
 use crate::background::Tasks;
+use crate::connection_status::Counters;
 use crate::mutex::Mutex;
+use crate::profile::LiveProfile;
 use crate::telemetry::{self, ConnectionEvent};
 
 /// A connection or stream that fails sooner does not reset the backoff. A response alone proves too little: a member
@@ -64,24 +70,33 @@ pub(super) enum Fault {
     NotPrimary,
 }
 
+/// Whether a wait for a connection ends with the cause of the streak.
+type GivesUp = fn(&Balancer, &BalancerState, &Streak) -> bool;
+
 /// The endpoints and the current connections.
 pub(super) struct Balancer {
     state: Mutex<BalancerState>,
-    /// Notified when a connection was made or an attempt to connect failed.
+    /// Notified when a connection was made or an endpoint failed.
     changed: Notify,
     /// Notified when the background tasks no longer need their running dials.
     reinstated: Notify,
     lookups: Arc<Lookups>,
     dialler: Dialler,
     configured: Configured,
+    created: SystemTime,
+    /// Whether the state has a streak, so that a successful call takes no lock.
+    has_streak: AtomicBool,
+    was_served: AtomicBool,
+    pub(super) counters: Arc<Counters>,
     pub(super) routes: Routes,
     pub(super) tasks: Tasks,
 }
 
 /// The endpoints from the user's options.
 pub(super) struct Configured {
-    pub addresses: Vec<Address>,
-    pub services: Vec<Srv>,
+    pub seeds: Mutex<Seeds>,
+    /// Replaces the seeds.
+    pub profile: Option<LiveProfile>,
     /// The DNS servers for SRV records; empty for those of the system.
     pub nameservers: Vec<SocketAddr>,
     /// Calls wait for the first connection even if every endpoint refuses it.
@@ -90,6 +105,13 @@ pub(super) struct Configured {
     pub dial_timeout: Duration,
     /// When it is given up, which is no earlier.
     pub dial_limit: Duration,
+}
+
+impl Configured {
+    /// Whether the user has chosen the dial timeout, which then ends a dial and includes its lookup.
+    fn is_strict(&self) -> bool {
+        self.dial_limit == self.dial_timeout
+    }
 }
 
 #[derive(Default)]
@@ -109,27 +131,33 @@ struct BalancerState {
     /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
     needs_other_cluster: bool,
     demands: Vec<Weak<Demand>>,
-    last_failure: Option<Failure>,
-    /// What was logged since an offline start. Empty once a connection was made.
-    offline_causes: Vec<String>,
-    /// Refused connections in a row; `None` after the first connection was made.
-    refusals: Option<usize>,
-    closed: bool,
+    streak: Option<Streak>,
+    /// The time of the first connection, or the end of the latest outage.
+    connected_since: Option<SystemTime>,
+    /// That of the latest connection.
+    endpoint: Option<String>,
+    /// The next connection is a reconnection.
+    has_lost_connection: bool,
+    closed: Option<SystemTime>,
 }
 
 impl Balancer {
-    /// Creates a balancer that is not connected. There must be at least one address or SRV name.
+    /// Creates a balancer that is not connected.
     pub(super) fn new(configured: Configured, dialler: Dialler, tasks: Tasks) -> Balancer {
-        let mut state = BalancerState {
-            refusals: (!configured.wait_for_server).then_some(0),
-            ..BalancerState::default()
-        };
-        state.replace(configured.addresses.clone());
+        let mut state = BalancerState::default();
+        state.replace(configured.seeds.lock().addresses.clone());
         Balancer {
             state: Mutex::new(state),
             changed: Notify::new(),
             reinstated: Notify::new(),
-            lookups: Arc::default(),
+            lookups: Arc::new(Lookups::new(
+                configured.nameservers.clone(),
+                configured.dial_limit,
+            )),
+            created: SystemTime::now(),
+            has_streak: AtomicBool::new(false),
+            was_served: AtomicBool::new(false),
+            counters: Arc::default(),
             tasks,
             dialler,
             configured,
@@ -162,8 +190,7 @@ impl Balancer {
         // The pause may begin while this call waits, if a stream gets the new connection first.
         let take =
             |state: &BalancerState, _| Ok(state.main(driven_by)?.or_else(|| refusing(state)));
-        self.wait_for(driven_by, take, BalancerState::refused_by_all)
-            .await
+        self.wait_for(driven_by, take, Self::finds_no_server).await
     }
 
     /// Like `connection`, with room for a stream.
@@ -173,12 +200,8 @@ impl Balancer {
     ) -> Result<StreamSlot, Failure> {
         let reserve =
             |state: &BalancerState, driven_by| state.pool.reserve(driven_by, is_keepalive);
-        self.wait_for(
-            DrivenBy::current_runtime(),
-            reserve,
-            BalancerState::refused_by_all,
-        )
-        .await
+        self.wait_for(DrivenBy::current_runtime(), reserve, Self::finds_no_server)
+            .await
     }
 
     async fn connection_of_waiting_thread(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
@@ -200,15 +223,41 @@ impl Balancer {
         }
     }
 
-    /// Like `connection`, but gives up once every endpoint has failed.
+    /// Like `connection`, but gives up in an outage.
     ///
     /// # Errors
     /// The failure of the last endpoint.
     pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        self.wait_for(DrivenBy::current_runtime(), BalancerState::main, |state| {
-            state.policy.all_unreachable()
-        })
+        self.wait_for(
+            DrivenBy::current_runtime(),
+            BalancerState::main,
+            Self::cannot_connect,
+        )
         .await
+    }
+
+    /// Whether there is a connection, or one round of dials makes one.
+    pub(super) async fn is_reachable(self: &Arc<Self>) -> bool {
+        let gives_up: GivesUp = |_, state, _| state.policy.all_unreachable();
+        self.wait_for(DrivenBy::current_runtime(), BalancerState::main, gives_up)
+            .await
+            .is_ok()
+    }
+
+    /// By default a timeout is not enough, because the next dial may reach another member.
+    fn cannot_connect(&self, state: &BalancerState, streak: &Streak) -> bool {
+        let has_tried_enough = match self.configured.wait_for_server {
+            true => streak.is_long() || (streak.has_dial_timeout() && self.configured.is_strict()),
+            false => streak.is_long_for_a_command() || streak.has_dial_timeout(),
+        };
+        has_tried_enough && state.policy.all_unreachable()
+    }
+
+    /// Whether calls fail because no server has run so far.
+    fn finds_no_server(&self, state: &BalancerState, streak: &Streak) -> bool {
+        !self.configured.wait_for_server
+            && state.endpoint.is_none()
+            && streak.has_only_closed_ports(&state.policy)
     }
 
     fn refusing(&self, state: &BalancerState, caller: DrivenBy) -> Option<Arc<Connection>> {
@@ -223,25 +272,45 @@ impl Balancer {
         self.tasks.runtime_id().map(DrivenBy::Runtime)
     }
 
-    /// The latest failure to connect; `None` while connected.
-    pub(super) fn last_failure(&self) -> Option<Failure> {
+    fn has_background_connection(&self) -> bool {
         let state = self.state.lock();
-        state.last_failure.clone().or_else(|| {
-            let service = self.configured.services.first()?;
-            let text = format!("no response from DNS ({})", service.name);
-            (state.policy.addresses().len() == 0).then_some(Failure::Unreachable(text))
+        let main = self.background().and_then(|it| state.pool.main(it));
+        main.is_some_and(|it| it.is_open())
+    }
+
+    /// How long a lease can wait for one attempt. It waits for none while there is a main connection.
+    fn lease_budget(&self) -> Option<Duration> {
+        let state = self.state.lock();
+        let waits = state.pool.main(self.background()?).is_none() && !failpoint!(WaitForSlowDial);
+        let budget = state.policy.budget(Instant::now()).filter(|_| waits)?;
+        Some(if state.met_silence {
+            budget / 2
+        } else {
+            budget
         })
     }
 
     /// A call of the method at `path` got a response on `connection`.
-    pub(super) fn record_response(&self, connection: &Connection, path: &'static str) {
+    pub(super) fn record_response(
+        &self,
+        connection: &Connection,
+        path: &'static str,
+        required_leader: bool,
+    ) {
         connection.record_response();
         self.routes.worked(path);
+        self.record_service(required_leader);
     }
 
     /// Ejects the endpoint of `connection`, unless another call has already done so.
-    pub(super) fn eject(&self, connection: &Arc<Connection>, fault: Fault) {
+    pub(super) fn eject(&self, connection: &Arc<Connection>, fault: Fault, cause: &str) {
         if self.state.lock().eject(connection, fault) {
+            let setback = match fault {
+                Fault::Refused | Fault::NotPrimary => Setback::Refused,
+                Fault::Interrupted | Fault::Failed | Fault::Silent => Setback::CallFailed,
+            };
+            let cause = format!("{cause} (from {})", connection.name());
+            self.record_setback(connection.name(), setback, Some(cause));
             tracing::info!(
                 endpoint = connection.name(),
                 "the endpoint failed and is ejected for a while"
@@ -259,6 +328,7 @@ impl Balancer {
         {
             state.add(connection.clone(), driven_by);
             drop(state);
+            self.record_success(Success::Call);
             self.reinstated.notify_waiters();
         }
     }
@@ -282,7 +352,8 @@ impl Balancer {
 
     /// The number of endpoints that [`Fault::NotPrimary`] can lead to, as far as they are known.
     pub(super) fn reachable_endpoints(&self) -> usize {
-        self.endpoints().max(self.configured.addresses.len())
+        self.endpoints()
+            .max(self.configured.seeds.lock().addresses.len())
     }
 
     /// Replaces the endpoints with those from the member list. An empty list changes nothing.
@@ -320,13 +391,14 @@ impl Balancer {
     /// Refuses all later calls. Open streams continue.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
-        (state.closed, state.pool, state.refusing) = (true, Pool::default(), None);
+        state.closed.get_or_insert_with(SystemTime::now);
+        (state.pool, state.refusing) = (Pool::default(), None);
         drop(state);
         self.changed.notify_waiters();
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.state.lock().closed
+        self.state.lock().closed.is_some()
     }
 
     /// Has connections made until `take` finds what it needs, or `gives_up` after a failed dial.
@@ -334,7 +406,7 @@ impl Balancer {
         self: &Arc<Self>,
         driven_by: DrivenBy,
         take: impl Fn(&BalancerState, DrivenBy) -> Result<Option<T>, Failure>,
-        gives_up: fn(&BalancerState) -> bool,
+        gives_up: GivesUp,
     ) -> Result<T, Failure> {
         let mut waiting = None;
         loop {
@@ -345,9 +417,10 @@ impl Balancer {
                     return Ok(found);
                 }
                 if waiting.is_some()
-                    && let Some(failure) = state.last_failure.as_ref().filter(|_| gives_up(&state))
+                    && let Some(streak) = &state.streak
+                    && gives_up(self, &state, streak)
                 {
-                    return Err(failure.clone());
+                    return Err(Failure::Unreachable(streak.cause.clone()));
                 }
                 let demand = waiting.get_or_insert_with(|| state.demand(driven_by));
                 if !demand.has_task.swap(true, Ordering::AcqRel) {
@@ -372,7 +445,7 @@ impl BalancerState {
     /// # Errors
     /// [`Failure::Closed`]: the client was closed.
     fn prune(&mut self) -> Result<(), Failure> {
-        if self.closed {
+        if self.closed.is_some() {
             return Err(Failure::Closed);
         }
         for ended in Vec::from_iter(self.pool.iter().filter(|it| !it.is_open()).cloned()) {
@@ -383,10 +456,11 @@ impl BalancerState {
 
     /// If the endpoint was removed in the meantime, the waiting calls start another dial.
     fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
-        (self.last_failure, self.refusals, self.refusing) = (None, None, None);
+        (self.refusing, self.has_lost_connection) = (None, false);
         self.unreplaced = Weak::new();
-        self.offline_causes.clear();
-        if self.policy.contains(connection.address()) && !self.closed {
+        self.connected_since.get_or_insert_with(SystemTime::now);
+        self.endpoint = Some(connection.name().to_owned());
+        if self.policy.contains(connection.address()) && self.closed.is_none() {
             self.policy.connected(connection.address());
             self.pool.add(connection, driven_by);
         }
@@ -422,6 +496,9 @@ impl BalancerState {
         } else if !connection.has_responded() && connection.age() < HEDGE_DELAY {
             self.policy.failed(connection.address(), Instant::now());
         }
+        // A waiting thread closes its connection whenever it is idle.
+        self.has_lost_connection |=
+            self.pool.driver_of_main(connection) != Some(DrivenBy::WaitingThread);
         self.pool.retain(|it| !Arc::ptr_eq(it, connection));
     }
 
@@ -450,14 +527,9 @@ impl BalancerState {
         self.pool = Pool::default();
         self.unreplaced = Arc::downgrade(connection);
         self.ejections += 1;
+        self.has_lost_connection = true;
         self.met_silence = fault == Fault::Silent;
         true
-    }
-
-    /// Whether there was no connection yet, and every endpoint has refused one.
-    fn refused_by_all(&self) -> bool {
-        let refusals = self.refusals.unwrap_or(0);
-        refusals > 0 && refusals >= self.policy.addresses().len()
     }
 
     /// Replaces the endpoints. If the current one is removed, its connections are no longer used.

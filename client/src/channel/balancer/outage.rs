@@ -1,58 +1,158 @@
-//! Detects an outage for a client that starts offline, and logs the causes that no caller gets as an error.
+//! Decides whether the cluster is unavailable. It does no I/O.
+//!
+//! A *setback* is a failed dial or an ejection. One proves little, because an address may lead to
+//! several members. A *streak* of them is an outage once it includes every endpoint, and is long or
+//! has a timeout. It ends when the kind of request succeeds that has failed.
 
-use std::time::Duration;
+use std::io;
+use std::time::{Duration, SystemTime};
 
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
-use super::Balancer;
-use crate::channel::failure::Failure;
+use super::policy::Policy;
 
-/// It also precedes the first look, so that a dial can disprove the failures of an earlier outage.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// A few members with a few causes each. Some texts contain the time, so they never repeat.
-const MAX_REPORTED_CAUSES: usize = 8;
+/// The length of a long streak, which takes about 0.6 s on a closed port. A load balancer picks the
+/// dead one of three members this often for one client in 700.
+const LONG_STREAK: usize = 6;
+/// The same for a client that does not wait for servers, which takes about 0.1 s.
+const IMPATIENT_STREAK: usize = 4;
+/// An outage is logged after this time, which an election or a restart does not need.
+const LASTING: Duration = Duration::from_secs(5);
+/// Setbacks are closer than this while anything uses the client. After a longer gap, the cluster
+/// may be back.
+const MAX_GAP: Duration = Duration::from_secs(5);
 
-impl Balancer {
-    /// Waits until each endpoint is unreachable or has refused to serve.
-    pub(in crate::channel) async fn outage(&self) -> Failure {
-        loop {
-            sleep(POLL_INTERVAL).await;
+/// How an endpoint has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Setback {
+    /// Nothing listens there.
+    ClosedPort,
+    DialFailed,
+    DialTimedOut,
+    /// DNS has had its turn, but may still respond.
+    SlowLookup,
+    CallFailed,
+    /// It has no leader, or is not the primary.
+    Refused,
+}
 
-            let state = self.state.lock();
-            if let Some(failure) = state
-                .last_failure
-                .as_ref()
-                .filter(|_| state.policy.all_unreachable())
-            {
-                return failure.clone();
-            }
-            if state.refusing.is_some() && state.policy.pause_end(Instant::now()).is_some() {
-                return Failure::Unreachable(
-                    "the reachable members have no leader, or are not the primary".to_owned(),
-                );
-            }
+/// What has succeeded. Each proves more than the one before.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Success {
+    Dial,
+    Call,
+    CallWithLeader,
+}
+
+impl Setback {
+    pub(super) fn of_dial(error: &io::Error) -> Setback {
+        match error.kind() {
+            io::ErrorKind::TimedOut => Setback::DialTimedOut,
+            _ => Setback::DialFailed,
         }
     }
 
-    /// Logs once until the next connection. A wrong endpoint looks like an outage, so it counts as a mistake.
-    pub(in crate::channel) fn report_offline_start(&self, cause: &str) {
-        let mut state = self.state.lock();
-        if state.offline_causes.is_empty() {
-            state.offline_causes.push(cause.to_owned());
-            drop(state);
-            mistake!(%cause, "starting without the cluster; retrying in the background");
+    fn disproved_by(self) -> Success {
+        match self {
+            Setback::Refused => Success::CallWithLeader,
+            Setback::CallFailed => Success::Call,
+            _ => Success::Dial,
+        }
+    }
+}
+
+/// The setbacks since the cluster last served the client.
+pub(super) struct Streak {
+    pub since: SystemTime,
+    /// That of the latest setback.
+    pub cause: String,
+    /// No dial has succeeded since one failed.
+    pub lacks_connection: bool,
+    pub is_outage: bool,
+    pub has_offline_start: bool,
+    /// The causes that were logged.
+    pub reported: Vec<String>,
+    began: Instant,
+    latest: Instant,
+    length: usize,
+    /// How many of the latest setbacks were closed ports.
+    closed_ports: usize,
+    has_dial_timeout: bool,
+    endpoints: Vec<String>,
+    ended_by: Success,
+}
+
+impl Streak {
+    pub(super) fn new() -> Streak {
+        Streak {
+            since: SystemTime::now(),
+            cause: String::new(),
+            lacks_connection: false,
+            is_outage: false,
+            has_offline_start: false,
+            reported: Vec::new(),
+            began: Instant::now(),
+            latest: Instant::now(),
+            length: 0,
+            closed_ports: 0,
+            has_dial_timeout: false,
+            endpoints: Vec::new(),
+            ended_by: Success::Dial,
         }
     }
 
-    /// After an offline start, logs a new cause such as a rejected certificate.
-    pub(super) fn report_failed_handshake(&self, error: &str) {
-        let mut state = self.state.lock();
-        let causes = &mut state.offline_causes;
-        if (1..MAX_REPORTED_CAUSES).contains(&causes.len()) && !causes.iter().any(|it| it == error)
-        {
-            causes.push(error.to_owned());
-            drop(state);
-            mistake!(%error, "an endpoint is reachable, but the handshake fails; retrying");
+    pub(super) fn add(&mut self, endpoint: &str, setback: Setback, policy: &Policy) {
+        if !self.is_outage && !self.is_current() {
+            (self.since, self.began) = (SystemTime::now(), Instant::now());
         }
+        self.latest = Instant::now();
+        self.length += usize::from(setback != Setback::SlowLookup);
+        self.closed_ports = match setback {
+            Setback::ClosedPort => self.closed_ports + 1,
+            _ => 0,
+        };
+        self.has_dial_timeout |= setback == Setback::DialTimedOut;
+        self.lacks_connection = setback.disproved_by() == Success::Dial;
+        self.ended_by = self.ended_by.max(setback.disproved_by());
+
+        let has_failed =
+            |name: &&str| *name == endpoint || self.endpoints.iter().any(|it| it == name);
+        self.endpoints = policy
+            .names()
+            .filter(has_failed)
+            .map(str::to_owned)
+            .collect();
+        let includes_all = self.endpoints.len() == policy.names().count();
+        let is_enough =
+            self.length >= policy.addresses().len() && (self.is_long() || self.has_dial_timeout);
+        self.is_outage |= includes_all && (is_enough || setback == Setback::SlowLookup);
+    }
+
+    pub(super) fn is_ended_by(&self, success: Success) -> bool {
+        success >= self.ended_by
+    }
+
+    pub(super) fn is_current(&self) -> bool {
+        self.latest.elapsed() < MAX_GAP
+    }
+
+    pub(super) fn is_lasting_outage(&self) -> bool {
+        self.is_outage && self.began.elapsed() >= LASTING
+    }
+
+    pub(super) fn is_long(&self) -> bool {
+        self.length >= LONG_STREAK
+    }
+
+    pub(super) fn is_long_for_a_command(&self) -> bool {
+        self.length >= IMPATIENT_STREAK
+    }
+
+    pub(super) fn has_dial_timeout(&self) -> bool {
+        self.has_dial_timeout
+    }
+
+    pub(super) fn has_only_closed_ports(&self, policy: &Policy) -> bool {
+        self.closed_ports >= IMPATIENT_STREAK.max(policy.addresses().len())
     }
 }
