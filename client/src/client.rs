@@ -13,7 +13,6 @@ use crate::connection_status::ConnectionStatus;
 use crate::error::{Code, Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
-use crate::once_slots::Slots;
 use crate::options::{CallOptions, ConnectOptions, Pem};
 use crate::process::Process;
 use crate::profile::LiveProfile;
@@ -49,7 +48,6 @@ pub struct Client {
     watches: Arc<StreamHandles>,
     queue_watches: Arc<QueueWatches>,
     shared_states: Arc<SharedStates>,
-    slots: Arc<Slots>,
     foreign_keys: Arc<Mutex<Vec<Bytes>>>,
     /// For the client of an election: how often the sessions had been ended when that was created.
     epoch: Option<u64>,
@@ -100,7 +98,7 @@ impl Client {
     /// # }
     /// ```
     pub fn connection_status(&self) -> ConnectionStatus {
-        self.channel.status(self.call.requires_leader)
+        self.channel.status()
     }
 
     pub(crate) fn new(settings: Settings) -> Result<Client> {
@@ -120,7 +118,6 @@ impl Client {
             watches: Arc::new(StreamHandles::new(&channel, options)),
             queue_watches: Arc::default(),
             shared_states: Arc::default(),
-            slots: Arc::default(),
             foreign_keys: Arc::default(),
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
@@ -296,11 +293,6 @@ impl Client {
             queue_watches: Arc::default(),
             ..self.clone()
         }
-    }
-
-    /// The slots that record which `once` transactions have run.
-    pub(crate) fn slots(&self) -> &Slots {
-        &self.slots
     }
 
     /// The keys, with their namespace, that have recently blocked a lock to which they do not belong.

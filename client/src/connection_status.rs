@@ -9,7 +9,7 @@ use std::time::SystemTime;
 #[non_exhaustive]
 pub struct ConnectionStatus {
     /// False before the first connection, and while every endpoint is unreachable or cannot serve,
-    /// as without a quorum. A failover does not change it.
+    /// as without a leader.
     pub connected: bool,
     /// Since when the client has been connected, or the cluster unavailable.
     pub since: SystemTime,

@@ -16,3 +16,8 @@ pub(crate) fn capped(limit: Duration) -> Duration {
 pub(crate) fn after(limit: Duration) -> Instant {
     Instant::now() + capped(limit)
 }
+
+/// What is left of a limit that ends at `deadline`.
+pub(crate) fn left(deadline: Instant) -> Duration {
+    deadline.saturating_duration_since(Instant::now())
+}

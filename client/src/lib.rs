@@ -316,7 +316,6 @@ mod event_stream;
 mod header;
 mod key_range;
 mod namespace;
-mod once_slots;
 #[cfg(feature = "serde")]
 mod option_text;
 mod options;
@@ -351,8 +350,6 @@ pub use auth::users::{User, Users};
 pub use bytes;
 pub use cache::subscription::{CacheNotice, Subscription};
 pub use cache::{Cache, CacheOptions, CacheView};
-#[doc(hidden)]
-pub use channel::OUTAGE_LOG;
 pub use channel::srv::look_up_endpoints;
 pub use client::Client;
 pub use cluster::members::{AddedMember, Member, Members};

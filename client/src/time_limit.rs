@@ -14,7 +14,7 @@ use crate::error::{Error, Kind, Result, is_transient};
 
 /// How long after its limit a wait still waits for the cluster's response. It is enough for a leader election, and lets
 /// a short limit succeed on a slow cluster.
-const OVERTIME: Duration = Duration::from_secs(3);
+pub(crate) const OVERTIME: Duration = Duration::from_secs(3);
 
 /// A time limit that has started.
 #[derive(Clone, Copy)]

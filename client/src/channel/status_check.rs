@@ -25,7 +25,7 @@ pub(super) struct StatusCheck(Arc<Mutex<Option<Instant>>>);
 
 impl Channel {
     /// Returns the state, and checks it in the background unless other requests do.
-    pub(crate) fn status(&self, requires_leader: bool) -> ConnectionStatus {
+    pub(crate) fn status(&self) -> ConnectionStatus {
         let status = self.balancer.status();
         let Ok(mut served) = self.status_check.0.clone().try_lock_owned() else {
             return status;
@@ -41,7 +41,7 @@ impl Channel {
                 ..self.clone()
             };
             self.tasks().spawn(async move {
-                channel.check(requires_leader).await;
+                channel.check().await;
                 *served = channel.balancer.take_was_served().then(Instant::now);
                 sleep(PAUSE).await;
             });
@@ -50,15 +50,13 @@ impl Channel {
     }
 
     /// Sends a request whose attempts update the state. A rejection does too, so it needs no login.
-    async fn check(&self, requires_leader: bool) {
+    async fn check(&self) {
         let head = Head {
             path: rpc::MEMBER_LIST.path,
-            requires_leader,
+            requires_leader: true,
             token: None,
         };
-        let request = MemberListRequest {
-            linearizable: requires_leader,
-        };
+        let request = MemberListRequest { linearizable: true };
         let request = frame::encode(&request).expect("it is below the size limit");
         let mut last = Attempt::default();
         let attempts = self.attempts(&head, Effect::Read, &request, &mut last);

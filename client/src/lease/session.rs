@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::time::timeout;
 
 use crate::client::Client;
-use crate::error::Result;
+use crate::error::{Error, Outcome, Result, is_transient};
 use crate::kv::put::{Put, PutResult};
 use crate::session::clock::BootInstant;
 use crate::session::task::SessionHandle;
@@ -112,7 +113,15 @@ impl Session {
     /// # Errors
     /// The lease could not be revoked yet. After an outage the client revokes it as soon as it reconnects.
     pub async fn close(&self) -> Result<()> {
-        self.handle.close().await
+        let closed = timeout(self.client.call_options().deadline, self.handle.close()).await;
+        match closed.unwrap_or_else(|_| Err(self.client.channel().timeout_error())) {
+            // The revocation continues in the background.
+            Err(error) if is_transient(&error) => Err(Error {
+                outcome: Outcome::Unknown,
+                ..error
+            }),
+            closed => closed,
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use crate::channel::Boxed;
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::lease::session::Session;
+use crate::session::shared::Purpose;
 use crate::session::task::{SessionHandle, session_lost};
 
 /// The default TTL. If a holder dies, other clients wait this long; a holder that loses its
@@ -40,7 +41,10 @@ impl SessionSource {
                 SessionSource::Shared(ttl) => {
                     let (channel, call) = (client.channel(), client.call_options());
                     client.check_epoch()?;
-                    let session = client.sessions().shared(channel, call, *ttl).await?;
+                    let session = client
+                        .sessions()
+                        .shared(channel, call, *ttl, Purpose::Recipes)
+                        .await?;
                     client.check_epoch().map(|()| session)
                 }
                 SessionSource::Own(session) => {

@@ -72,11 +72,17 @@ pub(crate) async fn acquire(
     session_source: &SessionSource,
     request: AcquireRequest,
 ) -> Result<Option<Guard>> {
-    let acquired = acquire_and_read(client, session_source, request).await?;
+    let limit = match request.when_held {
+        WhenHeld::GiveUp => TimeLimit::after_or_once(Duration::ZERO, client),
+        _ => TimeLimit::NONE,
+    };
+    let acquired = Box::pin(acquire_and_read(client, session_source, request));
+    let acquired = limit.enforce(client, "the lock is free", acquired).await?;
     Ok(acquired.map(|(guard, _)| guard))
 }
 
-/// Like [`acquire`], with the results of the request's own operations.
+/// Like [`acquire`], with the results of the request's own operations. The client's deadline does
+/// not end it, because a claim must learn whether those ran.
 pub(crate) async fn acquire_and_read(
     client: &Client,
     session_source: &SessionSource,
@@ -208,7 +214,7 @@ impl Acquisition {
         });
 
         // From here on, dropping the guard removes the key.
-        let (guard, results) = match self.enqueue(&mut turn).await? {
+        let (guard, results) = match self.enqueue(&mut turn, reply).await? {
             Some(enqueued) if when_held != WhenHeld::Join => enqueued,
             other => return Ok(other),
         };
@@ -250,7 +256,7 @@ impl Acquisition {
     /// Adds the key to the queue. A request with an unknown outcome is repeated until it is certain
     /// whether the key exists, which is safe because only this task creates it. `None` when the
     /// lock is held and the request does not wait.
-    async fn enqueue(&mut self, turn: &mut Turn) -> Result<Option<Acquired>> {
+    async fn enqueue(&mut self, turn: &mut Turn, reply: &Reply) -> Result<Option<Acquired>> {
         let mut failures = 0;
         let enqueued = loop {
             if let Err(error) = self.entry.session.usable() {
@@ -260,7 +266,8 @@ impl Acquisition {
                 Ok(done) => break self.read(done, turn),
                 Err(error) => {
                     self.entry.may_be_created_late |= error.outcome == Outcome::Unknown;
-                    if !self.entry.may_be_created_late || !is_transient(&error) {
+                    if !self.entry.may_be_created_late || !is_transient(&error) || reply.is_closed()
+                    {
                         break Err(error);
                     }
                 }

@@ -126,7 +126,8 @@ impl Lock {
     /// queue.
     ///
     /// # Errors
-    /// See [`Lock::lock`].
+    /// `Unavailable`: the cluster did not respond within the client's deadline, so the lock may be
+    /// free. Otherwise see [`Lock::lock`].
     pub async fn try_lock(&self) -> Result<Option<LockGuard>> {
         self.acquire(WhenHeld::GiveUp).await
     }

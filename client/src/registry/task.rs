@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
-use tokio::time::{Instant, sleep};
+use tokio::time::{sleep, timeout};
 
 use super::check::Verdict;
 use super::claim::{Claim, Goal, Hold};
@@ -16,7 +16,6 @@ use super::state::RegistrationState;
 use super::subject::Subject;
 use crate::backoff::ATTEMPTS;
 use crate::client::Client;
-use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result, is_rejection, is_transient};
 use crate::lease::session_source::SessionSource;
 use crate::session::task::SessionHandle;
@@ -35,7 +34,6 @@ pub(super) struct RegistrationTask {
     /// Why an operator keeps the endpoint out of rotation.
     maintenance: watch::Sender<Option<CheckFailure>>,
     start: watch::Sender<Start>,
-    start_deadline: Instant,
     /// Why the last session was lost, until the endpoint is registered again.
     loss: Option<Loss>,
     /// The sessions that were lost since the last successful write. The server may still have their leases, and one of
@@ -69,7 +67,6 @@ impl RegistrationTask {
     ) -> RegistrationTask {
         RegistrationTask {
             start,
-            start_deadline: deadline::after(client.call_options().deadline),
             client,
             subject,
             session_source: SessionSource::Shared(ttl),
@@ -93,7 +90,7 @@ impl RegistrationTask {
         withdrawal: watch::Sender<Option<Result<()>>>,
     ) {
         let mut claim = None;
-        let outage = end_wait_in_outage(self.client.clone(), self.start.clone());
+        let outage = limit_wait(self.client.clone(), self.start.clone());
         let requested = tokio::select! {
             biased;
             _ = keep => true,
@@ -241,10 +238,7 @@ impl RegistrationTask {
             None => true,
         };
         // The caller waits on only after an unknown outcome; the channel has retried the other failures.
-        if is_transient(error)
-            && error.outcome == Outcome::Unknown
-            && Instant::now() < self.start_deadline
-        {
+        if is_transient(error) && error.outcome == Outcome::Unknown && is_awaited {
             return false;
         }
 
@@ -283,11 +277,18 @@ impl RegistrationTask {
     }
 }
 
-/// Lets the caller of an offline start return before the first write has reached its deadline.
-async fn end_wait_in_outage(client: Client, start: watch::Sender<Start>) -> Infallible {
+/// Ends the caller's wait at its deadline, or in an outage if the client starts offline.
+async fn limit_wait(client: Client, start: watch::Sender<Start>) -> Infallible {
     let decided = async {
-        let _ = start.subscribe().wait_for(Option::is_some).await;
-        Ok(())
+        let mut start = start.subscribe();
+        let decided = timeout(
+            client.call_options().deadline,
+            start.wait_for(Option::is_some),
+        )
+        .await;
+        decided
+            .map(drop)
+            .map_err(|_| client.channel().timeout_error())
     };
     if let Err(outage) = client.unless_offline(decided).await {
         start.send_modify(|it| _ = it.get_or_insert(Err(outage)));

@@ -7,7 +7,7 @@
 //! - A *session* is a lease, the task that renews it, and the keys that this process holds through
 //!   it. The public handle is in `lease/session.rs`.
 //! - A *shared* session serves all locks, elections and registrations of one client that have the
-//!   same TTL.
+//!   same TTL, or the `slots` of one namespace. It ends after about a minute without a user.
 //! - A session is *active*, *suspect* after half a TTL without a confirmed renewal, or *lost*.
 //! - An *order* is a message to the session's task, such as the release of a lock.
 //!
@@ -39,4 +39,5 @@ pub(crate) mod names;
 mod renewal;
 mod renewal_link;
 pub(crate) mod shared;
+pub(crate) mod slots;
 pub(crate) mod task;

@@ -5,9 +5,10 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use keystead_proto::etcdserverpb::{LeaseGrantRequest, LeaseGrantResponse};
-use tokio::sync::OnceCell;
-use tokio::task::JoinSet;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
 use tonic::Code;
 
 use super::clock::BootInstant;
@@ -16,6 +17,7 @@ use super::ledger::Ledger;
 use super::renewal::KeepaliveStreams;
 use super::task::SessionHandle;
 use crate::channel::{Boxed, Channel, closed, rpc};
+use crate::deadline;
 use crate::error::{Error, Kind, Outcome, Result};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
@@ -25,6 +27,11 @@ use crate::ttl::{ttl_duration, ttl_secs};
 /// the second for an election; a third late response means that the TTL is too short for this
 /// cluster.
 const GRANT_ATTEMPTS: u32 = 3;
+/// A caller with less time left does not ask for a lease again.
+const MIN_GRANT_TIME: Duration = Duration::from_millis(100);
+/// A shared session ends when it had no user between two checks. The renewals of that time cost
+/// about as much as a new lease.
+const IDLE_CHECK: Duration = Duration::from_secs(40);
 
 /// The sessions shared by all clones of a client. It holds no reference to a client, so it is
 /// dropped with the last clone.
@@ -32,11 +39,44 @@ pub(crate) struct Sessions {
     streams: Arc<KeepaliveStreams>,
     /// The options for calls that sessions make by themselves.
     options: CallOptions,
-    /// Shared sessions by TTL in seconds. A lost session is replaced when it is next needed.
-    shared: Mutex<HashMap<i64, Arc<OnceCell<Arc<SessionHandle>>>>>,
+    /// Shared sessions by TTL in seconds and purpose. One that has ended is replaced when needed.
+    shared: Mutex<HashMap<Key, Shared>>,
     ledger: Arc<Ledger>,
     /// Dropped with the client, which stops the attempts to revoke leases.
     alive: Arc<()>,
+}
+
+/// Who shares a session.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(crate) enum Purpose {
+    Recipes,
+    /// The exactly-once transactions of a namespace, which retire it when a slot is missing.
+    Slots(Bytes),
+}
+
+type Key = (i64, Purpose);
+
+enum Shared {
+    /// Each caller that waits for the grant has a clone.
+    Starting(watch::Receiver<Option<Grant>>),
+    Running {
+        session: Arc<SessionHandle>,
+        was_used: bool,
+    },
+}
+
+impl Shared {
+    fn is(&self, other: &SessionHandle) -> bool {
+        matches!(self, Shared::Running { session, .. } if std::ptr::eq(&**session, other))
+    }
+}
+
+/// The end of a shared grant.
+#[derive(Clone)]
+struct Grant {
+    result: Result<Arc<SessionHandle>>,
+    /// It has reached the deadline of its first caller. Others may have more time.
+    is_overdue: bool,
 }
 
 impl Sessions {
@@ -60,21 +100,22 @@ impl Sessions {
     ) -> Boxed<'a, Result<Arc<SessionHandle>>> {
         Box::pin(async move {
             channel.admit()?;
-            self.started(channel, call, ttl).await
+            let started = channel.tasks().spawn(self.granting(channel, call, ttl));
+            started.await.ok().flatten().ok_or_else(closed)?
         })
     }
 
-    async fn started(
+    fn granting(
         &self,
         channel: &Channel,
         call: CallOptions,
         ttl: Duration,
-    ) -> Result<Arc<SessionHandle>> {
-        let (tasks, ledger) = (channel.tasks(), self.ledger.clone());
+    ) -> Boxed<'static, Result<Arc<SessionHandle>>> {
+        let ledger = self.ledger.clone();
         let (channel, streams, options) = (channel.clone(), self.streams.clone(), self.options);
         let client = Arc::downgrade(&self.alive);
 
-        let started = tasks.spawn(async move {
+        Box::pin(async move {
             let (granted, sent) = fresh_lease(&channel, call, ttl).await?;
             let sink = channel.sink().clone();
             let validity = LeaseValidity::new(
@@ -98,8 +139,7 @@ impl Sessions {
             );
             ledger.add(&handle)?;
             Ok(handle)
-        });
-        started.await.ok().flatten().ok_or_else(closed)?
+        })
     }
 
     pub(crate) fn ledger(&self) -> &Arc<Ledger> {
@@ -109,75 +149,132 @@ impl Sessions {
     /// Stops sharing a session. It then ends with its last user, and so do the keys that could not
     /// be deleted.
     pub(crate) fn retire(&self, session: &Arc<SessionHandle>) {
-        let is_other = |cell: &OnceCell<_>| cell.get().is_none_or(|it| !Arc::ptr_eq(it, session));
-        self.shared.lock().retain(|_, cell| is_other(cell));
+        self.shared.lock().retain(|_, it| !it.is(session));
     }
 
-    /// The shared session with this TTL, which is started if necessary.
+    /// Whether [`Sessions::shared`] still returns `session`.
+    pub(crate) fn shares(&self, session: &SessionHandle, ttl: Duration, purpose: Purpose) -> bool {
+        let key = (ttl_secs(ttl), purpose);
+        session.usable().is_ok()
+            && self
+                .shared
+                .lock()
+                .get(&key)
+                .is_some_and(|it| it.is(session))
+    }
+
+    /// The shared session with this TTL and purpose, which is started within the deadline if
+    /// necessary. Concurrent callers share one grant.
     pub(crate) async fn shared(
         self: &Arc<Self>,
         channel: &Channel,
-        call: CallOptions,
+        mut call: CallOptions,
         ttl: Duration,
+        purpose: Purpose,
     ) -> Result<Arc<SessionHandle>> {
-        let current = self
-            .shared
-            .lock()
-            .get(&ttl_secs(ttl))
-            .and_then(|cell| cell.get().cloned());
-        if let Some(session) = current.filter(|it| it.usable().is_ok()) {
-            return Ok(session);
+        let (key, deadline) = ((ttl_secs(ttl), purpose), deadline::after(call.deadline));
+        loop {
+            let (mut grant, publish) = {
+                let mut shared = self.shared.lock();
+                match shared.get_mut(&key) {
+                    Some(Shared::Running { session, was_used }) if session.usable().is_ok() => {
+                        *was_used = true;
+                        return Ok(session.clone());
+                    }
+                    Some(Shared::Starting(grant)) if grant.has_changed().is_ok() => {
+                        (grant.clone(), None)
+                    }
+                    _ => {
+                        let (publish, grant) = watch::channel(None);
+                        shared.insert(key.clone(), Shared::Starting(grant.clone()));
+                        (grant, Some(publish))
+                    }
+                }
+            };
+
+            let ended = async { grant.wait_for(Option::is_some).await.ok()?.clone() };
+            let ended = match publish {
+                Some(publish) => {
+                    self.start_shared(channel, call, key.clone(), publish);
+                    ended.await
+                }
+                None => timeout_at(deadline, ended)
+                    .await
+                    .map_err(|_| channel.timeout_error())?,
+            };
+            let Grant { result, is_overdue } = ended.ok_or_else(closed)?;
+            call.deadline = deadline::left(deadline);
+            if result.is_ok() || !is_overdue || call.deadline < MIN_GRANT_TIME {
+                return result;
+            }
         }
-        // Other users wait for this start, so it must not depend on the caller's runtime. Dropping
-        // the set cancels it.
-        let (mut task, runtime) = (JoinSet::new(), channel.tasks().executor().runtime());
-        let (this, channel) = (self.clone(), channel.clone());
-        task.spawn_on(
-            async move { this.start_shared(&channel, call, ttl).await },
-            runtime,
-        );
-        task.join_next()
-            .await
-            .and_then(Result::ok)
-            .ok_or_else(closed)?
     }
 
-    async fn start_shared(
+    /// Runs the grant in the background, because the first caller may leave or block its runtime.
+    fn start_shared(
         self: &Arc<Self>,
         channel: &Channel,
         call: CallOptions,
-        ttl: Duration,
-    ) -> Result<Arc<SessionHandle>> {
-        loop {
-            let cell = self.shared.lock().entry(ttl_secs(ttl)).or_default().clone();
-            let start = || async {
-                let handle = self.started(channel, call, ttl).await?;
-                self.retire_when_lost(&handle);
-                Ok::<_, Error>(handle)
+        key: Key,
+        publish: watch::Sender<Option<Grant>>,
+    ) {
+        let granting = self.granting(channel, call, ttl_duration(key.0));
+        let sessions = Arc::downgrade(self);
+        channel.tasks().spawn(async move {
+            let began = Instant::now();
+            let result = granting.await;
+            let Some(sessions) = sessions.upgrade() else {
+                return;
             };
-            let handle = cell.get_or_try_init(start).await?;
-            if handle.usable().is_ok() {
-                return Ok(handle.clone());
-            }
-            let mut shared = self.shared.lock();
-            if shared
-                .get(&ttl_secs(ttl))
-                .is_some_and(|now| Arc::ptr_eq(now, &cell))
+
+            let mut shared = sessions.shared.lock();
+            shared.remove(&key);
+            // If all callers have left, dropping the session revokes its lease.
+            if let Ok(session) = result.clone()
+                && !publish.is_closed()
             {
-                shared.remove(&ttl_secs(ttl));
+                sessions.retire_when_lost_or_unused(key.clone(), &session);
+                shared.insert(
+                    key,
+                    Shared::Running {
+                        session,
+                        was_used: true,
+                    },
+                );
             }
-        }
+            let is_overdue = began.elapsed() >= call.deadline;
+            publish.send_replace(Some(Grant { result, is_overdue }));
+        });
     }
 
     /// A lease can outlive its session, because an outage extends it. Once it is not shared, its
     /// last user revokes it.
-    fn retire_when_lost(self: &Arc<Self>, session: &Arc<SessionHandle>) {
-        let (sessions, lost) = (Arc::downgrade(self), Arc::downgrade(session));
+    fn retire_when_lost_or_unused(self: &Arc<Self>, key: Key, session: &Arc<SessionHandle>) {
+        let (sessions, own) = (Arc::downgrade(self), Arc::downgrade(session));
         let mut states = session.validity().watch();
         session.run(async move {
-            let _ = states.wait_for(|state| state.loss().is_some()).await;
-            if let (Some(sessions), Some(lost)) = (sessions.upgrade(), lost.upgrade()) {
-                sessions.retire(&lost);
+            loop {
+                let lost = states.wait_for(|state| state.loss().is_some());
+                let is_lost = timeout(IDLE_CHECK, lost).await.is_ok();
+                let Some(sessions) = sessions.upgrade() else {
+                    return;
+                };
+                let mut shared = sessions.shared.lock();
+                let was_used = match shared.get_mut(&key) {
+                    Some(Shared::Running { session, was_used })
+                        if Arc::as_ptr(session) == own.as_ptr() =>
+                    {
+                        was_used
+                    }
+                    _ => return,
+                };
+
+                let is_in_use = own.strong_count() > 1;
+                if is_lost || !(is_in_use || *was_used) {
+                    shared.remove(&key);
+                    return;
+                }
+                *was_used = is_in_use;
             }
         });
     }
@@ -188,14 +285,18 @@ impl Sessions {
 /// has no keys and is left to expire, as is one whose response was lost.
 async fn fresh_lease(
     channel: &Channel,
-    call: CallOptions,
+    mut call: CallOptions,
     ttl: Duration,
 ) -> Result<(LeaseGrantResponse, BootInstant)> {
     let request = LeaseGrantRequest {
         ttl: ttl_secs(ttl),
         id: 0,
     };
+    let deadline = deadline::after(call.deadline);
     for attempt in 1..=GRANT_ATTEMPTS {
+        if !channel.times_silence() {
+            call.deadline = deadline::left(deadline);
+        }
         let sent = BootInstant::now();
         let granted = match channel.call(&rpc::LEASE_GRANT, &request, &call).await {
             Err(error)

@@ -15,6 +15,7 @@ use tonic::Code;
 use super::lease_validity::LeaseValidity;
 use super::names::Names;
 use super::renewal::KeepaliveGuard;
+use super::slots::Slots;
 use crate::background::Tasks;
 use crate::backoff::ATTEMPTS;
 use crate::channel::{Channel, closed, rpc};
@@ -33,6 +34,7 @@ pub(crate) type Obligation = Box<dyn Send + Sync>;
 pub(crate) struct SessionHandle {
     validity: Arc<LeaseValidity>,
     names: Names,
+    slots: Slots,
     /// Sends orders to the task. There is at most one for each acquisition and each guard, which
     /// bounds the queue.
     orders: UnboundedSender<Order>,
@@ -79,6 +81,7 @@ impl SessionHandle {
         });
 
         Arc::new(SessionHandle {
+            slots: Slots::new(validity.lease()),
             validity,
             names: Names::default(),
             orders,
@@ -96,6 +99,10 @@ impl SessionHandle {
     /// The names of the session's keys.
     pub(crate) fn names(&self) -> &Names {
         &self.names
+    }
+
+    pub(crate) fn slots(&self) -> &Slots {
+        &self.slots
     }
 
     /// Runs `job` in the background until it completes, even if its caller has gone. The job must

@@ -7,6 +7,7 @@ use tonic::Code;
 
 use crate::client::Client;
 use crate::error::{Error, Kind, Result};
+use crate::time_limit::OVERTIME;
 
 /// The resolution of the timer.
 const MIN_DELAY: Duration = Duration::from_millis(1);
@@ -33,6 +34,21 @@ impl Contention {
             spent: Duration::ZERO,
             conflicts: 0,
         }
+    }
+
+    /// Counts a read that began at `sent` towards the deadline.
+    pub(super) fn record_read(&mut self, sent: Instant) {
+        self.spent += sent.elapsed();
+    }
+
+    /// `client` with the rest of the deadline and the overtime. Without that, contention would end
+    /// with an unknown outcome.
+    pub(super) fn limit(&self, client: &Client) -> Client {
+        let left = self
+            .deadline
+            .saturating_add(OVERTIME)
+            .saturating_sub(self.spent);
+        client.with_deadline(left.min(self.deadline))
     }
 
     /// Waits after the conflict of a write that was `sent` at that time. The delay is a random multiple of the write's

@@ -10,10 +10,11 @@
 //! number or no slot, and changes nothing. The slots are attached to a lease, so they are deleted after the client has
 //! gone.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::sync::Mutex as AsyncMutex;
+use tokio::sync::{Mutex as AsyncMutex, OwnedSemaphorePermit};
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::Code;
 
@@ -25,7 +26,9 @@ use crate::header::Header;
 use crate::key_range::KeyRange;
 use crate::kv::put::{Put, PutResult};
 use crate::kv::range::Range;
-use crate::once_slots::{Slot, SlotKey};
+use crate::session::shared::Purpose;
+use crate::session::slots::SlotKey;
+use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
@@ -98,15 +101,15 @@ impl Once {
             );
             return Err(Error::invalid(message));
         }
+        let deadline = deadline::after(self.client.call_options().deadline);
         let state = &mut *self.state.lock().await;
         if let Some(end) = &state.end {
             return end.clone();
         }
-        let deadline = deadline::after(self.client.call_options().deadline);
         let mut last = None;
         let end = match timeout_at(deadline, self.attempts(state, deadline, &mut last)).await {
             Ok(end) => end,
-            Err(_) => Err(last.unwrap_or_else(no_free_slot)),
+            Err(_) => Err(last.unwrap_or_else(|| self.client.channel().timeout_error())),
         };
         if state.end.is_some() {
             state.slot = None;
@@ -131,7 +134,7 @@ impl Once {
         loop {
             let slot = match &state.slot {
                 Some(slot) => slot,
-                None => state.slot.insert(Slot::take(&self.client).await?),
+                None => state.slot.insert(Slot::take(&self.client, last).await?),
             };
             let left = deadline.saturating_duration_since(Instant::now());
             let limit = (left / 3).max(MIN_ATTEMPT).min(left);
@@ -145,13 +148,13 @@ impl Once {
                         return Ok(result);
                     }
                     SlotState::Gone if may_have_run => {
-                        slot.abandon_session();
+                        self.client.sessions().retire(&slot.session);
                         state.end = Some(Err(result_lost()));
                         return Err(result_lost());
                     }
                     // The transaction did not run and cannot run with this slot any more, so use another slot.
                     SlotState::Gone => {
-                        slot.abandon_session();
+                        self.client.sessions().retire(&slot.session);
                         state.may_have_run = false;
                         state.slot = None;
                         continue;
@@ -248,13 +251,47 @@ fn result_lost() -> Error {
     }
 }
 
+/// A slot reserved for one transaction until it is dropped.
+struct Slot {
+    session: Arc<SessionHandle>,
+    key: SlotKey,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Drop for Slot {
+    fn drop(&mut self) {
+        self.session.slots().release(self.key);
+    }
+}
+
 impl Slot {
+    /// Sets `obstacle` while it waits for other transactions.
+    ///
     /// # Errors
     /// The session could not be started, or the key could not be created. The transaction was not sent.
-    async fn take(client: &Client) -> Result<Slot> {
-        let namespace = client.keys().key(Bytes::new());
-        let start_session = || client.start_session(SLOTS_TTL);
-        let mut slot = client.slots().reserve(namespace, start_session).await?;
+    async fn take(client: &Client, obstacle: &mut Option<Error>) -> Result<Slot> {
+        let (channel, call) = (client.channel(), client.call_options());
+        let mut slot = loop {
+            channel.admit()?;
+            let purpose = Purpose::Slots(client.keys().key(Bytes::new()));
+            let session = client
+                .sessions()
+                .shared(channel, call, SLOTS_TTL, purpose.clone())
+                .await?;
+            *obstacle = Some(no_free_slot());
+            let (key, _permit) = session.slots().reserve().await;
+            *obstacle = None;
+
+            let slot = Slot {
+                session,
+                key,
+                _permit,
+            };
+            // The session may have ended during the wait.
+            if client.sessions().shares(&slot.session, SLOTS_TTL, purpose) {
+                break slot;
+            }
+        };
         if !slot.key.exists {
             slot.create_key(client).await?;
             slot.key.exists = true;
@@ -276,7 +313,7 @@ impl Slot {
                 Err(error) if error.outcome == Outcome::Unknown => failures += 1,
                 Err(error) => {
                     if error.kind == Kind::LeaseNotFound {
-                        self.abandon_session();
+                        client.sessions().retire(&self.session);
                     }
                     return Err(error);
                 }
@@ -335,7 +372,7 @@ impl Client {
     ///
     /// The price is a nested transaction and a write to a small key `__once/..` in the client's namespace. There are at
     /// most 64 such keys, so 64 transactions can run at a time, and others wait. The keys are attached to a lease of
-    /// one minute that the client keeps alive. They are valid only for this client: to recognise a transaction after a
+    /// one minute that is renewed while in use. They are valid only for this client: to recognise a transaction after a
     /// restart, also write a key of your own in it.
     pub fn once(&self, txn: Txn) -> Once {
         Once {

@@ -73,13 +73,14 @@ impl Client {
     /// See [`Client::range`].
     #[doc(hidden)]
     pub async fn updater(&self, key: impl Into<Bytes>) -> Result<Updater> {
-        let key = key.into();
-        Ok(Updater {
+        let mut updater = Updater {
             client: self.clone(),
-            current: self.get(key.clone()).await?,
-            key,
+            key: key.into(),
+            current: None,
             contention: Contention::new(self),
-        })
+        };
+        updater.read().await?;
+        Ok(updater)
     }
 }
 
@@ -115,12 +116,20 @@ impl Updater {
             change,
         };
         let sent = Instant::now();
-        let swapped = self.client.compare_and_swap(swap).await?;
+        let client = self.contention.limit(&self.client);
+        let swapped = client.compare_and_swap(swap).await?;
         if swapped.succeeded {
             return Ok(Some(swapped));
         }
         self.contention.back_off(sent).await?;
-        self.current = self.client.get(self.key.clone()).await?;
+        self.read().await?;
         Ok(None)
+    }
+
+    async fn read(&mut self) -> Result<()> {
+        let (client, sent) = (self.contention.limit(&self.client), Instant::now());
+        self.current = client.get(self.key.clone()).await?;
+        self.contention.record_read(sent);
+        Ok(())
     }
 }

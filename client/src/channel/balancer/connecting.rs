@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until, timeout};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::Balancer;
 use super::dials::{Dials, Ended};
@@ -24,8 +24,9 @@ use crate::telemetry::{self, ConnectionEvent};
 struct Candidate {
     address: Address,
     fallbacks: Vec<Fallback>,
-    /// What its lookup has left of the dial timeout.
-    timeout: Duration,
+    /// The end of both the dial timeout and the turn, so that the dial reports its timeout before
+    /// the next one can succeed and cancel it.
+    deadline: Instant,
 }
 
 impl Balancer {
@@ -69,7 +70,7 @@ impl Balancer {
             Some(None) => return false,
             None => return true,
         };
-        let (address, turn) = (candidate.address.clone(), candidate.timeout);
+        let (address, deadline) = (candidate.address.clone(), candidate.deadline);
 
         // A lease overrides the backoff, unless a restart explains the slowness.
         let has_restarted = self.state.lock().policy.has_refused(&address);
@@ -82,7 +83,6 @@ impl Balancer {
         }
 
         let began = Instant::now();
-        let deadline = began + turn;
         // A pause counts from a failure. A hedge has already waited.
         let pause_from = loop {
             match dials
@@ -131,15 +131,11 @@ impl Balancer {
                     .into_iter()
                     .filter(|(_, found)| found.iter().any(|it| it.is_same_endpoint(&address)))
                     .map(|(service, _)| Fallback::Service(service));
-                let spent = if is_strict {
-                    began.elapsed()
-                } else {
-                    Duration::ZERO
-                };
+                let start = if is_strict { began } else { Instant::now() };
                 return Some(Candidate {
                     fallbacks: services.chain(host).collect(),
                     address,
-                    timeout: self.configured.dial_timeout.saturating_sub(spent),
+                    deadline: start + self.configured.dial_timeout,
                 });
             }
             Ok(Err(error)) => {
@@ -185,7 +181,7 @@ impl Balancer {
         );
 
         let limit = self.configured.dial_timeout;
-        let mut dialled = timeout(candidate.timeout, &mut dial).await;
+        let mut dialled = timeout_at(candidate.deadline, &mut dial).await;
         if dialled.is_err() {
             fail(io::Error::new(
                 io::ErrorKind::TimedOut,

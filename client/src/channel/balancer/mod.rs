@@ -38,7 +38,6 @@ use self::policy::Policy;
 pub(crate) use self::policy::attempt_budget;
 pub(crate) use self::pool::DrivenBy;
 use self::pool::Pool;
-pub use self::status::OUTAGE_LOG;
 use super::address::Address;
 use super::connection::{Connection, StreamSlot};
 use super::dial::Dialler;

@@ -11,8 +11,6 @@ use crate::connection_status::ConnectionStatus;
 
 /// A few members with a few causes each. Some texts contain the time, so they never repeat.
 const MAX_REPORTED_CAUSES: usize = 8;
-/// The target of the log records about an outage, for commands that show no others.
-pub const OUTAGE_LOG: &str = "keystead_client::outage";
 
 impl Balancer {
     /// `cause` is `None` if the previous one explains more.
@@ -34,8 +32,8 @@ impl Balancer {
         streak.reported.extend(report.clone());
         drop(state);
 
-        if let Some(cause) = report {
-            tracing::warn!(target: OUTAGE_LOG, %cause, "the cluster is unavailable; retrying");
+        if let Some(error) = report {
+            tracing::warn!(%error, "the cluster is unavailable; retrying");
         }
         self.changed.notify_waiters();
     }
@@ -73,7 +71,7 @@ impl Balancer {
         drop(state);
 
         if !ended.reported.is_empty() {
-            tracing::info!(target: OUTAGE_LOG, "the cluster is available again");
+            tracing::info!("the cluster is available again");
         }
     }
 

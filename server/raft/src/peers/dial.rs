@@ -18,6 +18,9 @@ use crate::config::PeerTls;
 use {super::faulty_connection, keystead_storage::blocking::simulated};
 
 /// Dials peer URLs, and keeps the last good addresses of their hosts.
+///
+/// Unlike a client, it dials them even if DNS is merely slow, or the name is gone while its pod
+/// restarts. That is safe because the handshake refuses another cluster.
 pub(crate) struct Dialler {
     /// Needed for `https` and `unixs`.
     tls: Option<PeerTls>,
