@@ -13,6 +13,7 @@ mod grpc;
 mod line;
 mod locks;
 mod offline_start;
+mod outages;
 mod queues;
 mod resolvers;
 mod retries;

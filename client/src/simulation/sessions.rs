@@ -7,7 +7,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{Cluster, Cut, Faults};
 use super::{in_virtual_time, secs, without_faults};
-use crate::{Endpoint, Kind, Loss};
+use crate::{Endpoint, Kind, Loss, Txn};
 
 #[test]
 fn a_dead_connection_costs_no_lock() {
@@ -52,6 +52,36 @@ fn after_an_outage_a_lost_key_is_removed_at_once_and_a_waiter_gets_the_lock() {
         // Without `Cluster::pass` no lease expires, so the clients must remove their keys.
         let elected = timeout(secs(7), waiting).await.expect("old keys block it");
         assert!(elected.expect("it has queued again").held());
+    });
+}
+
+#[test]
+fn a_shared_session_ends_only_when_nothing_uses_it() {
+    without_faults(async |cluster| {
+        let client = Cluster::client(0);
+        let lock = async |ttl| {
+            let lock = client.lock(format!("lock{ttl}")).with_ttl(secs(ttl));
+            lock.lock().await.expect("it is free")
+        };
+        let once = async || {
+            let once = client.namespace("tenant/").once(Txn::when([]));
+            once.run().await.expect("it is healthy");
+        };
+        let held = lock(10).await;
+        let (frequent, unused) = (lock(11).await.lease(), lock(12).await.lease());
+        once().await;
+
+        for _ in 0..4 {
+            sleep(secs(30)).await;
+            assert_eq!(lock(11).await.lease(), frequent);
+        }
+        sleep(secs(1)).await;
+        assert_eq!(Vec::from_iter(cluster.store().keys.keys()), [held.key()]);
+        assert!(cluster.shared.write(|store| store.renew(unused)).ttl <= 0);
+
+        once().await;
+        assert!(held.held() && lock(12).await.held());
+        assert_eq!(client.connection_status().lost_sessions, 0);
     });
 }
 

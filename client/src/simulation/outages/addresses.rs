@@ -1,0 +1,98 @@
+//! A client follows DNS and its profile, and uses an old address only while DNS does not respond.
+
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use super::network::{ENDPOINT, Network};
+use crate::simulation::{in_virtual_time, secs};
+use crate::{Client, ConnectOptions, profile};
+
+/// A client that has lost its connection to the first cluster, after DNS has changed.
+async fn reconnecting(answer: Result<u16, ErrorKind>, lookup_time: Duration) -> (Network, Client) {
+    let network = Network::start();
+    let client = network.client();
+    client.get("k").await.expect("it is healthy");
+    network.settings.lock().answer = answer;
+    network.settings.lock().lookup_time = lookup_time;
+    network.set(None).await;
+    (network, client)
+}
+
+#[test]
+fn a_working_resolver_is_awaited_before_a_write() {
+    for lookup_ms in [0, 80, 300, 900] {
+        in_virtual_time(async {
+            let (network, client) = reconnecting(Ok(1), Duration::from_millis(lookup_ms)).await;
+            client.put("k", "").await.expect("it is healthy");
+            assert_eq!(network.keys(), [0, 1], "{lookup_ms}");
+        });
+    }
+}
+
+#[test]
+fn an_old_address_is_used_until_an_answer_excludes_it() {
+    for (answer, lookup_time) in [(Ok(0), secs(5)), (Err(ErrorKind::TimedOut), secs(0))] {
+        for (later, keys, reconnections) in [
+            (Ok(0), [2, 0], 1),
+            (Ok(1), [1, 1], 2),
+            (Err(ErrorKind::NotFound), [1, 0], 1),
+        ] {
+            in_virtual_time(async {
+                let (network, client) = reconnecting(answer, lookup_time).await;
+                client.put("first", "").await.expect("it has a fallback");
+                network.settings.lock().answer = later;
+                sleep(secs(6)).await;
+                assert_eq!(client.put("second", "").await.is_ok(), later.is_ok());
+                assert_eq!(network.keys(), keys, "{answer:?}, {later:?}");
+                assert_eq!(client.connection_status().reconnections, reconnections);
+            });
+        }
+    }
+}
+
+#[test]
+fn a_write_waits_for_a_name_that_does_not_exist_during_a_restart() {
+    in_virtual_time(async {
+        let (network, client) = reconnecting(Err(ErrorKind::NotFound), secs(0)).await;
+        let restart = async {
+            sleep(secs(5)).await;
+            network.settings.lock().answer = Ok(1);
+        };
+        let (put, ()) = tokio::join!(client.put("k", ""), restart);
+        assert_eq!((put.err(), network.keys()), (None, [0, 1]));
+    });
+}
+
+#[test]
+fn a_client_follows_the_endpoints_and_the_password_of_its_profile() {
+    in_virtual_time(async {
+        let (network, dir) = (Network::start(), tempfile::tempdir().expect("a directory"));
+        let write = |name, text| std::fs::write(dir.path().join(name), text).expect("written");
+        let change = |endpoint, password| {
+            write(profile::ENDPOINTS, endpoint);
+            write(profile::PASSWORD, password);
+            let mut settings = network.settings.lock();
+            (settings.endpoint, settings.password) = (endpoint, Some(password));
+        };
+        write(profile::USER, "app");
+        change(ENDPOINT, "old");
+        let options = ConnectOptions::from_profile(&dir).expect("a profile");
+        let client = Client::builder(options)
+            .follow_profile(&dir)
+            .and_then(|it| it.lazy())
+            .expect("a profile");
+        let pinned = client.at(ENDPOINT).expect("it is valid");
+        client.get("k").await.expect("it is healthy");
+
+        change("http://new.invalid:1", "new");
+        network.set(None).await;
+        client.get("k").await.expect("it has followed");
+        pinned.get("k").await.expect_err("its member is gone");
+
+        write(profile::ENDPOINTS, "ftp://mistake");
+        network.set(None).await;
+        client.get("k").await.expect("it keeps the last valid list");
+    });
+}

@@ -1,0 +1,146 @@
+//! Every call ends at its deadline, with the right outcome, however many callers there are.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use futures::future::{join_all, try_join_all};
+use tokio::time::{Instant, sleep, timeout};
+
+use super::methods::{Class, METHODS, Method, TTL, WAIT, WITHOUT_DEADLINE, lock};
+use super::network::{Network, Outage};
+use crate::simulation::{SETTLE, in_virtual_time, secs};
+use crate::{Error, Kind, Outcome};
+
+const DEADLINE: Duration = Duration::from_secs(10);
+/// Timers round up to milliseconds.
+const ROUNDING: Duration = Duration::from_millis(10);
+
+#[test]
+fn every_method_of_the_bindings_has_a_row() {
+    let api = std::fs::read_to_string(concat!(env!("CARGO_MANIFEST_DIR"), "/../bindings/api.toml"));
+    let api: toml::Table = api.expect("it exists").parse().expect("it is valid");
+    let classes = api
+        .iter()
+        .filter(|(name, _)| name.starts_with(char::is_uppercase));
+    let declared = BTreeSet::from_iter(classes.flat_map(|(class, methods)| {
+        let methods = methods.as_table().expect("a class is a table");
+        methods
+            .keys()
+            .map(move |method| format!("{class}.{method}"))
+    }));
+
+    let rows = METHODS.iter().map(|it| it.names).chain(WITHOUT_DEADLINE);
+    let rows = BTreeSet::from_iter(rows.flat_map(str::split_whitespace).map(str::to_owned));
+    let unmatched = Vec::from_iter(declared.symmetric_difference(&rows));
+    assert!(unmatched.is_empty(), "update methods.rs: {unmatched:?}");
+}
+
+#[test]
+fn every_call_ends_in_time_in_every_outage() {
+    let cases = [(1, true), (20, false), (1, false), (20, true)];
+    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
+    let mut wrong = Vec::new();
+    for &(callers, is_warm) in &cases[..if is_long { 4 } else { 2 }] {
+        for (method, outage) in METHODS
+            .iter()
+            .flat_map(|it| Outage::ALL.map(|outage| (it, outage)))
+        {
+            in_virtual_time(async {
+                if let Err(what) = run(method, outage, callers, is_warm).await {
+                    wrong.push(format!(
+                        "{}, {outage:?}, {callers}, warm: {is_warm}: {what}",
+                        method.names
+                    ));
+                }
+            });
+        }
+    }
+    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// A warm client has a connection and a session when the outage begins.
+async fn run(method: &Method, outage: Outage, callers: usize, is_warm: bool) -> Result<(), String> {
+    let network = Network::start();
+    let client = network.client();
+    if is_warm {
+        let guard = lock(&client, "earlier".into()).await.expect("it is free");
+        guard.unlock().await.expect("it is held");
+    }
+    let prepare = |caller| (method.prepare)(client.clone(), format!("key{caller}"));
+    let calls = try_join_all((0..callers).map(prepare)).await;
+    let calls = calls.expect("the cluster is healthy");
+    let is_connected = network.clusters[0].traffic.lock().bytes > 0;
+    network.set(Some(outage)).await;
+
+    let limit = match method.class {
+        Class::Wait => WAIT + secs(3),
+        _ => DEADLINE,
+    };
+    let ended = timeout(limit + ROUNDING, join_all(calls)).await;
+    let may_have_run = *network.proxied_write.lock() || (outage == Outage::Silent && is_connected);
+    for result in ended.map_err(|_| "it is late")? {
+        let error = result.err().ok_or("it has succeeded")?;
+        if !is_right(&error, method.class, outage, may_have_run) {
+            return Err(format!("{error:?}"));
+        }
+    }
+    Ok(())
+}
+
+fn is_right(error: &Error, class: Class, outage: Outage, may_have_run: bool) -> bool {
+    let has_right_outcome = match class {
+        Class::Read => error.outcome == Outcome::NotApplied,
+        Class::Release => error.outcome == Outcome::Unknown,
+        Class::Write if may_have_run => error.outcome == Outcome::Unknown,
+        Class::Steps if outage == Outage::NoQuorum => error.outcome != Outcome::Applied,
+        _ if may_have_run => error.outcome != Outcome::Applied,
+        _ => error.outcome == Outcome::NotApplied,
+    };
+    // For these two, `DeadlineExceeded` would mean "busy".
+    let may_time_out = !matches!(class, Class::Try | Class::Wait);
+    has_right_outcome
+        && (error.kind == Kind::Unavailable
+            || (error.kind == Kind::DeadlineExceeded && may_time_out))
+}
+
+#[test]
+fn the_steps_of_a_call_share_its_deadline_and_leave_nothing_behind() {
+    // The second outage begins at each moment of the grant and the first write.
+    for healthy_ms in (0..40).step_by(2) {
+        in_virtual_time(async {
+            let network = Network::start();
+            let (client, began) = (network.client(), Instant::now());
+            network.settings.lock().lookup_time = secs(7);
+            let lock = client.lock("x").with_ttl(TTL);
+            let outage = async {
+                sleep(secs(7) + Duration::from_millis(healthy_ms)).await;
+                network.set(Some(Outage::Silent)).await;
+            };
+            drop(tokio::join!(
+                lock.try_lock(),
+                client.register("api", crate::Endpoint::new("a:1")),
+                outage
+            ));
+            assert!(began.elapsed() <= DEADLINE + ROUNDING, "{healthy_ms}");
+
+            network.set(None).await;
+            sleep(SETTLE).await;
+            assert_eq!(network.keys(), [0, 0], "{healthy_ms}");
+        });
+    }
+}
+
+#[test]
+fn callers_share_a_grant_but_each_has_its_own_deadline() {
+    in_virtual_time(async {
+        let network = Network::start();
+        let client = network.client();
+        network.settings.lock().lookup_time = secs(3);
+        let lease = async |(name, deadline)| {
+            let guard = lock(&client.with_deadline(secs(deadline)), String::from(name)).await;
+            guard.ok().map(|it| it.lease())
+        };
+        let leases = join_all([("a", 2), ("b", 10), ("c", 1), ("d", 10)].map(lease)).await;
+        assert!(matches!(leases[..], [None, Some(one), None, Some(other)] if one == other));
+    });
+}
