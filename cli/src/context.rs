@@ -3,7 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use keystead_client::bytes::Bytes;
@@ -42,6 +42,7 @@ pub struct Context {
     /// The time limit, if the user set one.
     pub explicit_timeout: Option<Duration>,
     encrypted: bool,
+    profile: Option<PathBuf>,
 }
 
 impl Context {
@@ -100,8 +101,12 @@ impl Context {
             keepalive_timeout: globals.keepalive_timeout,
             ..ConnectOptions::new(endpoints.iter().map(|name| address(name, encrypted)))
         };
-        let client = Client::lazy(options.clone())
-            .map_err(|error| CommandError::from(error).exit(Exit::BadConnection))?;
+        let client = client(
+            options.clone(),
+            globals.profile.as_deref(),
+            has_profile_endpoints,
+        )
+        .map_err(|error| CommandError::from(error).exit(Exit::BadConnection))?;
         let client = match globals.command_timeout {
             Some(_) => client,
             None => client.timing_silence(),
@@ -116,6 +121,7 @@ impl Context {
             timeout,
             explicit_timeout: globals.command_timeout,
             encrypted,
+            profile: globals.profile,
         })
     }
 
@@ -132,7 +138,11 @@ impl Context {
             program: name.to_string_lossy().into_owned(),
             ..self.options.clone()
         };
-        Ok(Client::lazy(options)?)
+        Ok(client(
+            options,
+            self.profile.as_deref(),
+            self.has_profile_endpoints,
+        )?)
     }
 
     /// Connects, for commands that would otherwise wait for a server indefinitely. Does nothing if the user set a time
@@ -179,6 +189,23 @@ impl Context {
         })?;
         let members = members.members.into_iter();
         Ok(members.flat_map(|member| member.client_urls).collect())
+    }
+}
+
+/// A client that follows the changes of its profile.
+fn client(
+    options: ConnectOptions,
+    profile: Option<&Path>,
+    has_profile_endpoints: bool,
+) -> keystead_client::Result<Client> {
+    let builder = Client::builder(options);
+    match profile {
+        Some(directory) if has_profile_endpoints => builder.follow_profile(directory)?.lazy(),
+        Some(directory) => builder
+            .follow_profile(directory)?
+            .ignore_profile_endpoints()
+            .lazy(),
+        None => builder.lazy(),
     }
 }
 

@@ -47,9 +47,15 @@ pub mod undo;
 pub mod user;
 pub mod watch;
 
+use std::time::Duration;
+
 use keystead_supervisor::exit_on_signal_as_pid_1;
 
 use crate::command_error::{CommandError, Exit, Result};
+
+/// How long a finished command waits for its threads, which may be removing a temporary file. One
+/// that waits for a name server could take a minute.
+const THREADS_LIMIT: Duration = Duration::from_millis(500);
 
 /// Runs a command on this thread.
 pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
@@ -61,5 +67,6 @@ pub fn block_on(command: impl Future<Output = Result<()>>) -> Result<()> {
     keystead_client::background::use_runtime_of_this_thread();
     let done = runtime.block_on(command);
     crate::error_output::drain();
+    runtime.shutdown_timeout(THREADS_LIMIT);
     done
 }
