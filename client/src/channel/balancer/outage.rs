@@ -102,6 +102,10 @@ impl Streak {
     }
 
     pub(super) fn add(&mut self, endpoint: &str, setback: Setback, policy: &Policy) {
+        let has_connected = self.ended_by == Success::Dial && !self.lacks_connection;
+        if has_connected && !self.is_current() {
+            *self = Streak::new();
+        }
         if !self.is_outage && !self.is_current() {
             (self.since, self.began) = (SystemTime::now(), Instant::now());
         }
@@ -128,8 +132,9 @@ impl Streak {
         self.is_outage |= includes_all && (is_enough || setback == Setback::SlowLookup);
     }
 
+    /// Before an outage a dial is not enough, because the last reachable member may have no leader.
     pub(super) fn is_ended_by(&self, success: Success) -> bool {
-        success >= self.ended_by
+        success >= self.ended_by && (self.is_outage || success > Success::Dial)
     }
 
     pub(super) fn is_current(&self) -> bool {

@@ -55,6 +55,7 @@ pub(super) struct Settings {
     pub lookup_time: Duration,
     /// The only endpoint that accepts connections.
     pub endpoint: &'static str,
+    pub other_endpoints: Outage,
     /// What the next dials meet, as behind a load balancer with a dead member.
     pub bad_dials: Vec<Outage>,
     /// If set, it is also the only valid token.
@@ -79,6 +80,7 @@ impl Network {
                 answer: Ok(0),
                 lookup_time: Duration::ZERO,
                 endpoint: ENDPOINT,
+                other_endpoints: Outage::Refused,
                 bad_dials: Vec::new(),
                 password: None,
             })),
@@ -110,8 +112,8 @@ impl Network {
         let (outage, password) = (*self.outage.borrow(), self.settings.lock().password);
         match (outage, password) {
             (Some(Outage::Http503), _) => {
-                let is_harmless = ["LeaseKeepAlive", "Watch", "Range"].contains(&&*rpc.method);
-                *self.proxied_write.lock() |= !is_harmless;
+                let reads = ["LeaseKeepAlive", "Watch", "Range", "Status", "MemberList"];
+                *self.proxied_write.lock() |= !reads.contains(&&*rpc.method);
                 rpc.http_error(503)
             }
             (Some(Outage::NoQuorum), _) if rpc.headers.contains_key("hasleader") => {
@@ -167,7 +169,7 @@ impl in_memory::Network for Network {
         let mut settings = self.settings.lock();
         let is_gone = endpoint != settings.endpoint;
         let outage = is_gone
-            .then_some(Outage::Refused)
+            .then_some(settings.other_endpoints)
             .or(settings.bad_dials.pop())
             .or(*self.outage.borrow());
         Box::pin(async move {

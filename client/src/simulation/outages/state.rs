@@ -103,6 +103,26 @@ fn only_the_first_object_of_an_offline_start_waits() {
 }
 
 #[test]
+fn one_round_in_any_order_shows_whether_the_last_member_can_serve() {
+    for (seed, outage) in (0..12).flat_map(|it| [(it, None), (it, Some(Outage::NoQuorum))]) {
+        in_virtual_time(async {
+            let (network, began) = (Network::start(), Instant::now());
+            network.settings.lock().other_endpoints = Outage::Silent;
+            network.set(outage).await;
+            fastrand::seed(seed);
+            let options = ConnectOptions::new([ENDPOINT, "a.invalid:1", "b.invalid:1"]);
+            let client = Client::lazy(options).expect("it is valid");
+            let cache = client.with_offline_start().cache(KeyRange::key("k")).await;
+            assert_eq!(
+                cache.expect("it starts").error().is_some(),
+                outage.is_some()
+            );
+            assert!(began.elapsed() < secs(5), "seed {seed}");
+        });
+    }
+}
+
+#[test]
 fn the_first_connection_gets_past_a_dead_member_behind_its_address() {
     for dead in [Outage::Refused, Outage::Silent] {
         in_virtual_time(async {
