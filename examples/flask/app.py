@@ -3,6 +3,8 @@
 Needs a member on port 2379 or at `ETCDCTL_ENDPOINTS`: `gunicorn --bind 127.0.0.1:8000 [--preload] app:app`
 """
 
+import os
+
 from flask import Flask
 
 import keystead
@@ -26,6 +28,27 @@ def count(name: str) -> str:
 @app.get("/peers")
 def addresses() -> list[str]:
     return [endpoint.address for endpoint in peers.endpoints()]
+
+
+@app.get("/ready")
+def ready() -> tuple[str, int]:
+    cause = client.connection_status().cause
+    return (cause, 503) if cause else ("ready", 200)
+
+
+@app.get("/metrics")
+def metrics() -> tuple[str, dict[str, str]]:
+    """For Prometheus. Each worker has its own connection, and so its own series."""
+    status, text = client.connection_status(), ""
+    for name, kind, value in [
+        ("keystead_client_connected", "gauge", int(status.connected)),
+        ("keystead_client_calls_total", "counter", status.calls),
+        ("keystead_client_failures_total", "counter", status.failures),
+        ("keystead_client_reconnections_total", "counter", status.reconnections),
+        ("keystead_client_lost_sessions_total", "counter", status.lost_sessions),
+    ]:
+        text += f'# TYPE {name} {kind}\n{name}{{worker="{os.getpid()}"}} {value}\n'
+    return text, {"Content-Type": "text/plain; version=0.0.4"}
 
 
 @app.errorhandler(keystead.LockTimeout)

@@ -965,6 +965,44 @@ typedef struct ks_texts {
 } ks_texts;
 
 /**
+ * The state of a client's connection, and counts that only increase.
+ */
+typedef struct ks_connection_status {
+  /**
+   * False before the first connection, and while every endpoint is unreachable or has no quorum.
+   */
+  bool connected;
+  /**
+   * Since when the client has been connected, or the cluster unavailable: a `time_t`.
+   */
+  int64_t since;
+  /**
+   * Why the cluster is unavailable; empty while connected.
+   */
+  const char *cause;
+  /**
+   * The endpoint of the latest connection; empty before the first.
+   */
+  const char *endpoint;
+  /**
+   * The requests that have ended, without retries, watches and lease renewals.
+   */
+  uint64_t calls;
+  /**
+   * The calls that ended with an error.
+   */
+  uint64_t failures;
+  /**
+   * The connections that replaced a lost one.
+   */
+  uint64_t reconnections;
+  /**
+   * The sessions that ended although the application had not closed them.
+   */
+  uint64_t lost_sessions;
+} ks_connection_status;
+
+/**
  * How a lock is taken. What is 0 has its default.
  */
 typedef struct ks_lock_options {
@@ -2634,6 +2672,12 @@ ks_client *ks_with_options(ks_client *client, const ks_call_options *options, ks
  * The endpoints that the client was created with. NULL, with an error, if there is no such client.
  */
 ks_texts *ks_endpoints(ks_client *client, ks_error **error);
+
+/**
+ * Whether the cluster is available, with counts for metrics. It never waits.
+ * NULL, with an error, if there is no such client or it is closed.
+ */
+ks_connection_status *ks_client_status(ks_client *client, ks_error **error);
 
 /**
  * Whether the client was closed or freed.

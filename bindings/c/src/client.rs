@@ -10,7 +10,7 @@ use crate::call::{ks_call, prepare, prepare_read};
 use crate::error::{ks_error, now};
 use crate::handles::{self, handle};
 use crate::memory::result;
-use crate::records::{Record as _, ks_texts, returns_handle};
+use crate::records::{Record as _, ks_texts, returns_handle, unix_time};
 
 /// A client of one cluster. Every thread may use it. Freeing it closes its connections once nothing else uses them.
 pub struct ks_client(());
@@ -85,7 +85,10 @@ pub unsafe extern "C" fn ks_connect(
         crate::logs::start()?;
 
         let offline_start = given.offline_start.is_set();
-        let open = facade::Client::open(connect.options()?, !given.lazy.is_set() && !offline_start);
+        let open = facade::Client::open(
+            connect.builder(None)?,
+            !given.lazy.is_set() && !offline_start,
+        );
         Ok(open.map(move |client| client.with_offline_start(offline_start)))
     })
 }
@@ -185,6 +188,52 @@ pub unsafe extern "C" fn ks_endpoints(
     };
     // SAFETY: `error` is NULL or may be written to, as the header says.
     unsafe { now(error, std::ptr::null_mut(), endpoints) }
+}
+
+/// The state of a client's connection, and counts that only increase.
+#[repr(C)]
+#[derive(Clone, Copy)]
+pub struct ks_connection_status {
+    /// False before the first connection, and while every endpoint is unreachable or has no quorum.
+    pub connected: bool,
+    /// Since when the client has been connected, or the cluster unavailable: a `time_t`.
+    pub since: i64,
+    /// Why the cluster is unavailable; empty while connected.
+    pub cause: *const c_char,
+    /// The endpoint of the latest connection; empty before the first.
+    pub endpoint: *const c_char,
+    /// The requests that have ended, without retries, watches and lease renewals.
+    pub calls: u64,
+    /// The calls that ended with an error.
+    pub failures: u64,
+    /// The connections that replaced a lost one.
+    pub reconnections: u64,
+    /// The sessions that ended although the application had not closed them.
+    pub lost_sessions: u64,
+}
+
+/// Whether the cluster is available, with counts for metrics. It never waits.
+/// NULL, with an error, if there is no such client or it is closed.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn ks_client_status(
+    client: *mut ks_client,
+    error: *mut *mut ks_error,
+) -> *mut ks_connection_status {
+    let status = || {
+        let status = handles::get(client)?.connection_status()?;
+        Ok(result(|arena| ks_connection_status {
+            connected: status.connected,
+            since: unix_time(status.since),
+            cause: arena.text(&status.cause.unwrap_or_default()),
+            endpoint: arena.text(&status.endpoint.unwrap_or_default()),
+            calls: status.calls,
+            failures: status.failures,
+            reconnections: status.reconnections,
+            lost_sessions: status.lost_sessions,
+        }))
+    };
+    // SAFETY: `error` is NULL or may be written to, as the header says.
+    unsafe { now(error, std::ptr::null_mut(), status) }
 }
 
 /// Whether the client was closed or freed.

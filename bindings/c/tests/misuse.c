@@ -186,7 +186,7 @@ static void ignore_record(void *user, ks_log_level level, const char *message) {
 /* Calls a function that returns at once. */
 static void *random_result(void) {
     ks_server_options no_program = {.size = chance(2) * sizeof no_program, .binary = "/nothing"};
-    switch (chance(55)) {
+    switch (chance(56)) {
     case 0: return ks_namespace(any(), bytes(), &error);
     case 1: return ks_with_options(any(), ANY(ks_call_options), &error);
     case 2: return ks_endpoints(any(), &error);
@@ -241,6 +241,7 @@ static void *random_result(void) {
     case 51: return ks_cache_check(any(), &error), NULL;
     case 52: return ks_observer_close(any()), NULL;
     case 53: return ks_stm_is_outdated(any()), NULL;
+    case 54: return ks_client_status(any(), &error);
     default: return ks_cancel(any()), NULL;
     }
 }

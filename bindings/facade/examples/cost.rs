@@ -19,7 +19,8 @@ fn main() {
     let calls = arguments
         .next()
         .map_or(20_000, |calls| calls.parse().expect("a number"));
-    let opened = Client::open(ConnectOptions::new([url.clone()]), true).wait(None, || false);
+    let builder = keystead_client::Client::builder(ConnectOptions::new([url.clone()]));
+    let opened = Client::open(builder, true).wait(None, || false);
     let facade = opened.expect("there is a member");
     let get = || {
         let got = facade.get_key("bench/k".into()).wait(None, || false);

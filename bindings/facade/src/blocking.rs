@@ -253,7 +253,8 @@ pub(crate) mod tests {
     /// A client that has made its first requests. These requests use no connection, so no server is necessary.
     fn client() -> Client {
         let options = ConnectOptions::new(["http://127.0.0.1:1"]);
-        let opened = Client::open(options, false).wait(None, || false);
+        let opened =
+            Client::open(keystead_client::Client::builder(options), false).wait(None, || false);
         let client = opened.expect("it does not connect yet");
         for _ in 0..FIRST_REQUESTS {
             assert!(!runs_here(&client));

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{CallOptions, ConnectOptions};
+use keystead_client::{CallOptions, ClientBuilder, ConnectionStatus};
 
 use crate::call::Call;
 use crate::error::Result;
@@ -29,9 +29,9 @@ impl Client {
     ///
     /// # Errors
     /// See [`client::Client::connect`].
-    pub fn open(options: ConnectOptions, eagerly: bool) -> Call<Client> {
+    pub fn open(builder: ClientBuilder, eagerly: bool) -> Call<Client> {
         Call::new(async move {
-            let opened = Client::new(options);
+            let opened = Client::new(builder);
             let client = opened.0.origin.get()?;
             if eagerly {
                 client.ready().await?;
@@ -40,14 +40,14 @@ impl Client {
         })
     }
 
-    fn new(options: ConnectOptions) -> Client {
+    fn new(builder: ClientBuilder) -> Client {
         Client(Arc::new(View {
             namespace: Bytes::new(),
-            call: options.call,
+            call: builder.options().call,
             starts_offline: false,
             cached: CachedClient::empty(),
             origin: Arc::new(Origin {
-                options,
+                builder,
                 closed: AtomicBool::new(false),
                 cached: CachedClient::empty(),
                 blocking: OnePerProcess::new(),
@@ -103,7 +103,11 @@ impl Client {
 
     /// The prefix that the server sees before this client's keys.
     pub fn key_prefix(&self) -> Vec<u8> {
-        [&self.0.origin.options.namespace[..], &self.0.namespace[..]].concat()
+        [
+            &self.0.origin.builder.options().namespace[..],
+            &self.0.namespace[..],
+        ]
+        .concat()
     }
 
     /// The client's call options.
@@ -113,7 +117,7 @@ impl Client {
 
     /// The endpoints that the client was created with.
     pub fn endpoints(&self) -> &[String] {
-        &self.0.origin.options.endpoints
+        &self.0.origin.builder.options().endpoints
     }
 
     /// A client of one endpoint only. It has its own connection and otherwise the same options.
@@ -121,18 +125,22 @@ impl Client {
     /// # Errors
     /// `InvalidArgument`: the endpoint is not a valid URL.
     pub fn at(&self, endpoint: String) -> Call<Client> {
-        let options = ConnectOptions {
-            endpoints: vec![endpoint],
-            sync_interval: None,
-            ..self.0.origin.options.clone()
-        };
+        let builder = self.0.origin.builder.clone().at(endpoint);
         let (namespace, call) = (self.0.namespace.clone(), self.0.call);
         let starts_offline = self.0.starts_offline;
         Call::new(async move {
-            let there = Client::new(options).with_offline_start(starts_offline);
+            let there = Client::new(builder).with_offline_start(starts_offline);
             there.0.origin.get()?;
             Ok(there.view(namespace, call))
         })
+    }
+
+    /// See [`client::Client::connection_status`]. A forked child has a state and counts of its own.
+    ///
+    /// # Errors
+    /// `Closed`: the client was closed.
+    pub fn connection_status(&self) -> Result<ConnectionStatus> {
+        Ok(self.get()?.connection_status())
     }
 
     /// Whether the client was closed.

@@ -5,7 +5,9 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use keystead_client::bytes::Bytes;
-use keystead_client::{CallOptions, ConnectOptions, Credentials, Identity, Tls};
+use keystead_client::{
+    CallOptions, Client, ClientBuilder, ConnectOptions, Credentials, Identity, Tls, profile,
+};
 
 use crate::refused::Refused;
 
@@ -40,11 +42,34 @@ pub struct Connect {
 }
 
 impl Connect {
-    /// Checks the options.
+    /// Checks the options. `program` replaces the name of the executable file.
     ///
     /// # Errors
     /// An option is wrong, or one of a pair is missing.
-    pub fn options(self) -> Result<ConnectOptions, Refused> {
+    pub fn builder(self, program: Option<String>) -> Result<ClientBuilder, Refused> {
+        let from_env =
+            std::env::var_os(profile::VARIABLE).filter(|it| self.from_env && !it.is_empty());
+        let directory = self.profile.clone().or(from_env.map(PathBuf::from));
+        let has_endpoints = self
+            .endpoints
+            .as_ref()
+            .is_some_and(|it| it.iter().any(|it| !it.is_empty()));
+
+        let mut options = self.options()?;
+        options.program = program.unwrap_or(options.program);
+        let mut builder = Client::builder(options);
+        if let Some(directory) = directory {
+            builder = builder
+                .follow_profile(directory)
+                .map_err(|error| Refused::Value(error.message))?;
+        }
+        Ok(match has_endpoints {
+            true => builder.ignore_profile_endpoints(),
+            false => builder,
+        })
+    }
+
+    fn options(self) -> Result<ConnectOptions, Refused> {
         let mut options = known(self.endpoints, self.profile, self.from_env)?;
         options.credentials = match (self.user, self.password) {
             (Some(user), Some(password)) => Some(Credentials::new(user, password)),

@@ -71,14 +71,14 @@ pub use job::{JobRun, JobSchedule, StartJob};
 pub use keystead_client::bytes::Bytes;
 pub use keystead_client::{
     Access, AddedMember, Alarm, AlarmKind, Alarms, AuthStatus, CacheNotice, CacheOptions,
-    CacheView, CallOptions, Change, CheckFailure, Compact, Compare, ConnectOptions, Credentials,
-    Delete, DeleteResult, Downgrade, Event, EventKind, Expected, Hash, Header, Identity, Isolation,
-    JobResult, JobState, JobStatus, KeyRange, KeyValue, Kind as ErrorKind, Lag, LeaderEvent,
-    LockClient, LockQueue, Loss, Member, Members, Notice, OnGap, OnceResult, Op as TxnOp, OpResult,
-    Operand, Order, Outcome, Permission, Pick, Process, Put, PutResult, Range, RangeResult,
-    RegistrationState, RegistryEntry, Relation, ResetCause, Resolve, Role, Roles, SavedSnapshot,
-    Scan, Service, SessionState, Sort, SortBy, Status, TimeToLive, Tls, Txn, TxnResult, User,
-    Users, Watch,
+    CacheView, CallOptions, Change, CheckFailure, Compact, Compare, ConnectOptions,
+    ConnectionStatus, Credentials, Delete, DeleteResult, Downgrade, Event, EventKind, Expected,
+    Hash, Header, Identity, Isolation, JobResult, JobState, JobStatus, KeyRange, KeyValue,
+    Kind as ErrorKind, Lag, LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice,
+    OnGap, OnceResult, Op as TxnOp, OpResult, Operand, Order, Outcome, Permission, Pick, Process,
+    Put, PutResult, Range, RangeResult, RegistrationState, RegistryEntry, Relation, ResetCause,
+    Resolve, Role, Roles, SavedSnapshot, Scan, Service, SessionState, Sort, SortBy, Status,
+    TimeToLive, Tls, Txn, TxnResult, User, Users, Watch,
 };
 pub use keystead_client::{Granted, RawEndpoint as Endpoint, Tick, mutex, serde_json};
 pub use lock::{Guard, Lock};

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use arc_swap::ArcSwapOption;
 use keystead_client as client;
 use keystead_client::bytes::Bytes;
-use keystead_client::{CallOptions, ConnectOptions};
+use keystead_client::{CallOptions, ClientBuilder};
 
 use crate::blocking::BlockingRuntime;
 use crate::error::{Error, Result};
@@ -24,7 +24,7 @@ pub(crate) struct View {
 
 /// What all views of a client share.
 pub(crate) struct Origin {
-    pub(crate) options: ConnectOptions,
+    pub(crate) builder: ClientBuilder,
     pub(crate) closed: AtomicBool,
     pub(crate) cached: CachedClient,
     pub(crate) blocking: OnePerProcess<Arc<BlockingRuntime>>,
@@ -66,14 +66,15 @@ impl View {
 
 impl Origin {
     pub(crate) fn get(&self) -> Result<client::Client> {
-        if let Some(client) = self.cached.load().as_ref().and_then(|cached| cached.get()) {
+        let before = self.cached.load_full();
+        if let Some(client) = before.as_ref().and_then(|cached| cached.get()) {
             return Ok(client.clone());
         }
         let executor = runtime::current()?.executor.clone();
-        let builder = client::Client::builder(self.options.clone());
-        let client = builder.executor(executor).lazy()?;
+        let client = self.builder.clone().executor(executor).lazy()?;
+        // Another thread may have been faster.
         self.cached
-            .store(Some(Arc::new(ProcessLocal::new(client.clone()))));
-        Ok(client)
+            .compare_and_swap(&before, Some(Arc::new(ProcessLocal::new(client))));
+        self.get()
     }
 }

@@ -30,6 +30,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             );
             Method::now(client.with_options(options?))
         }
+        "Client.connectionStatus" => Method::now(client.connection_status()?),
         "Client.isClosed" => Method::now(client.is_closed()),
         _ => return Ok(None),
     }))
@@ -57,6 +58,6 @@ fn open(args: &mut Arguments<'_>) -> Result<Method> {
         profile: args.optional(Arguments::text)?.map(Into::into),
     };
     // It connects with its first call, so this does no I/O.
-    let client = Client::open(connect.options()?, false).wait(None, || false)?;
+    let client = Client::open(connect.builder(None)?, false).wait(None, || false)?;
     Ok(Method::now(client.with_offline_start(args.flag()?)))
 }

@@ -4,12 +4,12 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use keystead_facade::enum_names::{EnumName as _, registration_state, reset_cause};
 use keystead_facade::{
-    AddedMember, Alarm, Alarms, AuthStatus, CacheNotice, CacheView, CheckFailure, DeleteResult,
-    Endpoint, Error, Event, EventKind, Granted, Hash, Header, JobResult, JobState, JobStatus,
-    KeyValue, Lag, LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice, OnceResult,
-    OpResult, Permission, Process, PutResult, RangeResult, RegistrationState, RegistryEntry,
-    ResetCause, Role, Roles, SavedSnapshot, Service, SessionState, Status, TimeToLive, TxnResult,
-    User, Users,
+    AddedMember, Alarm, Alarms, AuthStatus, CacheNotice, CacheView, CheckFailure, ConnectionStatus,
+    DeleteResult, Endpoint, Error, Event, EventKind, Granted, Hash, Header, JobResult, JobState,
+    JobStatus, KeyValue, Lag, LeaderEvent, LockClient, LockQueue, Loss, Member, Members, Notice,
+    OnceResult, OpResult, Permission, Process, PutResult, RangeResult, RegistrationState,
+    RegistryEntry, ResetCause, Role, Roles, SavedSnapshot, Service, SessionState, Status,
+    TimeToLive, TxnResult, User, Users,
 };
 
 use crate::reply::{Output, Reply};
@@ -42,6 +42,7 @@ responses! {
     JobStatus { name, process, every, cron, skipped, state }
     CheckFailure { reason, since }
     Service { name, healthy, failing }
+    ConnectionStatus { connected, since, cause, endpoint, calls, failures, reconnections, lost_sessions }
     Lag { revision, staleness, buffered_bytes, connected }
     CacheView { revision, kvs }
     Member { id, name, peer_urls, client_urls, is_learner }

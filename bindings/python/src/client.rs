@@ -8,7 +8,12 @@ use pyo3::prelude::*;
 
 use crate::args::{Data, DurationArg, length, refused};
 use crate::call::Call;
+use crate::errors::to_exception;
 use crate::objects::Client;
+use crate::output::timestamp;
+
+/// The fields of Python's `ConnectionStatus`, with the counts together.
+type ConnectionStatus = (bool, f64, Option<String>, Option<String>, [u64; 4]);
 
 #[pymethods]
 impl Client {
@@ -59,9 +64,8 @@ impl Client {
             sync_interval: length(sync_interval),
             nameservers: nameservers.unwrap_or_default(),
         };
-        let mut options = connect.options().map_err(refused)?;
-        options.program = script(py).unwrap_or(options.program);
-        let open = facade::Client::open(options, !lazy && !offline_start);
+        let builder = connect.builder(script(py)).map_err(refused)?;
+        let open = facade::Client::open(builder, !lazy && !offline_start);
         Ok(open
             .map(move |client| client.with_offline_start(offline_start))
             .into())
@@ -80,6 +84,21 @@ impl Client {
     ) -> PyResult<Client> {
         let options = call_options(self.0.call_options(), length(deadline), requires_leader);
         Ok(Client(self.0.with_options(options.map_err(refused)?)))
+    }
+
+    fn connection_status(&self, py: Python<'_>) -> PyResult<ConnectionStatus> {
+        let it = self
+            .0
+            .connection_status()
+            .map_err(|error| to_exception(py, error))?;
+        let counts = [it.calls, it.failures, it.reconnections, it.lost_sessions];
+        Ok((
+            it.connected,
+            timestamp(it.since),
+            it.cause,
+            it.endpoint,
+            counts,
+        ))
     }
 
     #[getter]

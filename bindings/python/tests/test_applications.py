@@ -42,7 +42,7 @@ def ask(address, method, path):
         response = connection.getresponse()
         body = response.read()
         assert response.status == 200, body
-        return json.loads(body)
+        return body.decode() if path == "/metrics" else json.loads(body)
 
 
 def serves(address):
@@ -109,6 +109,7 @@ def test_an_application_takes_a_lock_and_registers_itself(name, address, tmp_pat
         assert client.locks("locks/") == []
         if name != "fastapi":
             until(lambda: ask(address, "GET", "/peers") == [address], "own address among the peers")
+            until(lambda: re.search(r'connected\{worker="\d+"\} 1\n', ask(address, "GET", "/metrics")), "metric")
 
 
 @pytest.mark.parametrize("name", ["fastapi", "flask"])

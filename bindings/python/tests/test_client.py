@@ -3,6 +3,7 @@
 import time
 
 import pytest
+from servers import until
 from testbed import free_port
 
 import keystead
@@ -15,11 +16,29 @@ def test_a_client_connects_to_whoever_answers(face, member):
     for _ in range(4):
         assert face.do(client.get("nothing")) is None
     assert member.endpoint in repr(client)
+    status = client.connection_status()
+    assert (status.connected, status.cause, status.endpoint) == (True, None, member.endpoint)
+    assert (status.calls, status.failures, status.lost_sessions) == (4, 0, 0)
     assert face.do(client.sync_endpoints()) == [member.endpoint]
     there = face.do(client.at(member.endpoint))
     assert there.endpoints == [member.endpoint] and face.do(there.get("nothing")) is None
     face.do(there.close())
     face.do(client.close())
+
+
+def test_a_lasting_outage_is_logged_once_and_ends_with_a_new_profile(tmp_path, caplog):
+    def warnings() -> list[str]:
+        return [line for line in caplog.messages if "the cluster is unavailable" in line and nobody in line]
+
+    nobody = f"http://127.0.0.1:{free_port()}"
+    (tmp_path / "endpoints").write_text(nobody)
+    with keystead.Server() as server, keystead.Client(profile=tmp_path, lazy=True) as client:
+        until(lambda: not client.connection_status().connected and warnings(), "warning")
+        with pytest.raises(keystead.Unavailable):
+            client.with_options(deadline="2500ms").get("key")
+        (tmp_path / "endpoints").write_text(server.endpoint)
+        until(lambda: client.connection_status().connected, "connection")
+    assert len(warnings()) == 1 and "refused" in warnings()[0]
 
 
 def test_an_unreachable_endpoint_is_reported_in_time(face):

@@ -61,7 +61,33 @@ struct CallOptions {
     bool requires_leader = false;
 };
 
+/// The state of a client's connection, and counts that only increase.
+struct ConnectionStatus {
+    /// False before the first connection, and while every endpoint is unreachable or has no quorum.
+    bool connected{};
+    /// Since when the client has been connected, or the cluster unavailable.
+    std::chrono::system_clock::time_point since{};
+    /// Why the cluster is unavailable; empty while connected.
+    std::string cause{};
+    /// The endpoint of the latest connection; empty before the first.
+    std::string endpoint{};
+    /// The requests that have ended, without retries, watches and lease renewals.
+    std::uint64_t calls{};
+    /// The calls that ended with an error.
+    std::uint64_t failures{};
+    /// The connections that replaced a lost one.
+    std::uint64_t reconnections{};
+    /// The sessions that ended although the application had not closed them.
+    std::uint64_t lost_sessions{};
+};
+
 namespace detail {
+
+inline ConnectionStatus connection_status(const ks_connection_status& from) {
+    const auto since = std::chrono::system_clock::from_time_t(from.since);
+    return {from.connected, since, from.cause, from.endpoint,
+            from.calls, from.failures, from.reconnections, from.lost_sessions};
+}
 
 inline ks_call* connect(const std::string& endpoints, const ConnectOptions& options) {
     const auto nameservers = texts(options.nameservers);
@@ -309,6 +335,11 @@ public:
     /// The endpoints that the client was created with.
     std::vector<std::string> endpoints() const {
         return detail::record<detail::names>(detail::checked(ks_endpoints, handle_));
+    }
+
+    /// Whether the cluster is available, with counts for metrics. It never waits.
+    ConnectionStatus connection_status() const {
+        return detail::record<detail::connection_status>(detail::checked(ks_client_status, handle_));
     }
 
     /// Reads the members' client URLs from the cluster and uses them as endpoints from now on.

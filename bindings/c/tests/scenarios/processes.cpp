@@ -75,6 +75,9 @@ SCENARIO(a_client_connects_to_whoever_answers) {
     // Two pointers in braces would also make a `std::string`, of the memory between them.
     expect(Client({nobody.c_str(), url.c_str()}, patient()).endpoints() == here.endpoints());
     for (int round = 0; round < 4; ++round) expect(!here.get("nothing"));
+    const auto status = here.connection_status();
+    expect(status.connected && status.cause.empty() && status.endpoint == url);
+    expect(status.calls == 4 && status.failures == 0 && status.lost_sessions == 0);
     const std::vector<std::string> synced = here.sync_endpoints();
     expect(synced.size() == 1 && !here.at(synced[0]).get("nothing"));
 }

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import time
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from os import PathLike
 from types import TracebackType
@@ -103,9 +104,10 @@ class Client(ClientMethods, Blocking):
         super().__init__(self._run(call))
 
     def _put_with_lease(self, grant, put):
+        began = time.monotonic()
         lease, _ = self._run(grant)
         try:
-            return self._run(put(lease))
+            return self._run(put(self._with_rest_of_deadline(began), lease))
         except CompareFailed:
             # A lease that could not be revoked expires.
             with contextlib.suppress(KeysteadError):
@@ -264,9 +266,10 @@ class AsyncClient(ClientMethods, OnLoop):
 
     @awaited
     async def _put_with_lease(self, grant, put):
+        began = time.monotonic()
         lease, _ = await self._run(grant)
         try:
-            return await self._run(put(lease))
+            return await self._run(put(self._with_rest_of_deadline(began), lease))
         except CompareFailed:
             # A lease that could not be revoked expires.
             with contextlib.suppress(KeysteadError):

@@ -21,7 +21,7 @@ from ._registry import AsyncRegistration, AsyncResolver, Registration, Resolver
 from ._session import AsyncLease, AsyncSession, Lease, Session
 from ._stm import AsyncStm, Stm
 from ._tick import Tick
-from ._values import Data, Duration, FilePath, HasLease, JobStatus, LockQueue, Service, TimeToLive
+from ._values import ConnectionStatus, Data, Duration, FilePath, HasLease, JobStatus, LockQueue, Service, TimeToLive
 from ._watch import AsyncScan, AsyncWatch, Scan, Watch
 
 _T = TypeVar("_T")
@@ -423,6 +423,11 @@ class Client:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
     def at(self, endpoint: str) -> Self:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
+    def connection_status(self) -> ConnectionStatus:
+        """Whether the cluster is available, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        """
     def sync_endpoints(self) -> list[str]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a
         list.
@@ -924,6 +929,11 @@ class AsyncClient:
         """The same client with another `deadline` or `requires_leader` for its calls. Closing either closes both."""
     def at(self, endpoint: str) -> Coroutine[Any, Any, Self]:
         """A client of one endpoint only, for calls to a certain member. It connects with its first call."""
+    def connection_status(self) -> ConnectionStatus:
+        """Whether the cluster is available, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        """
     def sync_endpoints(self) -> Coroutine[Any, Any, list[str]]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a
         list.

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable, Iterable
+from datetime import UTC, datetime
 from typing import Any, Literal, Self
 
 from . import _log, _native
@@ -24,7 +25,7 @@ from ._queue import Queue
 from ._recipes import Barrier, RwLock, Semaphore
 from ._registry import Registration, Resolver, metadata_text, tag_list
 from ._session import Lease, Session, native_session
-from ._values import Data, Duration, HasLease, LockQueue, Service, TimeToLive, locks, services
+from ._values import ConnectionStatus, Data, Duration, HasLease, LockQueue, Service, TimeToLive, locks, services
 from ._watch import Watch
 
 
@@ -438,6 +439,14 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
         return self._run(
             self._native.at(endpoint), lambda native: self._view(native, self._origin.then("at", endpoint))
         )
+
+    def connection_status(self) -> ConnectionStatus:
+        """Whether the cluster is available, with counts for metrics. It never waits.
+
+        An idle or disconnected client asks the cluster in the background, and a later call reports the result.
+        """
+        connected, since, cause, endpoint, counts = self._native.connection_status()
+        return ConnectionStatus(connected, datetime.fromtimestamp(since, UTC), cause, endpoint, *counts)
 
     def sync_endpoints(self) -> Returns[list[str]]:
         """Reads the members' client URLs from the cluster and uses them as endpoints from now on. Returns them as a

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
-from typing import Literal
+from typing import Any, Literal
 
 from ._modes import Returns
 from ._native import Compare, DeleteResult, Header, KeyValue, Op, PutResult, RangeResult, TxnResult
@@ -131,7 +132,12 @@ class KvMethods:
             return self._run(call)
         if lease is not None or ignore_lease:
             raise ValueError("ttl gives the key a new lease, so it cannot be combined with lease or ignore_lease")
-        return self._put_with_lease(self._native.grant(ttl), lambda new: self._native.put(key, value, new, *options))
+        return self._put_with_lease(self._native.grant(ttl), lambda rest, new: rest.put(key, value, new, *options))
+
+    def _with_rest_of_deadline(self, began: float) -> Any:
+        """The native client for a further request of a call that began at this monotonic time."""
+        left = self._native.deadline - (time.monotonic() - began)
+        return self._native.with_options(max(left, 0.001), None)
 
     def delete(
         self,

@@ -195,6 +195,27 @@ def Txn(when: Sequence[Compare] = (), then: Sequence[Op] = (), otherwise: Sequen
     return Op.txn(list(when), list(then), list(otherwise))
 
 
+class ConnectionStatus(NamedTuple):
+    """The state of a client's connection, and counts that only increase."""
+
+    connected: bool
+    """False before the first connection, and while every endpoint is unreachable or has no quorum."""
+    since: datetime
+    """Since when the client has been connected, or the cluster unavailable."""
+    cause: str | None
+    """Why the cluster is unavailable; None while connected."""
+    endpoint: str | None
+    """The endpoint of the latest connection; None before the first."""
+    calls: int
+    """The requests that have ended, without retries, watches and lease renewals."""
+    failures: int
+    """The calls that ended with an error."""
+    reconnections: int
+    """The connections that replaced a lost one."""
+    lost_sessions: int
+    """The sessions that ended although the application had not closed them."""
+
+
 class Lag(NamedTuple):
     """How far a watch or a cache is behind the server."""
 

@@ -317,6 +317,9 @@ public class Client private constructor(
 
     private fun view(request: Request, prefix: String) = request.now { Client(this, connection, prefix) }
 
+    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    public fun connectionStatus(): ConnectionStatus = request("Client.connectionStatus").now { ConnectionStatus.read(this) }
+
     /** Whether the client was closed. */
     public val closed: Boolean get() = handle.isClosed || request("Client.isClosed").now { flag() }
 

@@ -28,6 +28,8 @@ class ClientTest(kind: Kind) : Scenarios(kind) {
     fun a_client_connects_to_whoever_answers() = scenario {
         val several = Client("http://127.0.0.1:1", url) { deadline = 60.seconds }.closing()
         assertNull(several.get("nothing"))
+        val status = several.connectionStatus()
+        assertEquals(ConnectionStatus(true, status.since, null, url, 1, 0, status.reconnections, 0), status)
         assertEquals(listOf(url), several.syncEndpoints())
         val there = several.at(url).closing()
         assertEquals(listOf(url), there.endpoints)

@@ -3,6 +3,7 @@ package io.keystead.async
 import io.keystead.Bytes
 import io.keystead.Check
 import io.keystead.Condition
+import io.keystead.ConnectionStatus
 import io.keystead.Cron
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
@@ -275,6 +276,9 @@ public class Client(internal val client: io.keystead.Client) : AutoCloseable {
 
     /** Whether the client was closed. */
     public val closed: Boolean get() = client.closed
+
+    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    public fun connectionStatus(): ConnectionStatus = client.connectionStatus()
 
     /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */
     public fun shutdown(): CompletableFuture<Void?> = done { client.shutdown() }

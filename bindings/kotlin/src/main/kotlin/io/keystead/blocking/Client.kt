@@ -3,6 +3,7 @@ package io.keystead.blocking
 import io.keystead.Bytes
 import io.keystead.Check
 import io.keystead.Condition
+import io.keystead.ConnectionStatus
 import io.keystead.Cron
 import io.keystead.DeleteResult
 import io.keystead.Endpoint
@@ -198,6 +199,9 @@ public class Client(private val client: io.keystead.Client) : AutoCloseable {
     @JvmOverloads
     public fun withOptions(deadline: Duration?, requiresLeader: Boolean? = null): Client =
         Client(client.withOptions(deadline?.toKotlinDuration(), requiresLeader))
+
+    /** Whether the cluster is available, with counts for metrics. It never waits. */
+    public fun connectionStatus(): ConnectionStatus = client.connectionStatus()
 
     /** Closes the client, and ends its sessions, which takes a second at most. Later calls fail. Closing it again does nothing. */
     override fun close(): Unit = client.close()

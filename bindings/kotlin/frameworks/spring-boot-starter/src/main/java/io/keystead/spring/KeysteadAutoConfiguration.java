@@ -58,6 +58,15 @@ public class KeysteadAutoConfiguration {
     }
 
     @Configuration(proxyBeanMethods = false)
+    @ConditionalOnClass(name = "io.micrometer.core.instrument.binder.MeterBinder")
+    static class Micrometer {
+        @Bean
+        ClientMetrics keysteadClientMetrics(Client client) {
+            return new ClientMetrics(client);
+        }
+    }
+
+    @Configuration(proxyBeanMethods = false)
     @ConditionalOnClass(name = {"net.javacrumbs.shedlock.core.LockProvider", "io.keystead.shedlock.KeysteadLockProvider"})
     static class ShedLock {
         @Bean

@@ -10,6 +10,8 @@ import io.keystead.Server;
 import io.keystead.blocking.Client;
 import io.keystead.junit.KeysteadExtension;
 import io.keystead.shedlock.KeysteadLockProvider;
+import io.micrometer.core.instrument.binder.MeterBinder;
+import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import java.time.Duration;
 import net.javacrumbs.shedlock.core.LockProvider;
 import org.junit.jupiter.api.Test;
@@ -46,6 +48,23 @@ class ClientTest {
             assertTrue(health.getDetails().get("error").toString().contains(server.getEndpoint()), health::toString);
             server.start();
             while (!indicator.health().getStatus().equals(Status.UP)) assertFalse(Thread.interrupted());
+        }
+    }
+
+    @Test
+    void meters_follow_the_client_and_outlast_it(Server server) throws Exception {
+        var registry = new SimpleMeterRegistry();
+        try (var application = Applications.start(server)) {
+            application.getBean(MeterBinder.class).bindTo(registry);
+            var client = application.getBean(Client.class);
+            client.put("k", "v");
+            var connected = registry.get("keystead.client.connected").gauge();
+            assertEquals(1, connected.value());
+            server.kill();
+            Applications.until(() -> connected.value() == 0);
+            server.start();
+            client.close();
+            assertEquals(1, registry.get("keystead.client.calls").functionCounter().count());
         }
     }
 
