@@ -16,14 +16,22 @@ use crate::net::Reception;
 const LEADERLESS_ELECTIONS: u32 = 3;
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+/// How long a proxy may take to notice that the member is not ready. The chart's probe needs 9 s.
+const PROXY_DELAY: Duration = Duration::from_secs(15);
+/// The longest pause during that time.
+const EARLY_PAUSE: Duration = Duration::from_secs(3);
 
-/// The reception that the member's states call for.
-pub(crate) fn reception(member: &LocalMember) -> Reception {
+/// The reception that the member's states call for, after it has been away for this long.
+pub(crate) fn reception(member: &LocalMember, away: Duration) -> Reception {
     let states = member.states().into_iter().flatten();
-    states
+    match states
         .map(|it| it.reception(member.config.prefer_failover))
         .max()
-        .unwrap_or_default()
+    {
+        // A connection that a proxy has led here is its client's only one.
+        Some(Reception::Hold) if away < PROXY_DELAY => Reception::HoldBriefly,
+        reception => reception.unwrap_or_default(),
+    }
 }
 
 /// Updates [`LocalMember::reception`]. Runs until it is dropped.
@@ -35,16 +43,20 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
         .interval(member.config.consensus.election_timeout);
     let (mut states, mut missed) = (member.states(), 0_u32);
     let (mut pause, mut last_round) = (FIRST_PAUSE, Instant::now());
+    let mut away_since: Option<Instant> = None;
     loop {
         let is_new = std::mem::replace(&mut states, member.states()) != states;
-        let reception = reception(&member);
+        let away = away_since.map_or(Duration::ZERO, |it| it.elapsed());
+        let reception = reception(&member, away);
         let is_away = reception != Reception::Open;
+        away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
+
         let is_round = is_away && (is_new || last_round.elapsed() >= pause);
         if is_round {
-            pause = if is_new {
-                FIRST_PAUSE
-            } else {
-                LONGEST_PAUSE.min(2 * pause)
+            pause = match is_new {
+                true => FIRST_PAUSE,
+                false if away < PROXY_DELAY => EARLY_PAUSE.min(2 * pause),
+                false => LONGEST_PAUSE.min(2 * pause),
             };
             last_round = Instant::now();
         }

@@ -530,7 +530,7 @@ fn start_shards(
     let config = &member.config;
     member
         .reception
-        .send_modify(|it| *it = gate::connections::reception(&member));
+        .send_modify(|it| *it = gate::connections::reception(&member, Duration::ZERO));
     let limits = ConnectionLimits {
         reception: member.reception.subscribe(),
         max_message_bytes: config.max_message_bytes(),

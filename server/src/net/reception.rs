@@ -5,11 +5,12 @@
 //! them, and must reach the member to learn why it does not serve.
 
 use std::future::pending;
+use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
 use super::protocol::replay;
@@ -22,6 +23,8 @@ const FRAME_HEAD_BYTES: usize = 9;
 const NO_STREAMS: [u8; 6] = [0, 3, 0, 0, 0, 0];
 /// A client that sends more does not wait for the handshake, and is admitted.
 const HELD_BYTES: usize = 4 << 10;
+/// Long enough for a usual start, with its election.
+const BRIEF_HOLD: Duration = Duration::from_secs(2);
 
 /// What becomes of connections. Each time a value other than `Open` is published, the open ones get
 /// GOAWAY.
@@ -34,6 +37,8 @@ pub enum Reception {
     GoAway,
     /// New ones of grpc-java and C-core wait for their handshake.
     Hold,
+    /// The same, but they are closed after a short time.
+    HoldBriefly,
     /// New ones of grpc-java and C-core are closed.
     Close,
 }
@@ -55,7 +60,8 @@ pub(super) async fn admit(
     mut socket: ClientSocket,
     reception: &mut watch::Receiver<Reception>,
 ) -> Option<ClientSocket> {
-    let mut first = BytesMut::new();
+    let (mut first, arrived) = (BytesMut::new(), Instant::now());
+    let is_brief = *reception.borrow() == Reception::HoldBriefly;
     loop {
         let now = *reception.borrow_and_update();
         let follows = follows_connections(&first);
@@ -75,6 +81,7 @@ pub(super) async fn admit(
             _ => tokio::select! {
                 read = socket.read_buf(&mut first) => read,
                 Ok(()) = reception.changed() => continue,
+                () = sleep_until(arrived + BRIEF_HOLD), if is_brief => return None,
             },
         };
         read.ok().filter(|bytes| *bytes > 0)?;
@@ -97,7 +104,7 @@ mod tests {
 
     use tokio::io::{AsyncWriteExt as _, duplex};
 
-    use super::Reception::{Close, GoAway, Hold, Open};
+    use super::Reception::{Close, GoAway, Hold, HoldBriefly, Open};
     use super::*;
 
     fn greeting(settings: &[u8]) -> Vec<u8> {
@@ -113,6 +120,7 @@ mod tests {
         for (sent, receptions, is_admitted) in [
             (&java, &[GoAway][..], true),
             (&java, &[Close], false),
+            (&java, &[HoldBriefly], false),
             (&java, &[Hold, Hold, Open], true),
             (&java, &[Hold, Close], false),
             (&go, &[Hold], true),
