@@ -98,7 +98,8 @@ impl State {
     /// backoff would outlast its leases when the state ends.
     pub(crate) fn reception(self, prefers_failover: bool) -> Reception {
         match self {
-            Self::Withdrawn(_) | Self::Demoted => Reception::Close,
+            Self::Withdrawn(_) => Reception::Evict,
+            Self::Demoted => Reception::Close,
             Self::Starting => Reception::Hold,
             _ if prefers_failover => Reception::Hold,
             Self::Leaderless => Reception::GoAway,

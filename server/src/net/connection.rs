@@ -32,7 +32,7 @@ use super::grpc;
 use super::http_request::{Http2Body, HttpRequest, RequestBody};
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
-use super::reception::{Reception, admit};
+use super::reception::{Reception, admit, is_grpc_library};
 use super::request_budget::{Gate, RequestBudget};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
@@ -270,10 +270,17 @@ async fn serve_http2(
     );
     connection.plain_http = plain_http;
 
-    tokio::select! {
-        () = poll_fn(|cx| connection.poll(cx)) => return,
-        () = Reception::next_round(&mut reception), if may_leave => {}
-        _ = stopping.wait_for(|stop| *stop) => {}
+    let opened = Instant::now();
+    loop {
+        tokio::select! {
+            () = poll_fn(|cx| connection.poll(cx)) => return,
+            () = Reception::next_round(&mut reception), if may_leave => {}
+            _ = stopping.wait_for(|stop| *stop) => break,
+        }
+        let round = *reception.borrow();
+        if round.sends_away(connection.is_grpc_library, opened.elapsed()) {
+            break;
+        }
     }
     connection.http.graceful_shutdown();
     tokio::select! {
@@ -357,6 +364,8 @@ struct Served<H> {
     batch: Vec<NewCall>,
     probe: Option<Probe>,
     ping_limit: PingLimit,
+    /// None until the first request.
+    is_grpc_library: Option<bool>,
 }
 
 impl<H: Handler> Served<H> {
@@ -384,6 +393,7 @@ impl<H: Handler> Served<H> {
             handler,
             client,
             plain_http: None,
+            is_grpc_library: None,
             batch: Vec::new(),
             probe,
         }
@@ -471,6 +481,8 @@ impl<H: Handler> Served<H> {
     fn start_calls(&mut self) {
         let now = std::time::Instant::now();
         for (request, respond) in self.batch.drain(..) {
+            self.is_grpc_library
+                .get_or_insert_with(|| is_grpc_library(request.headers()));
             if let Some(plain) = &self.plain_http
                 && plain.takes(&request)
             {

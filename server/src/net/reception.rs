@@ -8,6 +8,8 @@ use std::future::pending;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use http::HeaderMap;
+use http::header::USER_AGENT;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
@@ -25,9 +27,11 @@ const NO_STREAMS: [u8; 6] = [0, 3, 0, 0, 0, 0];
 const HELD_BYTES: usize = 4 << 10;
 /// Long enough for a usual start, with its election.
 const BRIEF_HOLD: Duration = Duration::from_secs(2);
+/// A connection without a call by then is a spare one of a balancer.
+const FIRST_CALL: Duration = Duration::from_secs(1);
 
-/// What becomes of connections. Each time a value other than `Open` is published, the open ones get
-/// GOAWAY.
+/// What becomes of connections. Each time a value other than `Open` is published, the open ones of
+/// gRPC's own libraries get GOAWAY.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reception {
     /// All are served.
@@ -41,10 +45,17 @@ pub enum Reception {
     HoldBriefly,
     /// New ones of grpc-java and C-core are closed.
     Close,
+    /// The same, and all other libraries get GOAWAY too. Some, such as tonic, lose a call to it.
+    Evict,
 }
 
 impl Reception {
-    /// Returns when the connections that are open now must leave.
+    /// Whether a connection of this `age` gets GOAWAY in this round, by the library of its first call.
+    pub(super) fn sends_away(self, is_grpc_library: Option<bool>, age: Duration) -> bool {
+        is_grpc_library.map_or(age >= FIRST_CALL, |it| it || self == Self::Evict)
+    }
+
+    /// Returns at the next round of GOAWAY.
     pub(crate) async fn next_round(reception: &mut watch::Receiver<Self>) {
         while reception.changed().await.is_ok() {
             if *reception.borrow() != Self::Open {
@@ -77,7 +88,7 @@ pub(super) async fn admit(
             (None, _) => timeout(HANDSHAKE_TIMEOUT, socket.read_buf(&mut first))
                 .await
                 .ok()?,
-            (_, Reception::Close) => return None,
+            (_, Reception::Close | Reception::Evict) => return None,
             _ => tokio::select! {
                 read = socket.read_buf(&mut first) => read,
                 Ok(()) = reception.changed() => continue,
@@ -86,6 +97,12 @@ pub(super) async fn admit(
         };
         read.ok().filter(|bytes| *bytes > 0)?;
     }
+}
+
+/// Whether a call comes from one of gRPC's own libraries, which repeat a call that crosses a GOAWAY.
+pub(super) fn is_grpc_library(headers: &HeaderMap) -> bool {
+    let agent = headers.get(USER_AGENT).and_then(|it| it.to_str().ok());
+    agent.is_some_and(|it| it.contains("grpc-"))
 }
 
 /// Whether the client that has sent `first` is grpc-java or C-core; `None` until its settings are
@@ -104,7 +121,7 @@ mod tests {
 
     use tokio::io::{AsyncWriteExt as _, duplex};
 
-    use super::Reception::{Close, GoAway, Hold, HoldBriefly, Open};
+    use super::Reception::{Close, Evict, GoAway, Hold, HoldBriefly, Open};
     use super::*;
 
     fn greeting(settings: &[u8]) -> Vec<u8> {
@@ -119,7 +136,7 @@ mod tests {
         // The client is held in all but the last reception.
         for (sent, receptions, is_admitted) in [
             (&java, &[GoAway][..], true),
-            (&java, &[Close], false),
+            (&java, &[Evict], false),
             (&java, &[HoldBriefly], false),
             (&java, &[Hold, Hold, Open], true),
             (&java, &[Hold, Close], false),
