@@ -295,6 +295,10 @@ class Network(_Resource):
         relays, targets = ([url.rpartition("/")[2] for url in urls] for urls in (advertised, listening))
         super().__init__(_connect().call("network", relays=relays, targets=targets, pids=pids))
 
+    def set(self, member: int, link: Link) -> None:
+        """Changes all links of the member with this index."""
+        self._call("isolate", member=member, link=link)
+
     def delay(self, member: int, one_way_ms: int) -> None:
         """Delays the bytes from and to the member with this index."""
         self._call("isolate", member=member, link=_slow(one_way_ms))
