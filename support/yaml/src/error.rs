@@ -19,7 +19,7 @@ pub struct Error {
 /// An error whose line may not be known yet.
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
-pub(crate) struct UnlocatedError {
+pub struct UnlocatedError {
     pub line: Option<usize>,
     pub message: String,
     pub duplicate_key: Option<String>,

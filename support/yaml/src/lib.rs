@@ -18,6 +18,8 @@ use serde_json::Value;
 
 pub use error::Error;
 use error::UnlocatedError;
+pub use scalar::Scalar;
+pub use tree::{Content, Node};
 use tree::{Dialect, Document};
 
 /// The warnings of one file. Aliases can repeat one mistake very often.
@@ -32,12 +34,20 @@ const MAX_WARNINGS: usize = 10;
 /// The text is not YAML or does not fit `T`. A tag, a duplicate key and a second document are errors too, because a part
 /// of the file would be ignored.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
+    let root = tree(text)?;
+    T::deserialize(&root).map_err(|mistake| mistake.at(root.line).locate(text))
+}
+
+/// Like [`from_str`], for a document of any shape.
+///
+/// # Errors
+/// The text is not YAML, or a part of it would be ignored.
+pub fn tree(text: &str) -> Result<Node, Error> {
     let Document { root, ignored } = Document::parse(text, Dialect::Standard)?;
-    let read = match ignored.into_iter().next() {
-        Some(mistake) => Err(mistake),
-        None => T::deserialize(&root).map_err(|mistake| mistake.at(root.line)),
-    };
-    read.map_err(|mistake| mistake.locate(text))
+    match ignored.into_iter().next() {
+        Some(mistake) => Err(mistake.locate(text)),
+        None => Ok(root),
+    }
 }
 
 /// Reads a document as etcd reads its configuration file, and returns a warning for each part that etcd ignores.

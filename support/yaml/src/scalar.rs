@@ -3,11 +3,14 @@
 use serde_json::Number;
 
 /// What a scalar means where any type is allowed.
-pub(crate) enum Scalar {
+pub enum Scalar {
+    /// `null`, `~` or nothing.
     Null,
+    /// `true` or `false`.
     Bool(bool),
     /// `None` if it is not finite.
     Number(Option<Number>),
+    /// Any other text.
     String,
 }
 

@@ -1,7 +1,6 @@
 //! A document as a tree in which each scalar has both its type and its text, aliases are expanded and maps are merged.
 
 use std::collections::{BTreeMap, HashMap};
-use std::mem;
 
 use serde::de::Error as _;
 use serde_json::Value;
@@ -39,15 +38,21 @@ pub(crate) struct Document {
     pub ignored: Vec<UnlocatedError>,
 }
 
-pub(crate) struct Node {
+/// A value and its place in the text.
+pub struct Node {
     /// Inside an alias, this is the line in its anchor.
     pub line: usize,
+    /// The value.
     pub content: Content,
 }
 
-pub(crate) enum Content {
+/// The value of a node.
+pub enum Content {
+    /// Its type and its text.
     Scalar(Scalar, String),
+    /// A sequence.
     List(Vec<Node>),
+    /// A mapping, with the line of each key.
     Map(Entries),
 }
 
@@ -75,10 +80,7 @@ impl Document {
             content: Content::Scalar(Scalar::Null, String::new()),
         });
         let mut ignored = builder.ignored;
-        if has_content(&mut parser) {
-            let message = "a second document follows after `---`, but only one is read";
-            ignored.push(UnlocatedError::custom(message));
-        }
+        ignored.extend(expect_end(&mut parser).err());
         Ok(Document { root, ignored })
     }
 }
@@ -102,7 +104,10 @@ fn first_document(parser: &mut Parser) -> Result<Vec<Event>, UnlocatedError> {
 fn deeper(depth: usize, line: usize) -> Result<usize, UnlocatedError> {
     match depth < MAX_DEPTH {
         true => Ok(depth + 1),
-        false => Err(UnlocatedError::new(line, "recursion limit exceeded")),
+        false => Err(UnlocatedError::new(
+            line,
+            format!("recursion limit exceeded: more than {MAX_DEPTH} levels"),
+        )),
     }
 }
 
@@ -120,15 +125,19 @@ fn resolve_aliases(events: &[Event]) -> Result<HashMap<usize, usize>, UnlocatedE
     Ok(aliases)
 }
 
-/// Whether the rest of the text has more than empty documents.
-fn has_content(parser: &mut Parser) -> bool {
+/// Checks that the rest of the text has only empty documents.
+fn expect_end(parser: &mut Parser) -> Result<(), UnlocatedError> {
     loop {
-        match parser.next_event().map(|it| it.kind) {
-            Ok(Kind::TextEnd) => return false,
-            Ok(Kind::Start | Kind::DocumentEnd) => {}
-            Ok(Kind::Scalar { text, is_plain })
+        let event = parser.next_event()?;
+        match event.kind {
+            Kind::TextEnd => return Ok(()),
+            Kind::Start | Kind::DocumentEnd => {}
+            Kind::Scalar { text, is_plain }
                 if matches!(Scalar::resolve(&text, is_plain, None), Some(Scalar::Null)) => {}
-            _ => return true,
+            _ => {
+                let message = "a second document follows after `---`, but only one is read";
+                return Err(UnlocatedError::new(event.line, message));
+            }
         }
     }
 }
@@ -229,7 +238,7 @@ impl<'a> Builder<'a> {
 
     fn map(&mut self, depth: usize) -> Result<Content, UnlocatedError> {
         let (mut own, mut merged) = (Entries::new(), Entries::new());
-        let mut has_merge_key = false;
+        let mut merge_line = None;
         while let Some(Node { line, content }) = self.node(depth)? {
             let Content::Scalar(_, key) = content else {
                 return Err(UnlocatedError::new(line, "a key is a list or a map"));
@@ -237,18 +246,18 @@ impl<'a> Builder<'a> {
             let value = self
                 .node(depth)?
                 .expect("the parser gives each key a value");
-            let is_duplicate = if key == MERGE_KEY {
+            let first_line = if key == MERGE_KEY {
                 let entries = entries_to_merge(value).map_err(|it| it.at(line))?;
                 if self.dialect == Dialect::Etcd {
                     self.drop_overridden(&mut own, &entries);
                 }
                 merged.extend(entries);
-                mem::replace(&mut has_merge_key, true)
+                merge_line.replace(line)
             } else {
-                own.insert(key.clone(), (line, value)).is_some()
+                own.insert(key.clone(), (line, value)).map(|it| it.0)
             };
-            if is_duplicate {
-                let message = format!("the key `{key}` occurs twice");
+            if let Some(first) = first_line {
+                let message = format!("the key `{key}` occurs twice, first at line {first}");
                 self.ignored.push(UnlocatedError {
                     duplicate_key: Some(key),
                     ..UnlocatedError::new(line, message)

@@ -74,7 +74,7 @@ fn what_etcd_ignores_causes_a_warning() {
         ("# a comment", json!(null), &[]),
         ("a: [\nb\n]\nc: 1.10", json!({"a": ["b"], "c": 1.1}), &[]),
         ("a: 1\na: 2", json!({"a": 2}), &[2]),
-        ("a: 1\n---\nb: 2\n---\n", json!({"a": 1}), &[1]),
+        ("a: 1\n---\nb: 2\n---\n", json!({"a": 1}), &[3]),
         ("5: c\na: !secret b", json!({"a": "b", "5": "c"}), &[2]),
         ("<<: {x: 1, y: 1}\ny: 2", json!({"x": 1, "y": 2}), &[]),
         (
