@@ -1,4 +1,4 @@
-//! `import`: writes the keys of a file that `export` has printed.
+//! `import`: writes the keys of a configuration file or an export.
 
 use std::ffi::OsString;
 use std::fs;
@@ -6,20 +6,26 @@ use std::io::{self, Read};
 use std::path::PathBuf;
 
 use clap::Args;
-use keystead_client::text_file::decode;
-use keystead_history::{self as history, File};
+use keystead_history::{self as history, File, Format};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
+use crate::terminal::notice;
 
-/// Imports an exported file: writes the keys that differ from the cluster's, in one revision if they fit
+/// Imports a configuration file or an export: writes the keys that differ, in one revision if they fit
 #[derive(Args)]
-#[command(after_help = "Example: keystead import config.json --prune --dry-run")]
+#[command(after_help = "\
+It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. Nested maps become paths, such as db/hosts[0].
+
+Example: keystead import application.yml --prefix config/app/ --prune --dry-run")]
 pub struct Import {
-    /// The file in JSON or YAML, or - for stdin
+    /// The file, or - for stdin
     file: PathBuf,
-    /// Replace the file's prefix by this one
+    /// json, yaml, toml, env, properties, consul, etcdctl or export [default: by the file's name and shape]
+    #[arg(long, value_name = "NAME")]
+    format: Option<Format>,
+    /// Put this before each key. It replaces the prefix in a file of `keystead export`
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
     /// Delete the keys under the prefix that are not in the file, unless they have a lease
@@ -52,8 +58,12 @@ impl Import {
             false => fs::File::open(&self.file).and_then(|mut it| it.read_to_end(&mut bytes)),
         };
         read.map_err(|error| error.to_string())?;
-        let text =
-            decode(&bytes).ok_or("the file is neither UTF-8 nor UTF-16; save it as UTF-8")?;
-        File::parse(&text).map_err(|error| error.to_string())
+        let name = self.file.file_name().unwrap_or_default().to_string_lossy();
+        let (file, warnings) =
+            history::read_file(&name, &bytes, self.format).map_err(|it| it.to_string())?;
+        for warning in warnings {
+            notice(&format!("warning: {}: {warning}", self.file.display()));
+        }
+        Ok(file)
     }
 }

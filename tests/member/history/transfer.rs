@@ -57,6 +57,15 @@ async fn a_file_from_windows_is_imported_and_exported_as_it_was() {
         );
         fs::write(server.directory().join("all.json"), r#"{"keys": {}}"#).expect("a file");
         fails(server, "import all.json --prune", "no \"prefix\"").await;
+        fs::write(server.directory().join("app.toml"), "[db]\nport = 5432").expect("written");
+        fails(server, "import app.toml --prune", "add --prefix").await;
+        fails(server, "import app.toml --prune --prefix=", "add --prefix").await;
+        ok(server, "import app.toml --prune --prefix copy/").await;
+        assert_eq!(contents(server, "copy/").await, "copy/db/port 5432");
+        let dump = ok(server, "get copy/ --prefix -w json").await;
+        fs::write(server.directory().join("dump"), dump).expect("written");
+        ok(server, "import dump --prefix old/").await;
+        assert_eq!(contents(server, "old/").await, "old/copy/db/port 5432");
         fails(server, "import missing.json", "missing.json").await;
     })
     .await;

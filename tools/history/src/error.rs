@@ -102,6 +102,17 @@ pub enum Error {
     /// A file in YAML cannot be imported.
     #[error(transparent)]
     Yaml(#[from] keystead_yaml::Error),
+    /// A file to import has a mistake.
+    #[error("line {line}: {cause}")]
+    Syntax {
+        /// The line, counted from 1.
+        line: usize,
+        /// What is wrong.
+        cause: String,
+    },
+    /// A file as a whole cannot be imported, or its format is unclear.
+    #[error("{0}")]
+    Unusable(String),
     /// A file has a key that lacks its prefix.
     #[error("the key {key:?} does not begin with the file's prefix {prefix:?}")]
     OutsidePrefix {
@@ -111,7 +122,9 @@ pub enum Error {
         prefix: String,
     },
     /// Pruning was requested, but no prefix limits which keys are deleted.
-    #[error("the file has no \"prefix\", so --prune would delete all other keys of the cluster")]
+    #[error(
+        "the file has no \"prefix\", so --prune would delete all other keys of the cluster; add --prefix"
+    )]
     NoPrefix,
     /// The export cannot be written.
     #[error(transparent)]
@@ -119,6 +132,11 @@ pub enum Error {
 }
 
 impl Error {
+    pub(crate) fn syntax(line: usize, cause: impl Into<String>) -> Error {
+        let cause = cause.into();
+        Error::Syntax { line, cause }
+    }
+
     /// Whether the cluster lacks a past state that a backup may have.
     pub fn needs_backup(&self) -> bool {
         use Error::*;

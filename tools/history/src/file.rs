@@ -33,6 +33,8 @@ pub struct File {
     /// What all keys begin with, if the file says it.
     pub(crate) prefix: Option<Bytes>,
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    /// Only an export can stand for the whole store.
+    pub(crate) is_export: bool,
 }
 
 #[derive(Deserialize)]
@@ -63,7 +65,11 @@ impl File {
                 key: escape(key),
                 prefix: escape(&required),
             }),
-            None => Ok(Self { prefix, keys }),
+            None => Ok(Self {
+                prefix,
+                keys,
+                is_export: true,
+            }),
         }
     }
 
@@ -78,6 +84,7 @@ impl File {
         Self {
             keys: keys.collect(),
             prefix: Some(prefix),
+            is_export: self.is_export,
         }
     }
 }

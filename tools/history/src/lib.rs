@@ -11,6 +11,7 @@ mod batches;
 mod commit;
 mod error;
 mod file;
+mod formats;
 mod listing;
 mod plan;
 mod point_in_time;
@@ -22,6 +23,7 @@ mod watched;
 
 pub use error::Error;
 pub use file::File;
+pub use formats::{Format, read_file};
 pub use listing::{Authors, Listing, Query, list};
 pub use plan::{Action, Item, Plan, Report};
 pub use prefix::Prefix;

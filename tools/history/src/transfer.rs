@@ -80,9 +80,14 @@ impl Import {
     /// # Errors
     /// [`Error::NoPrefix`], [`Error::UnevenPrefixes`], [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
-        let File { prefix, mut keys } = self.moved(file)?;
+        let File {
+            prefix,
+            mut keys,
+            is_export,
+        } = self.moved(file)?;
         let mut names = Vec::from_iter(keys.keys().cloned());
         let now = if self.prune {
+            let prefix = prefix.filter(|it| is_export || !it.is_empty());
             let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
             let mut now = point_in_time::keys(client, &prefix.range(), 0).await?;
             for kv in now

@@ -79,7 +79,7 @@ class ProfileTest {
         assertEquals(Optional.of(Path.of("shop")), settings.profileOption("admin"));
     }
 
-    private static void run(String... arguments) throws Exception {
+    static void run(String... arguments) throws Exception {
         var command = Stream.concat(Stream.of(System.getenv("KEYSTEAD_BIN"), "--command-timeout=60s"), Stream.of(arguments)).toList();
         var process = new ProcessBuilder(command).redirectOutput(Redirect.DISCARD).start();
         var errors = new String(process.getErrorStream().readAllBytes());

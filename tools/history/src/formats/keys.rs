@@ -1,0 +1,101 @@
+//! Collects the keys of a file in any format, and checks what all formats have in common.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::error::Error;
+use crate::file::File;
+
+/// The size of a file, and of its keys and values. Each item of a list repeats the whole path, so a
+/// small file could otherwise fill the memory.
+pub(super) const MAX_BYTES: usize = 64 << 20;
+
+#[derive(Default)]
+pub(super) struct Keys {
+    /// The line and the value of each key.
+    entries: BTreeMap<Bytes, (usize, Bytes)>,
+    size_bytes: usize,
+    is_for_spring: bool,
+    pub warnings: Vec<String>,
+}
+
+impl Keys {
+    pub(super) fn new(file_name: &str) -> Keys {
+        Keys {
+            is_for_spring: file_name.starts_with("application"),
+            ..Keys::default()
+        }
+    }
+
+    /// Adds a key that may occur only once.
+    pub(super) fn insert(&mut self, line: usize, key: Bytes, value: Bytes) -> Result<(), Error> {
+        match self.entries.get(&key) {
+            Some((other, _)) => Err(duplicate(&String::from_utf8_lossy(&key), *other, line)),
+            None => self.replace(line, key, value),
+        }
+    }
+
+    /// Adds a key of a format in which the last entry wins.
+    pub(super) fn replace(&mut self, line: usize, key: Bytes, value: Bytes) -> Result<(), Error> {
+        if key.is_empty() {
+            return Err(Error::syntax(line, "the key is empty"));
+        }
+        self.size_bytes += key.len() + value.len();
+        if self.size_bytes > MAX_BYTES {
+            let cause = format!("the keys and values exceed {} MiB", MAX_BYTES >> 20);
+            return Err(Error::syntax(line, cause));
+        }
+        self.entries.insert(key, (line, value));
+        Ok(())
+    }
+
+    /// Checks a name in a configuration file.
+    pub(super) fn check_name(&mut self, line: usize, name: &str) -> Result<(), Error> {
+        // Concatenated files leave a byte order mark or DOS's end of file in the middle.
+        if let Some(letter) = name
+            .chars()
+            .find(|it| "\u{feff}\u{200b}\u{1a}".contains(*it))
+        {
+            let cause = format!(
+                "the key has the invisible character U+{:04X}",
+                u32::from(letter)
+            );
+            return Err(Error::syntax(line, cause));
+        }
+        let difference = match self.is_for_spring {
+            true if name.contains('/') => "reads a slash in a name as a dot",
+            true if name.ends_with("[]") => "does not expand `[]`; remove it",
+            _ => return Ok(()),
+        };
+        self.warnings
+            .push(format!("line {line}: the Spring starter {difference}"));
+        Ok(())
+    }
+
+    /// A file without keys is usually the output of a failed command, and `--prune` would act on it.
+    pub(super) fn finish(self) -> Result<(File, Vec<String>), Error> {
+        if self.entries.is_empty() {
+            return Err(Error::Unusable("the file has no keys to import".to_owned()));
+        }
+        let keys = self
+            .entries
+            .into_iter()
+            .map(|(key, (_, value))| (key, value));
+        let file = File {
+            prefix: None,
+            keys: keys.collect(),
+            is_export: false,
+        };
+        Ok((file, self.warnings))
+    }
+}
+
+/// The error for a key that is on both lines.
+pub(super) fn duplicate(key: &str, one: usize, other: usize) -> Error {
+    let cause = format!(
+        "the key {key:?} occurs twice, first at line {}",
+        one.min(other)
+    );
+    Error::syntax(one.max(other), cause)
+}

@@ -1,0 +1,123 @@
+//! The rules of `import`. tests/docs/test_import_formats.py compares with the reference readers.
+
+use super::*;
+
+/// The keys and then the warnings, or the error.
+fn read(name: &str, bytes: impl AsRef<[u8]>, format: Option<Format>) -> Result<String, String> {
+    let (file, warnings) = read_file(name, bytes.as_ref(), format).map_err(|it| it.to_string())?;
+    let text = String::from_utf8_lossy;
+    let keys = file
+        .keys
+        .iter()
+        .map(|(key, value)| format!("{}={}", text(key), text(value)));
+    Ok(Vec::from_iter(keys.chain(warnings)).join(" "))
+}
+
+#[rustfmt::skip]
+const FILES: &[(&str, &str, &str)] = &[
+    ("a.yml", "a:\n  b: [1.10, 007, {c: no}]\n  d: ${HOME}é\n", "a/b[0]=1.10 a/b[1]=007 a/b[2]/c=no a/d=${HOME}é"),
+    ("a.YAML", "---\na: ~\nb: []\nc: {}\nd: {'[x.y]': 'null'}\n---\n", "a= b= d[x.y]=null"),
+    ("-", "a: &a {b: 1, c: 2}\nd: {<<: *a, b: 3}", "a/b=1 a/c=2 d/b=3 d/c=2"),
+    ("a.json", "// Note\n{\"a\": {\"b\": [1.10, null, true,]}}", "a/b[0]=1.10 a/b[1]= a/b[2]=true"),
+    ("a.toml", "[a]\nb = 1.10\n[[c]]\nd = '''\nx\ny'''", "a/b=1.10 c[0]/d=x\ny"),
+    (".env.local", "A=1\nexport A=$HOME # Note\nB=\"x\ny\"\nC", "A=$HOME B=x\ny C="),
+    ("a.properties", "a.b=1\na.b : é\\\n  \\ud83d\\ude00", "a.b=é😀"),
+    ("export.env", "keys: {a: [b, c]}", "a=b\nc"),
+    ("application.yml", "a: {'[/b]': c}", "a[/b]=c line 1: the Spring starter reads a slash in a name as a dot"),
+    ("-", r#"[{"key": "a/", "flags": 0, "value": ""}, {"key": "a/b", "flags": 7, "value": "eA=="}]"#,
+     "a/b=x Consul's flags are dropped from 1 of the keys"),
+    ("a.json", r#"{"header": {}, "kvs": [{"key": "YQ==", "value": "eA=="}, {"key": "Yg=="}, {"key": "Yw==", "lease": 5}]}"#,
+     "a=x b= keys with a lease are skipped: 1"),
+];
+
+#[test]
+fn a_file_gives_the_same_keys_however_it_was_saved() {
+    for (name, text, expected) in FILES {
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf_16 =
+            |unit: fn(u16) -> [u8; 2]| Vec::from_iter(windows.encode_utf16().flat_map(unit));
+        let [little, big] = [utf_16(u16::to_le_bytes), utf_16(u16::to_be_bytes)];
+        for bytes in [text.as_bytes(), windows.as_bytes(), &little, &big] {
+            assert_eq!(read(name, bytes, None).as_deref(), Ok(*expected));
+        }
+    }
+}
+
+#[test]
+fn only_properties_may_be_latin_1() {
+    let [properties, env] = ["a.properties", "a.env"].map(|it| read(it, b"\na=\xe9", None));
+    assert!(
+        properties
+            .expect("valid")
+            .starts_with("a=é the file is not UTF-8")
+    );
+    assert!(
+        env.expect_err("invalid")
+            .starts_with("line 2: the file is neither")
+    );
+}
+
+#[test]
+fn an_explicit_format_overrides_the_name_and_the_shape() {
+    for (format, expected) in [
+        ("yaml", "keys/a=b"),
+        ("export", "a=b"),
+        ("properties", "keys={a: b}"),
+    ] {
+        assert_eq!(
+            read("a.toml", "keys: {a: b}", format.parse().ok()).as_deref(),
+            Ok(expected)
+        );
+    }
+}
+
+#[test]
+fn a_refusal_has_its_cause_and_line_but_no_value() {
+    let deep = "[".repeat(100_000);
+    let repeated = format!("{{\"{}\": [{}0]}}", "a".repeat(1 << 20), "0,".repeat(64));
+    #[rustfmt::skip]
+    let table = [
+        ("a.yml", "a: 1\na: secret", "line 2: the key `a` occurs twice, first at line 1"),
+        ("a.yml", "a/b: 1\na:\n  b: secret", "line 3: the key \"a/b\" occurs twice, first at line 1"),
+        ("a.json", "{\"a\": {},\n\"a\": {}}", "line 2: the key \"a\" occurs twice, first at line 1"),
+        ("a.toml", "[a]\n[b]\na = 1\n[a]", "line 4: the key \"a\" occurs twice, first at line 1"),
+        ("a.toml", "[[a]]\nb = 1\n[[a]]\nb = 1\n'b' = 'secret'", "line 5: the key \"b\" occurs twice, first at line 4"),
+        ("a.yml", "a: 1\n---\nb: 2", "line 3: a second document"),
+        ("a.properties", "a=1\n#---\na=2", "line 2: a second document"),
+        ("a.yml", "[db]\nport = 1", "line 2: did not find expected"),
+        ("a.yml", "- a", "line 1: expected a map of keys, but found a list"),
+        ("a.toml", "\na = secret", "line 2: "),
+        ("a.json", "{\n\"a\": \"C:\\secret\"}", "line 2: "),
+        ("a.env", "\nA='secret\n", "line 2: the quote is not closed"),
+        ("a.env", "A='a'secret", "line 1: text follows"),
+        ("a.env", "A: secret", "line 1: expected NAME=VALUE"),
+        ("a.env", "A=1\n\u{feff}B=2", "line 2: the key has the invisible character U+FEFF"),
+        ("a.env", "A\0=\0", "line 1: the file has a NUL byte"),
+        ("a.env", "# Nothing", "no keys"),
+        ("a.properties", "\na=C:\\users\\secret", "line 2: a `\\u` escape"),
+        ("a.properties", "=secret", "line 1: the key is empty"),
+        ("-", "A=secret", "--format"),
+        ("-", "A=secret: b", "--format"),
+        ("-", "", "no keys"),
+        ("a.yml", "prefix: a/\nkeys: {a/b: 1}", "if the file is not an export"),
+        ("a.yml", "prefx: a/\nkeys: {a/b: c}", "unknown field `prefx`"),
+        ("-", "[{\"key\": \"a\", \"flags\": 0,\n\"value\": \"secret!\"}]", "line 2: the value is not base64"),
+        ("-", r#"{"header": {}, "kvs": [], "more": true}"#, "--limit"),
+        ("-", r#"{"header": {}, "kvs": [{"key": "YQ=="}]}"#, "--keys-only"),
+        ("a.json", &deep, "nesting"),
+        ("a.yml", &deep, "128 levels"),
+        ("a.toml", &format!("a = {deep}"), "recurs"),
+        ("a.toml", &format!("{0}b = {{{0}b = 1}}", "a.".repeat(50)), "80 levels"),
+        ("a.yml", "a:\n\tb: 1", "not tabs"),
+        ("a.toml", "a\u{a0}= 1", "no-break space"),
+        ("a.json", "```json\n{}\n```", "Markdown"),
+        ("a.json", &repeated, "exceed 64 MiB"),
+    ];
+    for (name, text, expected) in table {
+        let error = read(name, text, None).expect_err(expected);
+        assert!(
+            error.contains(expected) && !error.contains("secret"),
+            "{expected}: {error}"
+        );
+    }
+}
