@@ -1,6 +1,7 @@
 //! Parses the values that the options of `register` and its file have in common. An error is the reason, for
 //! the user.
 
+use std::net::Ipv6Addr;
 use std::time::Duration;
 
 use keystead_client::host_name::BadName;
@@ -41,6 +42,19 @@ pub fn service(text: &str) -> Result<String, &'static str> {
     match text.ends_with('/') {
         true => Err("the name of a service must not end with a slash"),
         false => word(text),
+    }
+}
+
+/// Parses a host without a port. An IPv6 address gets its brackets.
+pub fn host(text: &str) -> Result<String, &'static str> {
+    let host = match text.parse::<Ipv6Addr>() {
+        Ok(_) => format!("[{text}]"),
+        Err(_) => word(text)?,
+    };
+    let has_port = host.contains(':') && !host.ends_with(']');
+    match has_port || host.contains('/') || validate_address(&format!("{host}:1")).is_err() {
+        true => Err("expected a name or an IP address that callers can reach, without a port"),
+        false => Ok(host),
     }
 }
 
@@ -100,6 +114,28 @@ pub fn count(text: &str) -> Result<u32, &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_host_is_reachable_and_has_no_port() {
+        for (text, expected) in [
+            ("web-1", "web-1"),
+            ("fd00::1", "[fd00::1]"),
+            ("[::1]", "[::1]"),
+        ] {
+            assert_eq!(host(text).as_deref(), Ok(expected));
+        }
+        for text in [
+            "",
+            "0.0.0.0",
+            "::",
+            "a:80",
+            "10.0.0.1 10.0.0.2",
+            "10.0.0.1/24",
+            "$IP",
+        ] {
+            assert!(host(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn an_address_that_callers_cannot_use_is_noticed() {

@@ -65,6 +65,9 @@ pub struct RegisterCommand {
     /// Register all services that this YAML file lists, instead of one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "program", "metadata", "tags", "ttl", "CheckOptions"])]
     file: Option<PathBuf>,
+    /// This host's name or IP address, for the file's entries with only a port. Environment variable: KEYSTEAD_REGISTER_HOST
+    #[arg(long, value_name = "ADDRESS", value_parser = values::host, requires = "file", conflicts_with = "service")]
+    host: Option<String>,
     /// Only validate the file
     #[arg(long, requires = "file", conflicts_with = "service")]
     validate: bool,
@@ -81,10 +84,12 @@ impl RegisterCommand {
         }
         show_client_errors();
         let (service, address) = match (self.file, self.service.zip(self.address)) {
-            (Some(path), _) if self.validate => return validate(&context, path).await,
+            (Some(path), _) if self.validate => {
+                return validate(&context, path, host(self.host)?).await;
+            }
             (Some(path), _) => {
-                let drain = self.drain.unwrap_or_default();
-                return Ok(file::run(context.client.clone(), path, drain, notice).await?);
+                let (host, drain) = (host(self.host)?, self.drain.unwrap_or_default());
+                return Ok(file::run(context.client.clone(), path, host, drain, notice).await?);
             }
             (None, instance) => instance.expect("clap requires both without --file"),
         };
@@ -121,8 +126,18 @@ impl RegisterCommand {
     }
 }
 
-async fn validate(context: &Context, path: PathBuf) -> Result<()> {
-    let count = file::validate(path.clone()).await?;
+/// clap does not read the variable, because it would then require `--file` wherever that is set.
+fn host(option: Option<String>) -> Result<Option<String>> {
+    let variable = std::env::var(file::HOST_VARIABLE).unwrap_or_default();
+    if option.is_some() || variable.is_empty() {
+        return Ok(option);
+    }
+    let invalid = |why| CommandError::arguments(format!("{}: {why}", file::HOST_VARIABLE));
+    values::host(&variable).map(Some).map_err(invalid)
+}
+
+async fn validate(context: &Context, path: PathBuf, host: Option<String>) -> Result<()> {
+    let count = file::validate(path.clone(), host).await?;
     let line = format!("{} is valid: {count} listed", path.display());
     let json = serde_json::json!({ "endpoints": count });
     context.printer.text_or_json(&line, &json)

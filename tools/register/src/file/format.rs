@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display};
+use std::num::NonZeroU16;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -13,6 +14,14 @@ use serde_json::Value;
 
 use crate::checks::{HealthCheck, Timing, combine};
 use crate::values;
+
+/// The environment variable with the host of the entries that have only a port.
+pub const HOST_VARIABLE: &str = "KEYSTEAD_REGISTER_HOST";
+/// Fields of Consul's service definitions that this format lacks.
+const CONSUL_FIELDS: &str = "service id meta check connect weights kind token enable_tag_override \
+                             tagged_addresses http tcp grpc args interval";
+const CONSUL_GUIDE: &str = "to convert a service definition of Consul, \
+                            see \"Coming from Consul or ZooKeeper\" (docs/consul.md)";
 
 /// The entries of a file, by their service and address.
 pub(super) type Entries = BTreeMap<(String, String), Entry>;
@@ -38,8 +47,10 @@ struct Services(Entries);
 pub(super) struct Fields {
     #[serde(deserialize_with = "name")]
     name: String,
-    #[serde(deserialize_with = "address")]
-    address: String,
+    #[serde(default, deserialize_with = "address")]
+    address: Option<String>,
+    #[serde(default, deserialize_with = "port")]
+    port: Option<NonZeroU16>,
     #[serde(default)]
     tags: Vec<String>,
     #[serde(default, deserialize_with = "metadata")]
@@ -93,8 +104,44 @@ struct CheckFields {
 /// The first error, as `LINE: WHAT`.
 pub(super) fn parse(text: &str) -> Result<Entries, String> {
     let parsed = keystead_yaml::from_str::<File>(text);
-    let parsed = parsed.map_err(|error| format!("{}: {}", error.line, error.message))?;
+    let parsed = parsed.map_err(|error| match is_from_consul(text, &error.message) {
+        true => format!("{}: {}; {CONSUL_GUIDE}", error.line, error.message),
+        false => format!("{}: {}", error.line, error.message),
+    })?;
     Ok(parsed.services.0)
+}
+
+fn is_from_consul(text: &str, error: &str) -> bool {
+    let is_hcl = |line: &str| {
+        let start = line.split_once(['{', '=']);
+        start.is_some_and(|(name, _)| matches!(name.trim(), "service" | "services"))
+    };
+    let error = error.to_lowercase();
+    let is_refused = |field| error.contains(&format!("unknown field `{field}`"));
+    text.lines().any(is_hcl) || CONSUL_FIELDS.split(' ').any(is_refused)
+}
+
+/// Completes the addresses of the entries that have only a port.
+pub(super) fn with_host(entries: Entries, host: Option<&str>) -> Result<Entries, String> {
+    let mut complete = Entries::new();
+    for ((name, mut address), mut entry) in entries {
+        if entry.fields.port.is_some() {
+            let missing = || format!("{name} has only a port; set --host or {HOST_VARIABLE}");
+            address.insert_str(0, host.ok_or_else(missing)?);
+            entry.register.endpoint.address.clone_from(&address);
+        }
+        insert(&mut complete, entry)?;
+    }
+    Ok(complete)
+}
+
+fn insert(entries: &mut Entries, entry: Entry) -> Result<(), String> {
+    let name = entry.fields.name.clone();
+    let address = entry.register.endpoint.address.clone();
+    match entries.insert((name.clone(), address.clone()), entry) {
+        Some(_) => Err(format!("{address} of {name} is listed twice")),
+        None => Ok(()),
+    }
 }
 
 impl<'de> Deserialize<'de> for Services {
@@ -127,21 +174,25 @@ impl<'de> DeserializeSeed<'de> for &mut Services {
 
     fn deserialize<D: Deserializer<'de>>(self, from: D) -> Result<(), D::Error> {
         let fields = Fields::deserialize(from)?;
-        let (name, address) = (fields.name.clone(), fields.address.clone());
         let entry = Entry::new(fields).map_err(Error::custom)?;
-        match self.0.insert((name.clone(), address.clone()), entry) {
-            Some(_) => Err(Error::custom(format!(
-                "{address} of {name} is listed twice"
-            ))),
-            None => Ok(()),
-        }
+        insert(&mut self.0, entry).map_err(Error::custom)
     }
 }
 
 impl Entry {
     fn new(fields: Fields) -> Result<Entry, String> {
+        let address = match (&fields.address, fields.port) {
+            (Some(address), None) => address.clone(),
+            (None, Some(port)) => format!(":{port}"),
+            (None, None) => return Err("missing field `address` or `port`".to_owned()),
+            _ => {
+                return Err(format!(
+                    "give either `address: HOST:PORT` or `port`; {CONSUL_GUIDE}"
+                ));
+            }
+        };
         let endpoint = Endpoint {
-            address: fields.address.clone(),
+            address,
             metadata: fields.metadata.clone(),
         };
         let endpoint = endpoint.with_tags(&fields.tags).map_err(|it| it.message)?;
@@ -222,11 +273,20 @@ fn name<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
 }
 
 /// A warning would get lost in a service's log, so a doubtful address is an error too.
-fn address<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Error> {
+fn address<'de, D: Deserializer<'de>>(from: D) -> Result<Option<String>, D::Error> {
     parsed(from, |text| match values::validate_address(text) {
         Err(bad) if !text.is_empty() => Err(format!("{text} {}", bad.why)),
         _ => values::word(text).map_err(str::to_owned),
     })
+    .map(Some)
+}
+
+fn port<'de, D: Deserializer<'de>>(from: D) -> Result<Option<NonZeroU16>, D::Error> {
+    parsed(from, |text| {
+        text.parse()
+            .map_err(|_| "expected a number from 1 to 65535")
+    })
+    .map(Some)
 }
 
 fn metadata<'de, D: Deserializer<'de>>(from: D) -> Result<Value, D::Error> {
@@ -279,6 +339,8 @@ mod tests {
     fn an_error_is_named_with_its_line() {
         for (rest, line, cause) in [
             ("  adress: a:1", 6, "unknown field `adress`"),
+            ("  port: 80", 4, "either"),
+            ("- {name: web, port: 0}", 6, "from 1 to 65535"),
             ("  ttl: 0", 6, "a second or more"),
             ("  tags: primary", 6, "expected a sequence"),
             (
@@ -325,6 +387,33 @@ mod tests {
                 error.starts_with(&format!("{line}: ")) && error.contains(cause),
                 "{rest}: {error}"
             );
+        }
+    }
+
+    #[test]
+    fn a_port_is_completed_with_the_host() {
+        let text = format!("{START}- {{name: api, port: 1}}");
+        let on = |host| with_host(parse(&text).expect("it is valid"), host);
+        let entries = on(Some("b")).expect("it is valid");
+        let addresses = entries.values().map(|it| &it.register.endpoint.address);
+        assert_eq!(Vec::from_iter(addresses), ["a:1", "b:1", "db:1"]);
+        assert!(on(None).is_err_and(|it| it.contains("--host")));
+        assert!(on(Some("a")).is_err_and(|it| it.contains("listed twice")));
+    }
+
+    #[test]
+    fn only_a_file_of_consul_is_referred_to_the_guide() {
+        for (text, is_consul) in [
+            ("service {\n  name = \"web\"\n}", true),
+            (r#"{"service": {"name": "web", "port": 80}}"#, true),
+            (
+                r#"{"services": [{"id": "a", "name": "web", "port": 80}]}"#,
+                true,
+            ),
+            ("services: [{name: web}]", false),
+        ] {
+            let error = parse(text).err().expect(text);
+            assert_eq!(error.contains(CONSUL_GUIDE), is_consul, "{error}");
         }
     }
 

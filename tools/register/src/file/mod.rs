@@ -15,6 +15,7 @@ use rustix::process::Signal;
 use tokio::time::sleep;
 
 use crate::error::Error;
+pub use format::HOST_VARIABLE;
 use reconciler::Reconciler;
 use source::ServicesFile;
 
@@ -22,8 +23,8 @@ use source::ServicesFile;
 ///
 /// # Errors
 /// The first error in the file.
-pub async fn validate(path: PathBuf) -> Result<usize, Error> {
-    Ok(ServicesFile::new(path)
+pub async fn validate(path: PathBuf, host: Option<String>) -> Result<usize, Error> {
+    Ok(ServicesFile::new(path, host)
         .load()
         .await
         .map_err(Error::File)?
@@ -37,13 +38,14 @@ pub async fn validate(path: PathBuf) -> Result<usize, Error> {
 pub async fn run(
     client: Client,
     path: PathBuf,
+    host: Option<String>,
     drain: Duration,
     notify: fn(&str),
 ) -> Result<(), Error> {
     let mut signals = StopSignals::listen()?;
     signals.include_hangup()?;
     let name = path.display().to_string();
-    let mut source = ServicesFile::new(path);
+    let mut source = ServicesFile::new(path, host);
     let mut reconciler = Reconciler::new(client, notify);
     let mut loaded = Ok(source.load().await.map_err(Error::File)?);
     loop {

@@ -22,14 +22,15 @@ type Content = Result<Vec<u8>, String>;
 /// The file. Its methods work on another thread, so that a slow disk does not delay the renewal of leases.
 pub(super) struct ServicesFile {
     path: PathBuf,
+    host: Option<String>,
     /// What the last load has found.
     loaded: Content,
 }
 
 impl ServicesFile {
-    pub(super) fn new(path: PathBuf) -> ServicesFile {
+    pub(super) fn new(path: PathBuf, host: Option<String>) -> ServicesFile {
         let loaded = Ok(Vec::new());
-        ServicesFile { path, loaded }
+        ServicesFile { path, host, loaded }
     }
 
     /// Reads and parses the file.
@@ -65,10 +66,11 @@ impl ServicesFile {
             let line = valid.matches('\n').count() + 1;
             format!("{name}:{line}: the text is neither UTF-8 nor UTF-16")
         })?;
-        match spawn_blocking(move || format::parse(&text)).await {
+        let entries = match spawn_blocking(move || format::parse(&text)).await {
             Ok(parsed) => parsed.map_err(|error| format!("{name}:{error}")),
             Err(error) => Err(format!("{name}: {error}")),
-        }
+        };
+        format::with_host(entries?, self.host.as_deref()).map_err(|it| format!("{name}: {it}"))
     }
 
     async fn read(&self) -> Content {
