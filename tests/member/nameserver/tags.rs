@@ -20,6 +20,12 @@ const ANSWERS: &[(&str, &[&str])] = &[
         "_Primary._tcp.db.keystead. 0 SRV 0 256 5432 10-0-0-1.addr.keystead.",
         "+10-0-0-1.addr.keystead. 0 A 10.0.0.1",
     ]),
+    ("_db._primary.keystead SRV", &[
+        FOUND,
+        "_db._primary.keystead. 0 SRV 0 256 5432 10-0-0-1.addr.keystead.",
+        "+10-0-0-1.addr.keystead. 0 A 10.0.0.1",
+    ]),
+    ("_db._new.keystead SRV", NO_NAME),
     ("admin.db.keystead", &[FOUND, "admin.db.keystead. 0 A 10.0.1.1"]),
     ("new.admin.db.keystead", &[FOUND, "new.admin.db.keystead. 0 A 10.0.1.1"]),
     ("new.db.keystead", NO_NAME),
@@ -106,6 +112,22 @@ async fn an_endpoint_in_maintenance_has_no_record_and_is_a_target_while_it_runs(
     registration.withdraw().await.expect("a write");
     eventually("the target to leave", async || {
         (nameserver.json("/targets").await == json!([])).then_some(())
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs dig"]
+async fn the_log_explains_a_name_whose_service_lacks_the_prefix() {
+    let Some(dig) = Dig::installed() else { return };
+    let server = Server::keystead().await;
+    let (client, value) = (client(&server), json!({"Addr": "10.0.0.1:80"}).to_string());
+    client.put("db/10.0.0.1:80", value).await.expect("a write");
+    let nameserver = Nameserver::ready(&server, &[]).await;
+    eventually("the warning", async || {
+        assert_eq!(dig.ask(&nameserver, "primary.db.keystead").await, NO_NAME);
+        let log = nameserver.process.log();
+        log.contains("register it as services/db").then_some(())
     })
     .await;
 }

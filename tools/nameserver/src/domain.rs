@@ -4,6 +4,7 @@
 //!   api.shop.keystead          the service shop/api      path "shop.api."
 //!   _api._tcp.shop.keystead    its SRV records           the same path
 //!   v2.api.shop.keystead       shop/api/v2, or else the endpoints of shop/api with the tag v2
+//!   _api._v2.shop.keystead     their SRV records, as Consul spells them
 //!   10-0-0-1.addr.keystead     the address 10.0.0.1, as the target of an SRV record
 //! ```
 //!
@@ -40,9 +41,9 @@ pub(crate) enum Subject {
     Apex,
     /// The service or the tag with this path.
     Service(String),
-    /// `_name._tcp`: the SRV records of the service with this path.
+    /// `_name._tcp` or `_name._tag`: the SRV records of the service or tag with this path.
     Srv(String),
-    /// `_tcp`: the parent of such names, for the services below this path.
+    /// `_tcp` or `_tag`: the parent of such names, for the services below this path.
     Protocol(String),
     /// An IP address.
     Address(IpAddr),
@@ -113,12 +114,20 @@ impl Domain {
         }
         let mut path = String::with_capacity(name.len());
         while let Some(label) = labels.next() {
-            if label.eq_ignore_ascii_case(b"_tcp") || label.eq_ignore_ascii_case(b"_udp") {
+            if let [b'_', tag @ ..] = label {
+                let is_protocol =
+                    tag.eq_ignore_ascii_case(b"tcp") || tag.eq_ignore_ascii_case(b"udp");
                 return match (labels.next(), labels.next()) {
                     (None, _) => Subject::Protocol(path),
-                    (Some([b'_', service @ ..]), None) => {
-                        extend(path, service).map_or(Subject::Nothing, Subject::Srv)
-                    }
+                    (Some([b'_', service @ ..]), None) => extend(path, service)
+                        .and_then(|it| {
+                            if is_protocol {
+                                Some(it)
+                            } else {
+                                extend(it, tag)
+                            }
+                        })
+                        .map_or(Subject::Nothing, Subject::Srv),
                     _ => Subject::Nothing,
                 };
             }
@@ -216,6 +225,12 @@ mod tests {
             ("_api._TCP.shop.sd.example", Subject::Srv(path("shop.api."))),
             ("_api._udp.sd.example", Subject::Srv(path("api."))),
             ("_tcp.shop.sd.example", Subject::Protocol(path("shop."))),
+            (
+                "_api._V2.shop.sd.example",
+                Subject::Srv(path("shop.api.v2.")),
+            ),
+            ("_v2.shop.sd.example", Subject::Protocol(path("shop."))),
+            ("_api._.sd.example", Subject::Nothing),
             ("api._tcp.sd.example", Subject::Nothing),
             ("a._api._tcp.sd.example", Subject::Nothing),
             ("_._tcp.sd.example", Subject::Nothing),

@@ -16,7 +16,7 @@ use crate::domain::Domain;
 use crate::error::{Error, MAX_TTL_SECS};
 use crate::http;
 use crate::metrics::Metrics;
-use crate::registry::{Catalog, CatalogUpdater, Lookups};
+use crate::registry::{Catalog, CatalogUpdater, Lookups, MisplacedServices};
 
 /// How many ports the system may choose. One that is free for TCP is rarely taken for UDP.
 const PORT_ATTEMPTS: usize = 8;
@@ -122,6 +122,7 @@ impl Nameserver {
         tracing::info!(%address, %domain, ?prefix, "serving DNS");
         let catalog = Arc::new(RwLock::new(Catalog::new(self.upstreams.is_some())));
         let metrics = Arc::new(Metrics::default());
+        let (misplaced, missing) = MisplacedServices::new(prefix.into_owned(), domain.clone());
         let responder = Arc::new(Responder {
             zone: Zone::new(
                 self.domain.clone(),
@@ -131,6 +132,7 @@ impl Nameserver {
             ),
             catalog: catalog.clone(),
             metrics: metrics.clone(),
+            missing,
         });
         let updater = CatalogUpdater::new(self.prefix, self.domain, catalog.clone());
         let lookups = Lookups::new(self.upstreams.unwrap_or_default(), catalog.clone());
@@ -146,6 +148,7 @@ impl Nameserver {
             error = udp::serve(self.udp, responder.clone()) => Err(Error::Receive(error)),
             never = tcp::serve(self.tcp, responder) => match never {},
             never = lookups.run() => match never {},
+            never = misplaced.run(client) => match never {},
             never = http => match never {},
         }
     }

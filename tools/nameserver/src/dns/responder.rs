@@ -6,8 +6,9 @@ use std::sync::Arc;
 use hickory_server::net::xfer::Protocol;
 use hickory_server::proto::op::{Edns, Metadata, OpCode, ResponseCode};
 use hickory_server::proto::rr::rdata::opt::EdnsOption;
-use hickory_server::proto::rr::{DNSClass, RecordType};
+use hickory_server::proto::rr::{DNSClass, Name, RecordType};
 use hickory_server::server::{Request, ResponseInfo};
+use tokio::sync::mpsc;
 
 use super::response::{Response, address_room_bytes, record_limit, udp_limit_bytes};
 use super::zone::{Answer, Question, Zone};
@@ -25,6 +26,8 @@ pub(crate) struct Responder {
     pub zone: Zone,
     pub catalog: SharedCatalog,
     pub metrics: Arc<Metrics>,
+    /// Takes the names that do not exist, while it has room.
+    pub missing: mpsc::Sender<Name>,
 }
 
 impl Responder {
@@ -77,7 +80,13 @@ impl Responder {
             limit: record_limit(request),
             room_bytes: address_room_bytes(request),
         };
-        self.zone.answer(catalog, question)
+        let answer = self.zone.answer(catalog, question);
+        if answer.code == ResponseCode::NXDomain
+            && let Ok(slot) = self.missing.try_reserve()
+        {
+            slot.send(question.name.clone());
+        }
+        answer
     }
 
     /// Counts a response. The labels have few values, whatever clients ask.
