@@ -111,7 +111,7 @@ fn load(path: &Path) -> Result<Template> {
         return Err(refuse(&format!("a template may have at most {limit} MiB")));
     }
     let text = text_file::decode(&bytes).ok_or_else(|| refuse("it is neither UTF-8 nor UTF-16"))?;
-    Ok(Template::new(&name, &text)?)
+    Ok(Template::new(&name, &text)?.with_warnings(terminal::notice))
 }
 
 /// Returns at a signal that asks the command to stop.

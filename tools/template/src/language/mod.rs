@@ -11,6 +11,7 @@ mod quoting;
 #[cfg(test)]
 mod tests;
 mod text;
+mod warnings;
 
 use std::error::Error as _;
 use std::panic::resume_unwind;
@@ -22,6 +23,7 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{AutoEscape, Environment, ErrorKind};
 
 use crate::error::Error;
+use warnings::Warnings;
 
 /// The data that one rendering may create, including what it has dropped again.
 const MAX_MEMORY_BYTES: u64 = 256 << 20;
@@ -31,6 +33,9 @@ const BYTES_PER_FUEL: u64 = 64;
 /// take memory.
 const STACK_BYTES: usize = 256 << 20;
 
+const GO_TEMPLATE: &str = "syntax error: this looks like a Go template, but the syntax is Jinja's; \
+                           see \"Coming from Consul or ZooKeeper\" (docs/consul.md)";
+
 /// Returns the keys of a range; `None` if they cannot be read.
 pub(crate) type RangeReader = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + Send + Sync>;
 
@@ -39,6 +44,7 @@ pub(crate) type RangeReader = Arc<dyn Fn(KeyRange) -> Option<Arc<[KeyValue]>> + 
 pub struct Template {
     name: Arc<str>,
     text: Arc<str>,
+    warnings: Arc<Warnings>,
 }
 
 /// The cause of an error that a later change of the keys can end.
@@ -55,6 +61,7 @@ impl Template {
         let mut template = Template {
             name: name.into(),
             text: text.replace("\r\n", "\n").into(),
+            warnings: Warnings::new(name.into(), |line| tracing::warn!("{line}")),
         };
         let environment = environment();
         if let Some((line, reason)) = nesting::excess(&environment, &template.text) {
@@ -63,10 +70,18 @@ impl Template {
         }
         let prepared = template.with_large_stack(|| {
             environment.template_from_named_str(name, &template.text)?;
-            operators::prepare(&environment, &template.text)
+            let marked = warnings::prepare(&environment, &template.text)?;
+            operators::prepare(&environment, &marked)
         })?;
         template.text = prepared.into();
         Ok(template)
+    }
+
+    /// Passes warnings about doubtful conversions to `notify` instead of the log.
+    #[must_use]
+    pub fn with_warnings(mut self, notify: fn(&str)) -> Template {
+        self.warnings = Warnings::new(self.name.clone(), notify);
+        self
     }
 
     /// Renders the template. This thread waits for that, and `source` may block.
@@ -74,6 +89,8 @@ impl Template {
         self.with_large_stack(|| {
             let mut environment = environment();
             functions::add(&mut environment, source);
+            conversions::add(&mut environment, &self.warnings);
+            warnings::add(&mut environment, self.warnings.clone());
             operators::render(&environment, &self.name, &self.text)
         })
     }
@@ -102,18 +119,35 @@ impl Template {
             let reason = reason.clone();
             return Error::NotReady { place, reason };
         }
+        let line = error
+            .line()
+            .and_then(|it| self.text.lines().nth(it.saturating_sub(1)));
         let reason = match (error.kind(), error.detail()) {
             (ErrorKind::OutOfFuel, _) => format!(
                 "the rendering exceeds its limit of {} MiB of data or {} million steps",
                 MAX_MEMORY_BYTES >> 20,
                 MAX_MEMORY_BYTES / BYTES_PER_FUEL / 1_000_000
             ),
+            (ErrorKind::SyntaxError, _) if line.is_some_and(has_go_syntax) => {
+                GO_TEMPLATE.to_owned()
+            }
             (ErrorKind::InvalidOperation, Some(detail)) => detail.to_owned(),
             (kind, Some(detail)) => format!("{kind}: {detail}"),
             (kind, None) => kind.to_string(),
         };
         Error::Template { place, reason }
     }
+}
+
+/// Recognises `{{ .Port }}`, `{{ range ... }}` and a call without parentheses: `{{ key "a" }}`.
+fn has_go_syntax(line: &str) -> bool {
+    line.split("{{").skip(1).any(|action| {
+        let mut words = action.trim_start_matches('-').split_whitespace();
+        let (first, second) = (words.next().unwrap_or(""), words.next().unwrap_or(""));
+        first.starts_with(['.', '$', '/'])
+            || matches!(first, "range" | "with" | "if")
+            || (first.chars().all(char::is_alphabetic) && second.starts_with(['"', '$']))
+    })
 }
 
 /// A line with only a tag leaves nothing behind.
@@ -130,7 +164,6 @@ fn environment() -> Environment<'static> {
     // With this, errors name the value that is undefined.
     environment.set_debug(true);
     text::add(&mut environment);
-    conversions::add(&mut environment);
     nesting::add(&mut environment);
     operators::add(&mut environment);
     quoting::add(&mut environment);

@@ -223,3 +223,39 @@ fn deep_syntax_is_rendered_or_refused() {
     let wide = format!("{{{{ [{}] | length }}}}", "[1, 2], ".repeat(5000));
     assert_eq!(render(&wide).expect("it is not deep"), "5000");
 }
+
+#[test]
+fn a_doubtful_conversion_renders_and_warns_once_with_its_line() {
+    static WARNINGS: std::sync::Mutex<Vec<String>> = std::sync::Mutex::new(Vec::new());
+    let text =
+        "{{ '7' | int }} {{ none | int(5) }} {{ none | float(default=1.5) }} {{ 'Yes' | bool }}
+{{ none | int }}
+{{ key('a', default=none) | float }}
+{{ 'disabled' | bool }}
+{{ [none] | map('int') | first }}
+{% filter bool %}nope{% endfilter %}";
+    let template = Template::new("t", text).expect("a template");
+    let template = template.with_warnings(|it| WARNINGS.lock().expect("a lock").push(it.into()));
+    let source: RangeReader = Arc::new(|_| Some(Arc::default()));
+    for _ in 0..2 {
+        let rendered = template.render(&source).expect("a text");
+        assert_eq!(rendered, "7 5 1.5 true\n0\n0.0\ntrue\n0\ntrue");
+    }
+    let warnings = WARNINGS.lock().expect("a lock");
+    let places = Vec::from_iter(warnings.iter().filter_map(|it| it.split(": ").nth(1)));
+    assert_eq!(places, ["t:2", "t:3", "t:4", "t:5", "t:6"]);
+}
+
+#[test]
+fn only_a_go_template_is_referred_to_the_guide() {
+    for (text, is_go) in [
+        ("a\n{{- range service \"web\" }}{{ end }}", true),
+        ("{{key \"a\"}}", true),
+        ("{{ .Port }}", true),
+        ("{{ $a := 1 }}", true),
+        ("{{ key(\"a\" }}", false),
+    ] {
+        let error = render(text).expect_err(text).to_string();
+        assert_eq!(error.contains("Coming from Consul"), is_go, "{error}");
+    }
+}
