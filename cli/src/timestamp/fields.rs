@@ -4,7 +4,7 @@
 use std::str::FromStr;
 
 use jiff::civil::{Date, Time};
-use jiff::tz::{AmbiguousOffset, Offset};
+use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 use jiff::{Timestamp, ToSpan, ZonedDateTime};
 
 use super::FORMS;
@@ -34,6 +34,8 @@ pub(super) struct Fields {
     is_afternoon: Option<bool>,
     offset: Option<Offset>,
     zone: Option<Abbreviation>,
+    /// A zone such as Europe/Berlin.
+    region: Option<TimeZone>,
     /// Set by a date such as 01/02/2026.
     may_be_swapped: bool,
 }
@@ -43,7 +45,13 @@ impl Fields {
     pub(super) fn read(text: &str) -> Result<Self, String> {
         let mut fields = Self::default();
         for word in separated(without_zone_name(text)).split_whitespace() {
-            fields.word(word).ok_or(FORMS)?;
+            match word.starts_with(char::is_alphabetic) && word.contains('/') {
+                true => set(&mut fields.region, zones::region(word)?).ok_or(FORMS)?,
+                false => fields.word(word).ok_or(FORMS)?,
+            }
+        }
+        if fields.days_ago.is_some() && fields.clock.is_none() {
+            return Err("add the time of day, as in 'yesterday 15:04'".to_owned());
         }
         if fields.may_be_swapped {
             return Err(
@@ -153,6 +161,18 @@ impl Fields {
 
     /// The point in time. The defaults are the zone of `now`, today in the text's zone, and midnight.
     pub(super) fn time(&self, now: &ZonedDateTime) -> Result<Timestamp, String> {
+        let Some(region) = &self.region else {
+            return self.time_at(now);
+        };
+        let time = self.time_at(&now.timestamp().to_zoned_datetime(region.clone()))?;
+        let actual = region.to_offset(time);
+        match self.offset(Some(actual))? {
+            Some(given) if given != actual => Err(contradiction(given)),
+            _ => Ok(time),
+        }
+    }
+
+    fn time_at(&self, now: &ZonedDateTime) -> Result<Timestamp, String> {
         let here = now.offset();
         let there = self.offset(Some(here)).ok().flatten();
         let today = there.unwrap_or(here).to_datetime(now.timestamp()).date();
@@ -179,9 +199,7 @@ impl Fields {
     fn offset(&self, local: Option<Offset>) -> Result<Option<Offset>, String> {
         match (self.offset, self.zone) {
             (Some(offset), Some(zone)) if zone.offset(Some(offset)) != Ok(offset) => {
-                let zoned = Timestamp::UNIX_EPOCH.to_zoned_datetime(offset.to_time_zone());
-                let offset = zoned.strftime("%:z");
-                Err(format!("the time zone contradicts the offset {offset}"))
+                Err(contradiction(offset))
             }
             (None, Some(zone)) => zone.offset(local).map(Some),
             (offset, _) => Ok(offset),
@@ -215,6 +233,14 @@ impl Fields {
         let hour = clock.hour() % 12 + 12 * i8::from(is_afternoon);
         clock.with().hour(hour).build().ok()
     }
+}
+
+fn contradiction(offset: Offset) -> String {
+    let zoned = Timestamp::UNIX_EPOCH.to_zoned_datetime(offset.to_time_zone());
+    format!(
+        "the time zone contradicts the offset {}",
+        zoned.strftime("%:z")
+    )
 }
 
 /// JavaScript spells out the zone after its offset, in the user's language: `GMT+0100 (Central European Time)`.
@@ -256,6 +282,7 @@ fn separated(text: &str) -> String {
             {
                 ' '
             }
+            ('[', _) if after.is_some_and(char::is_ascii_alphabetic) => ' ',
             (',' | '(' | ')', _) => ' ',
             (letter, _) => letter,
         }

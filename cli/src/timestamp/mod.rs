@@ -2,6 +2,7 @@
 //! log or an alert. A text with two meanings is refused.
 
 mod fields;
+mod local_zone;
 mod rfc3339;
 mod zones;
 
@@ -9,6 +10,7 @@ use jiff::tz::{Offset, TimeZone};
 use jiff::{SignedDuration, Timestamp, ZonedDateTime};
 
 use fields::Fields;
+pub use local_zone::local_zone;
 pub use rfc3339::{format, format_in_zone, format_unix_secs};
 
 const FORMS: &str =
@@ -43,17 +45,6 @@ pub fn parse_universal(text: &str) -> Option<Timestamp> {
     (parse_at(text, &there).ok()? == time).then_some(time)
 }
 
-/// The zone that `TZ` specifies. If that is unset or invalid, the host's zone, or else UTC.
-pub fn local_zone() -> TimeZone {
-    // jiff does not list the database's directory `posix`, which repeats the zones.
-    let name = std::env::var("TZ").unwrap_or_default();
-    let name = name.trim_start_matches(':').trim_start_matches("posix/");
-    TimeZone::try_system()
-        .or_else(|_| TimeZone::get(name))
-        .or_else(|_| TimeZone::try_system_with_tz_env(None))
-        .unwrap_or(TimeZone::UTC)
-}
-
 fn parse_at(text: &str, now: &ZonedDateTime) -> Result<Timestamp, String> {
     let is_wrapping = |letter: char| letter.is_whitespace() || "\"'[]".contains(letter);
     let text = text.trim_matches(is_wrapping).to_lowercase();
@@ -76,10 +67,19 @@ fn before(now: &ZonedDateTime, age: &str) -> Option<Timestamp> {
         return None;
     }
     let mut age = words.concat();
-    for unit in ["second", "sec", "minute", "min", "hour", "day"] {
+    for unit in [
+        "second", "sec", "minute", "min", "hour", "hr", "day", "week", "wk",
+    ] {
         age = age
             .replace(&format!("{unit}s"), unit)
             .replace(unit, &unit[..1]);
+    }
+    if let Some((weeks, rest)) = age.split_once('w') {
+        let weeks: f64 = weeks
+            .parse()
+            .ok()
+            .filter(|_| weeks.chars().all(is_numeric))?;
+        age = format!("{}d{rest}", weeks * 7.0);
     }
     let age = keystead_duration::parse_with_days(&age).ok()?;
     now.timestamp().checked_sub(age).ok()
@@ -158,7 +158,7 @@ mod tests {
         #[test]
         fn no_word_is_ignored(
             (time, text) in spelled(),
-            word in select(&["soon", "(soon)", "(Europe/Berlin)", "m=soon", "(+15:00)", "(10:00)", "7", "(yesterday)"][..]),
+            word in select(&["soon", "(soon)", "(Europe/Nowhere)", "m=soon", "(+15:00)", "(10:00)", "7", "(yesterday)"][..]),
             place in any::<Index>(),
         ) {
             let mut words = Vec::from_iter(text.split_whitespace());
@@ -187,6 +187,14 @@ mod tests {
             ("01:00 NZDT", "2026-01-02T12:00:00Z"),
             ("10m ago", "2026-01-02T12:54:05Z"),
             ("1 day 2 hours ago", "2026-01-01T11:04:05Z"),
+            ("1 week ago", "2025-12-26T13:04:05Z"),
+            ("2 weeks 2 hrs ago", "2025-12-19T11:04:05Z"),
+            ("2026-07-01 10:00 Europe/Berlin", "2026-07-01T08:00:00Z"),
+            ("yesterday 9am (America/New_York)", "2026-01-01T14:00:00Z"),
+            (
+                "2026-10-25T02:30+01:00[Europe/Berlin]",
+                "2026-10-25T01:30:00Z",
+            ),
             ("5 seconds ago", "2026-01-02T13:04:00Z"),
         ] {
             let time = parse_at(text, &now).expect(text);
@@ -293,6 +301,10 @@ mod tests {
             ("2026-01-01 10:00 +100", FORMS),
             ("10:00:00.123456789.5", FORMS),
             ("2016-12-31T23:59:60Z", FORMS),
+            ("yesterday", "add the time of day"),
+            ("10:00 Europe/Berln", "not a known time zone"),
+            ("2026-07-01 10:00 +01:00 Europe/Berlin", "contradicts"),
+            ("2026-10-25 02:30 Europe/Berlin", "skips or repeats"),
             ("1 2m ago", FORMS),
             ("12:00-13:00", FORMS),
             ("10:00 11:00", FORMS),
@@ -302,7 +314,7 @@ mod tests {
             let error = parse_at(text, &now).expect_err(text);
             assert!(error.contains(expected), "{text}: {error}");
         }
-        for text in ["", "10m", "ago", "yesterday", "2026-13-01", "25:00", "17"] {
+        for text in ["", "10m", "ago", "2026-13-01", "25:00", "17"] {
             assert_eq!(parse_at(text, &now), Err(FORMS.to_owned()), "{text}");
         }
     }

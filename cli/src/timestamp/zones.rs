@@ -1,6 +1,6 @@
 //! Offsets from UTC, and the abbreviations of time zones that `date` prints.
 
-use jiff::tz::Offset;
+use jiff::tz::{Offset, TimeZone};
 
 /// The offsets that each abbreviation may stand for, in minutes.
 #[rustfmt::skip]
@@ -47,6 +47,12 @@ impl Abbreviation {
             format!("{name} matches several time zones: give the offset instead, such as +01:00")
         })
     }
+}
+
+/// Finds a zone such as `europe/berlin`.
+pub(super) fn region(name: &str) -> Result<TimeZone, String> {
+    let zone = TimeZone::get(name).ok().filter(|it| !it.is_unknown());
+    zone.ok_or_else(|| format!("{name} is not a known time zone, such as Europe/Berlin"))
 }
 
 /// Parses `+01`, `+0100` and `+01:00`, also after `utc` or `gmt`.
