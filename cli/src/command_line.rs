@@ -222,7 +222,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Defrag(defrag) => return defrag.run(globals).await,
         Command::Hashkv(hashkv) => {
             return hashkv
-                .run(Printer::new(&globals.write_out, globals.hex)?)
+                .run(Printer::new(&globals.write_out, globals.hex)?, None)
                 .await;
         }
         command => command,

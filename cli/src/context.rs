@@ -68,12 +68,7 @@ impl Context {
             globals.key.as_deref(),
         )?;
         let has_profile_endpoints = globals.profile.is_some() && endpoints.is_empty();
-        let mut login = credentials(
-            globals.user.as_deref(),
-            globals.password.as_deref(),
-            globals.password_file.as_deref(),
-            "Password: ",
-        )?;
+        let mut login = login(&globals)?;
         if let Some(directory) = &globals.profile {
             let profile = ConnectOptions::from_profile(directory)?;
             files.ca = files.ca.or(profile.tls.ca);
@@ -274,6 +269,22 @@ pub fn tls(ca: Option<&str>, cert: Option<&str>, key: Option<&str>) -> Result<Tl
             .map(|(certificate, key)| Identity { certificate, key }),
         ..Tls::default()
     })
+}
+
+fn login(globals: &GlobalOptions) -> Result<Option<Credentials>> {
+    let user = globals.user.as_deref().filter(|it| !it.is_empty());
+    match globals.auth_jwt_token.as_deref().map(str::trim) {
+        None | Some("") => credentials(
+            user,
+            globals.password.as_deref(),
+            globals.password_file.as_deref(),
+            "Password: ",
+        ),
+        Some(_) if user.is_some() => Err(CommandError::arguments(
+            "--auth-jwt-token and --user are mutually exclusive",
+        )),
+        Some(token) => Ok(Some(Credentials::from_token(token))),
+    }
 }
 
 /// Returns the user and the password. Prompts for a missing password.

@@ -4,6 +4,7 @@
 use std::ffi::OsString;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use clap::builder::Resettable;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
@@ -41,6 +42,9 @@ struct CommandLine {
         default_value = "simple"
     )]
     write_out: String,
+    /// How long to wait for a member to release its data directory; 0 means no limit [default: do not wait]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
+    timeout: Option<Duration>,
     #[command(subcommand)]
     command: Command,
 }
@@ -84,7 +88,7 @@ enum Snapshot {
 }
 
 fn definition() -> clap::Command {
-    with_pflag_rules(CommandLine::command()).mut_arg("write_out", |arg| arg.env(Resettable::Reset))
+    with_pflag_rules(CommandLine::command()).mut_args(|arg| arg.env(Resettable::Reset))
 }
 
 /// Parses the arguments, which start with the program's name, and runs the command.
@@ -92,7 +96,11 @@ pub fn run(args: &[OsString]) -> ExitCode {
     let read = definition()
         .try_get_matches_from(args)
         .and_then(|matches| CommandLine::from_arg_matches(&matches));
-    let CommandLine { write_out, command } = match read {
+    let CommandLine {
+        write_out,
+        timeout,
+        command,
+    } = match read {
         Ok(read) => read,
         Err(error) => {
             return match command_first(definition(), args, &error) {
@@ -107,10 +115,12 @@ pub fn run(args: &[OsString]) -> ExitCode {
             printer().and_then(|printer| block_on(status.run(printer)))
         }
         Command::Snapshot(Snapshot::Restore(restore)) => block_on(restore.run(NAME)),
-        Command::Hashkv(hashkv) => printer().and_then(|printer| block_on(hashkv.run(printer))),
+        Command::Hashkv(hashkv) => {
+            printer().and_then(|printer| block_on(hashkv.run(printer, timeout)))
+        }
         Command::Defrag { data_dir } => exit_on_signal_as_pid_1()
             .map_err(CommandError::from)
-            .and_then(|()| defrag::of_stopped_member(&data_dir))
+            .and_then(|()| defrag::of_stopped_member(&data_dir, timeout))
             .map(|size_bytes| log_defragmentation(&data_dir, size_bytes)),
         Command::Migrate { .. } => refuse_migration(),
         Command::Version => return print(version::of(NAME).as_bytes()),

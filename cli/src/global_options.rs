@@ -46,6 +46,9 @@ pub struct GlobalOptions {
     /// File with the user's password. It takes precedence over --password
     #[arg(long, global = true, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Send this authentication token instead of logging in. It is not renewed
+    #[arg(long, global = true, value_name = "TOKEN")]
+    pub auth_jwt_token: Option<String>,
     /// File with the CA certificates to trust, in PEM format
     #[arg(long, global = true, value_name = "FILE")]
     pub cacert: Option<String>,
@@ -126,7 +129,7 @@ pub struct GlobalOptions {
 }
 
 /// The ids of the options that say where to connect, and as which user.
-const CONNECTION: [&str; 7] = [
+const CONNECTION: [&str; 8] = [
     "endpoints",
     "discovery_srv",
     "insecure_skip_tls_verify",
@@ -134,6 +137,7 @@ const CONNECTION: [&str; 7] = [
     "cert",
     "key",
     "user",
+    "auth_jwt_token",
 ];
 
 impl GlobalOptions {
@@ -174,6 +178,7 @@ impl GlobalOptions {
             ("cert", &mut self.cert),
             ("key", &mut self.key),
             ("user", &mut self.user),
+            ("auth_jwt_token", &mut self.auth_jwt_token),
         ] {
             value.take_if(|_| is_weaker(id));
         }

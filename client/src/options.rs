@@ -300,6 +300,19 @@ pub struct Credentials {
 }
 
 impl Credentials {
+    /// The user whose password is a token. Neither this type nor the options can get a new field.
+    const TOKEN_USER: &str = "(--auth-jwt-token)";
+
+    /// A token that is sent instead of logging in, for the command line.
+    #[doc(hidden)]
+    pub fn from_token(token: &str) -> Credentials {
+        Credentials::new(Self::TOKEN_USER, token)
+    }
+
+    pub(crate) fn token(&self) -> Option<&str> {
+        (self.user == Self::TOKEN_USER).then_some(&self.password)
+    }
+
     /// A user and a password.
     pub fn new(user: impl Into<String>, password: impl Into<String>) -> Credentials {
         Credentials {

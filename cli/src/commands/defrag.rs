@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
+use crate::data_lock::when_released;
 use crate::data_owner::OwnerGuard;
 use crate::global_options::GlobalOptions;
 use crate::go_format::size;
@@ -34,7 +35,7 @@ pub struct Defrag {
 impl Defrag {
     pub async fn run(self, globals: GlobalOptions) -> Result<()> {
         if let Some(dir) = &self.data_dir {
-            return of_stopped_member(dir).map(drop);
+            return of_stopped_member(dir, None).map(drop);
         }
         let context = Context::new(globals).await?;
         let mut failed = false;
@@ -69,11 +70,11 @@ impl Defrag {
 }
 
 /// Defragments a data directory, and returns its new size in bytes. As in etcdutl, the standard output stays empty.
-pub fn of_stopped_member(dir: &Path) -> Result<u64> {
+pub fn of_stopped_member(dir: &Path, timeout: Option<Duration>) -> Result<u64> {
     let _owner = OwnerGuard::new(dir, None);
     let name = dir.display().to_string();
     let spinner = spinner(&name);
-    let done = offline::defragment(dir);
+    let done = when_released(timeout, || offline::defragment(dir));
     spinner.finish_and_clear();
     let done = done.map_err(|error| {
         let message = format!("Failed to defragment etcd data[{name}] ({error})");

@@ -30,7 +30,7 @@ pub struct Dns {
     #[arg(long, default_value = "keystead")]
     domain: Domain,
     /// TTL of the DNS records, in whole seconds
-    #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "0s")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::seconds::duration, default_value = "0s")]
     ttl: Duration,
     /// Maximum number of addresses in an A or AAAA response. Use 1 to balance clients that sort addresses, as glibc does
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]

@@ -2,11 +2,13 @@
 //! members.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::Args;
 use keystead_server::offline;
 
 use crate::command_error::Result;
+use crate::data_lock::when_released;
 use crate::data_owner::OwnerGuard;
 use crate::output::Printer;
 use crate::output::response::Response;
@@ -25,11 +27,14 @@ pub struct Hashkv {
 }
 
 impl Hashkv {
-    pub async fn run(self, printer: Printer) -> Result<()> {
+    pub async fn run(self, printer: Printer, timeout: Option<Duration>) -> Result<()> {
         let Hashkv { path, rev } = self;
         let member = offline::member_at(&path).unwrap_or_default();
         let _owner = member.map(|dir| OwnerGuard::new(dir, None));
-        let hash = with_bar(move |progress| offline::hash_kv(&path, rev, progress)).await?;
+        let hash = with_bar(move |progress| {
+            when_released(timeout, || offline::hash_kv(&path, rev, progress))
+        })
+        .await?;
         printer.print(&Response::FileHash(&hash))
     }
 }

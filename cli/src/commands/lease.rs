@@ -110,11 +110,14 @@ async fn grant(context: &Context, args: &[String]) -> Result<()> {
             "lease grant command needs TTL argument",
         ));
     };
-    let ttl: i64 = ttl
-        .parse()
-        .map_err(|why| CommandError::arguments(format!("bad TTL ({ttl:?}: {why})")))?;
     // The server raises TTLs below its minimum.
-    let ttl = Duration::from_secs(ttl.max(0).unsigned_abs());
+    let secs = match ttl.parse::<i64>() {
+        Ok(secs) => Ok(secs.max(0).unsigned_abs()),
+        Err(why) if ttl.parse::<u64>().is_ok() => Err(why.to_string()),
+        Err(_) => crate::seconds::parse(ttl).map_err(str::to_owned),
+    };
+    let secs = secs.map_err(|why| CommandError::arguments(format!("bad TTL ({ttl:?}: {why})")))?;
+    let ttl = Duration::from_secs(secs);
     let granted = context.client.grant_with(Grant { ttl, lease: 0 }).await;
     let granted = granted.map_err(|error| {
         CommandError::from(error).map_message(|why| format!("failed to grant lease ({why})"))

@@ -37,7 +37,7 @@ pub struct Lock {
     #[arg(value_names = ["NAME", "PROGRAM"], num_args = 0..)]
     args: Vec<OsString>,
     /// Seconds until the lock of a dead holder is released
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    #[arg(long, value_name = "SECONDS", default_value_t = 10, value_parser = crate::seconds::parse)]
     ttl: u64,
     /// Do not wait if the lock is held: exit with 75
     #[arg(long = "try")]

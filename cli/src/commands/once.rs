@@ -9,7 +9,7 @@ use std::pin::pin;
 use std::process::Command;
 use std::time::{Duration, SystemTime};
 
-use clap::{Args, value_parser};
+use clap::Args;
 use keystead_client::{Client, Cron, Job, JobRun, Kind, Tick};
 use keystead_supervisor::{
     CANNOT_START, ProgramOutput, StopSignals, StopTiming, check_installed, run_while_held,
@@ -76,7 +76,7 @@ pub struct Once {
     #[arg(long)]
     retry: bool,
     /// Seconds until the run of a crashed or disconnected host expires
-    #[arg(long, value_name = "SECONDS", default_value_t = JobRun::TTL.as_secs(), value_parser = value_parser!(u64).range(1..))]
+    #[arg(long, value_name = "SECONDS", default_value_t = JobRun::TTL.as_secs(), value_parser = crate::seconds::positive)]
     ttl: u64,
     /// Show the jobs with the results and output of their last runs, and their skipped times
     #[arg(long)]

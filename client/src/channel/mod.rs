@@ -186,9 +186,15 @@ impl Channel {
         };
         let balancer = Balancer::new(configured, dialler, tasks);
 
+        let token = options.credentials.as_ref().and_then(|it| it.token());
+        let relayed_token = token
+            .map(HeaderValue::from_str)
+            .transpose()
+            .map_err(|_| Error::invalid("the token contains a control character"))?;
         let auth = options
             .credentials
             .clone()
+            .filter(|_| token.is_none())
             .map(|it| Auth::new(it, profile.cloned()));
         let member_sync = options.sync_interval;
         let member_sync = member_sync.map(|interval| MemberSync::new(interval, options.call));
@@ -197,7 +203,7 @@ impl Channel {
             is_for_waiting_thread: false,
             times_silence: false,
             auth: auth.map(Arc::new),
-            relayed_token: None,
+            relayed_token,
             member_sync: member_sync.map(Arc::new),
             probes: Arc::default(),
             status_check: StatusCheck::default(),

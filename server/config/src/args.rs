@@ -97,7 +97,9 @@ fn arg(name: &'static str, kind: Kind) -> Arg {
             arg.value_name(placeholder(name)).allow_hyphen_values(true)
         }
         Kind::Urls => arg.value_name("URLS").allow_hyphen_values(true),
-        Kind::Unsigned | Kind::Integer => arg.value_name("N").allow_hyphen_values(true),
+        Kind::Unsigned | Kind::Seconds | Kind::Integer => {
+            arg.value_name("N").allow_hyphen_values(true)
+        }
         Kind::Duration => arg.value_name("DURATION").allow_hyphen_values(true),
     }
 }
@@ -317,6 +319,9 @@ fn parse_error(error: clap::Error, args: &[String]) -> ParseError {
                 _ if ADDRESS_FLAGS.contains(&flag) => {
                     format!("; addresses are URLs, as in: {OTHER_PORTS}")
                 }
+                _ if flag.contains("enable-v2") => {
+                    "; there is no v2 API, so remove the flag".to_owned()
+                }
                 "" => String::new(),
                 nearest => format!("; did you mean {nearest}?"),
             };
@@ -456,6 +461,10 @@ mod tests {
             (
                 &["--no-such-flag"][..],
                 "flag provided but not defined: -no-such-flag",
+            ),
+            (
+                &["--enable-v2=true"],
+                "flag provided but not defined: -enable-v2; there is no v2 API, so remove the flag",
             ),
             (&["-nope=5"], "flag provided but not defined: -nope"),
             (

@@ -59,7 +59,7 @@ fn other_value(flag: &Flag) -> String {
         ("cors", _) | (_, Kind::Urls) => "http://127.0.0.1:7",
         (_, Kind::Switch) if value::switch(&flag.default_text()) == Ok(true) => "false",
         (_, Kind::Switch | Kind::Ignored) => "true",
-        (_, Kind::Unsigned | Kind::Integer) => "7777",
+        (_, Kind::Unsigned | Kind::Seconds | Kind::Integer) => "7777",
         (_, Kind::Choice(choices)) => choices[0],
         (_, Kind::Duration) => "7s",
         (_, Kind::Text | Kind::List) => "b",

@@ -276,7 +276,7 @@ fn is_default(kind: Kind, name: &str, value: &Value) -> bool {
 /// number.
 fn as_flag(kind: Kind, value: &Value) -> Option<String> {
     match (kind, value) {
-        (Kind::Unsigned | Kind::Integer | Kind::Duration, Value::String(text)) => {
+        (Kind::Unsigned | Kind::Seconds | Kind::Integer | Kind::Duration, Value::String(text)) => {
             match yaml::number(text.trim()) {
                 Some(number) => as_flag(kind, &Value::Number(number)),
                 None => Some(text.trim().to_owned()),
@@ -290,7 +290,7 @@ fn as_flag(kind: Kind, value: &Value) -> Option<String> {
         }
         (Kind::Switch, Value::Bool(on)) => Some(on.to_string()),
         (Kind::Switch, Value::String(text)) => yaml_1_1_bool(text.trim()),
-        (Kind::Unsigned | Kind::Integer, Value::Number(number)) => whole(number),
+        (Kind::Unsigned | Kind::Seconds | Kind::Integer, Value::Number(number)) => whole(number),
         (Kind::Duration, Value::Number(number)) => Some(format!("{}ns", whole(number)?)),
         _ => None,
     }
@@ -318,7 +318,7 @@ fn expected_type(kind: Kind) -> &'static str {
         Kind::Text | Kind::Choice(_) | Kind::Urls | Kind::Ignored => "a string; put it in quotes",
         Kind::List => "a list of strings",
         Kind::Switch => "true or false",
-        Kind::Unsigned | Kind::Integer => "a whole number",
+        Kind::Unsigned | Kind::Seconds | Kind::Integer => "a whole number",
         Kind::Duration => "a whole number of nanoseconds; 5000000000 is 5 s",
     }
 }

@@ -19,6 +19,8 @@ pub enum Kind {
     Switch,
     /// An integer that is not negative.
     Unsigned,
+    /// Like `Unsigned`, or a duration of whole seconds.
+    Seconds,
     /// An integer.
     Integer,
     /// A Go duration such as `100ms` or `1h30m`. Nanoseconds in the configuration file.
@@ -45,6 +47,7 @@ pub fn check(kind: Kind, text: &str) -> Result<(), String> {
         },
         Kind::Switch => switch(text).map(drop),
         Kind::Unsigned => unsigned(text).map(drop),
+        Kind::Seconds => seconds(text).map(drop),
         Kind::Integer => integer(text).map(drop),
         Kind::Duration => duration(text).map(drop),
         Kind::Urls => url::replace(&mut Vec::new(), text),
@@ -91,6 +94,17 @@ pub fn integer(text: &str) -> Result<i64, String> {
     let magnitude = i128::from(magnitude(digits)?);
     let value = if negative { -magnitude } else { magnitude };
     i64::try_from(value).map_err(|_| out_of_range())
+}
+
+/// Parses seconds, with or without a unit.
+///
+/// # Errors
+/// Those of [`unsigned`].
+pub fn seconds(text: &str) -> Result<u64, String> {
+    match duration(text) {
+        Ok(time) if time.subsec_nanos() == 0 && !text.starts_with('+') => Ok(time.as_secs()),
+        _ => unsigned(text),
+    }
 }
 
 /// Parses a Go duration.

@@ -14,6 +14,7 @@ mod running;
 mod services_file;
 mod status;
 mod supervisor;
+mod token;
 
 use std::ffi::OsStr;
 use std::path::Path;

@@ -36,7 +36,7 @@ pub const FLAGS: &[Flag] = &[
     ),
     derived(
         "auth-token-ttl",
-        Kind::Unsigned,
+        Kind::Seconds,
         |_| DEFAULT_TOKEN_TTL.as_secs().to_string(),
         "Seconds after its last use until a simple token expires",
     ),
@@ -87,7 +87,7 @@ pub fn warnings(flags: &FlagSet, config: &Config) -> Vec<String> {
 }
 
 fn of(flags: &FlagSet) -> Result<TokenKind, ConfigError> {
-    let ttl = match flags.parse("auth-token-ttl", value::unsigned)? {
+    let ttl = match flags.parse("auth-token-ttl", value::seconds)? {
         0 => DEFAULT_TOKEN_TTL,
         seconds => Duration::from_secs(seconds),
     };
@@ -176,6 +176,7 @@ mod tests {
         for (values, seconds) in [
             (&[][..], 300),
             (&[("auth-token-ttl", "0")], 300),
+            (&[("auth-token-ttl", "10m")], 600),
             (&[("auth-token-ttl", "7"), ("auth-token", "simple")], 7),
             (&[("auth-token", "simple,any=thing")], 300),
         ] {
