@@ -1,12 +1,13 @@
-"""The README and the tutorial work as they are printed. `bindings/python/check` runs these tests.
+"""The README, the tutorial and the guide for Consul work as they are printed. `bindings/python/check` runs these tests.
 
-A `python` block is saved under the name in its first line. A `console` block is typed and compared in the terminal that
-its first line names. `sh` blocks install what these tests use; tests/install runs them.
+A `python`, `yaml` or `jinja` block is saved under the name in its first line. A `console` block is typed and compared in
+the terminal that its first line names. `sh` blocks install what these tests use; tests/install runs them.
 """
 
 import contextlib
 import os
 import re
+import shutil
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -16,8 +17,9 @@ from terminal import Terminal
 from testbed import free_port
 
 REPOSITORY = Path(__file__).parents[2]
-# The port of the tutorial's web server.
-WEB_PORT = "8000"
+# The ports of the tutorial's web server and of the nameserver.
+PORTS = ["8000", "8600"]
+FILE_LANGUAGES = {"python", "yaml", "jinja"}
 
 
 class Reader:
@@ -46,13 +48,14 @@ class Reader:
 
     def follow(self, page: str) -> None:
         """Saves the page's programs and types its commands."""
-        page = page.replace(WEB_PORT, str(free_port()))
+        ports = {port: str(free_port()) for port in PORTS}
+        page = re.sub("|".join(PORTS), lambda port: ports[port.group()], page)
         blocks = re.findall(r"^```(\w*)\n(.*?)^```", page, re.DOTALL | re.MULTILINE)
-        assert {language for language, _ in blocks} - {"sh", "python"} == {"console"}
+        assert {language for language, _ in blocks} - {"sh", *FILE_LANGUAGES} == {"console"}
         for language, text in blocks:
             lines = text.splitlines()
             name = lines.pop(0).removeprefix("# ") if text.startswith("# ") else ""
-            if language == "python":
+            if language in FILE_LANGUAGES:
                 (self._directory / name).write_text(text)
             elif language == "console":
                 for line in lines:
@@ -80,6 +83,12 @@ def reader(tmp_path: Path) -> Iterator[Reader]:
         yield Reader(tmp_path, cleanup)
 
 
+def start_member(reader: Reader) -> None:
+    start = re.search(r"```console\n# terminal 1\n.*?```", (REPOSITORY / "docs/tutorial.md").read_text(), re.DOTALL)
+    assert start
+    reader.follow(start.group())
+
+
 def test_the_tutorial_shows_what_happens(reader: Reader) -> None:
     reader.follow((REPOSITORY / "docs/tutorial.md").read_text())
     reader.finish()
@@ -89,9 +98,15 @@ def test_the_readme_shows_what_happens(reader: Reader) -> None:
     readme = (REPOSITORY / "README.md").read_text()
     # The README starts its member on the line that installs it, and leaves the greeting to the tutorial.
     assert " && keystead serve  " in readme
-    start = re.search(r"```console\n# terminal 1\n.*?```", (REPOSITORY / "docs/tutorial.md").read_text(), re.DOTALL)
-    assert start
-    reader.follow(start.group())
+    start_member(reader)
     reader.follow(readme)
     reader.terminal("terminal 1").follow("^C")
     reader.finish()
+
+
+@pytest.mark.skipif(not shutil.which("dig"), reason="dig is missing")
+def test_the_guide_for_consul_shows_what_happens(reader: Reader, tmp_path: Path) -> None:
+    (tmp_path / "tutorial/kv.json").write_text('[{"key": "config/color", "flags": 0, "value": "Ymx1ZQ=="}]')
+    start_member(reader)
+    reader.follow((REPOSITORY / "docs/consul.md").read_text())
+    reader.terminal("terminal 2").wait_for_prompt()
