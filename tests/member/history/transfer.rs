@@ -66,6 +66,11 @@ async fn a_file_from_windows_is_imported_and_exported_as_it_was() {
         fs::write(server.directory().join("dump"), dump).expect("written");
         ok(server, "import dump --prefix old/").await;
         assert_eq!(contents(server, "old/").await, "old/copy/db/port 5432");
+        ok(server, "put copy/extra 1").await;
+        ok(server, "import dump --prune --prefix copy/").await;
+        fs::write(server.directory().join("reply"), "404: Not Found").expect("written");
+        fails(server, "import reply --prune --prefix copy/", "--format").await;
+        assert_eq!(contents(server, "copy/").await, "copy/db/port 5432");
         fails(server, "import missing.json", "missing.json").await;
     })
     .await;

@@ -126,6 +126,9 @@ pub enum Error {
         "the file has no \"prefix\", so --prune would delete all other keys of the cluster; add --prefix"
     )]
     NoPrefix,
+    /// Pruning was requested for what may be the error message of a failed download.
+    #[error("the input is not an export, and has no known extension, so --prune needs --format")]
+    UnknownFormat,
     /// The export cannot be written.
     #[error(transparent)]
     Output(#[from] io::Error),

@@ -33,8 +33,19 @@ pub struct File {
     /// What all keys begin with, if the file says it.
     pub(crate) prefix: Option<Bytes>,
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    pub(crate) origin: Origin,
+}
+
+/// What a file is, as far as `--prefix` and `--prune` depend on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
     /// Only an export can stand for the whole store.
-    pub(crate) is_export: bool,
+    Export,
+    /// Consul's or etcdctl's output, which has whole keys but does not state their prefix.
+    Dump,
+    Configuration,
+    /// It merely parses as JSON or YAML, as `404: Not Found` does.
+    Unknown,
 }
 
 #[derive(Deserialize)]
@@ -68,13 +79,16 @@ impl File {
             None => Ok(Self {
                 prefix,
                 keys,
-                is_export: true,
+                origin: Origin::Export,
             }),
         }
     }
 
-    /// Replaces the prefix of all keys.
-    pub(crate) fn moved_to(self, prefix: Bytes) -> Self {
+    /// Replaces the prefix of all keys. A dump that is under the new one already stays in place.
+    pub(crate) fn moved_to(mut self, prefix: Bytes) -> Self {
+        if self.origin == Origin::Dump && self.keys.keys().all(|it| it.starts_with(&prefix)) {
+            self.prefix = Some(prefix.clone());
+        }
         let old_bytes = self.prefix.map_or(0, |old| old.len());
         let moved = |key: Bytes| Bytes::from([&prefix[..], &key[old_bytes..]].concat());
         let keys = self
@@ -84,7 +98,7 @@ impl File {
         Self {
             keys: keys.collect(),
             prefix: Some(prefix),
-            is_export: self.is_export,
+            origin: self.origin,
         }
     }
 }

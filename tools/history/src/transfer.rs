@@ -6,7 +6,7 @@ use bytes::Bytes;
 use keystead_client::{Client, KeyRange, Scan};
 
 use crate::error::Error;
-use crate::file::{File, Writer};
+use crate::file::{File, Origin, Writer};
 use crate::plan::{Plan, Wanted};
 use crate::prefix::Prefix;
 use crate::{batches, point_in_time};
@@ -78,16 +78,20 @@ impl Import {
     /// Plans to write the keys of a file.
     ///
     /// # Errors
-    /// [`Error::NoPrefix`], [`Error::UnevenPrefixes`], [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
+    /// [`Error::NoPrefix`], [`Error::UnknownFormat`], [`Error::UnevenPrefixes`],
+    /// [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
         let File {
             prefix,
             mut keys,
-            is_export,
+            origin,
         } = self.moved(file)?;
         let mut names = Vec::from_iter(keys.keys().cloned());
         let now = if self.prune {
-            let prefix = prefix.filter(|it| is_export || !it.is_empty());
+            if origin == Origin::Unknown {
+                return Err(Error::UnknownFormat);
+            }
+            let prefix = prefix.filter(|it| origin == Origin::Export || !it.is_empty());
             let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
             let mut now = point_in_time::keys(client, &prefix.range(), 0).await?;
             for kv in now

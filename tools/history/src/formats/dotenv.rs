@@ -13,7 +13,11 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
         if !rest.starts_with('#') {
             let (name, value) = assignment(&mut rest).map_err(|it| Error::syntax(line, it))?;
             keys.check_name(line, &name)?;
-            keys.replace(line, name.into(), value.into())?;
+            if value.is_none() {
+                let warning = format!("line {line}: no `=`; a value of several lines needs quotes");
+                keys.warnings.push(warning);
+            }
+            keys.replace(line, name.into(), value.unwrap_or_default().into())?;
         }
         take_until(&mut rest, |it| it == '\n');
         rest = rest.trim_start();
@@ -22,7 +26,7 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
 }
 
 /// Reads up to the comment or the end of the line.
-fn assignment(rest: &mut &str) -> Result<(String, String), &'static str> {
+fn assignment(rest: &mut &str) -> Result<(String, Option<String>), &'static str> {
     if let Some(after) = rest
         .strip_prefix("export")
         .filter(|it| it.starts_with(is_blank))
@@ -34,7 +38,7 @@ fn assignment(rest: &mut &str) -> Result<(String, String), &'static str> {
         false => take_until(rest, |it| it.is_whitespace() || "=#".contains(it)).to_owned(),
     };
     if is_finished(rest) {
-        return Ok((name, String::new()));
+        return Ok((name, None));
     }
     *rest = rest
         .trim_start_matches(is_blank)
@@ -47,7 +51,7 @@ fn assignment(rest: &mut &str) -> Result<(String, String), &'static str> {
             .to_owned(),
     };
     match is_finished(rest) {
-        true => Ok((name, value)),
+        true => Ok((name, Some(value))),
         false => Err("text follows the closing quote"),
     }
 }

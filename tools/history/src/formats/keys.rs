@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use crate::error::Error;
-use crate::file::File;
+use crate::file::{File, Origin};
 
 /// The size of a file, and of its keys and values. Each item of a list repeats the whole path, so a
 /// small file could otherwise fill the memory.
@@ -74,7 +74,7 @@ impl Keys {
     }
 
     /// A file without keys is usually the output of a failed command, and `--prune` would act on it.
-    pub(super) fn finish(self) -> Result<(File, Vec<String>), Error> {
+    pub(super) fn finish(self, origin: Origin) -> Result<(File, Vec<String>), Error> {
         if self.entries.is_empty() {
             return Err(Error::Unusable("the file has no keys to import".to_owned()));
         }
@@ -85,7 +85,7 @@ impl Keys {
         let file = File {
             prefix: None,
             keys: keys.collect(),
-            is_export: false,
+            origin,
         };
         Ok((file, self.warnings))
     }

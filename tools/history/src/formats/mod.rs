@@ -21,7 +21,7 @@ use std::str::FromStr;
 use keystead_client::text_file;
 
 use crate::error::Error;
-use crate::file::File;
+use crate::file::{File, Origin};
 use keys::{Keys, MAX_BYTES};
 use tree::Node;
 
@@ -95,6 +95,11 @@ pub fn read_file(
     // An export may have any name and size.
     let export_error = match format {
         Some(Format::Export) => return Ok((File::parse(&text)?, Vec::new())),
+        // With its prefix, an export is unmistakable, and it is JSON too.
+        Some(Format::Json | Format::Yaml) => match File::parse(&text) {
+            Ok(file) if file.prefix.is_some() => return Ok((file, Vec::new())),
+            _ => None,
+        },
         Some(_) => None,
         None => match File::parse(&text) {
             Ok(file) => return Ok((file, keys.warnings)),
@@ -110,8 +115,8 @@ pub fn read_file(
     }
 
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    read_text(&text, syntax, export_error, &mut keys).map_err(|it| with_hint(it, &text))?;
-    keys.finish()
+    let origin = read_text(&text, syntax, export_error, &mut keys);
+    keys.finish(origin.map_err(|it| with_hint(it, &text))?)
 }
 
 /// `export_error` is `None` if the user has chosen the format.
@@ -120,16 +125,30 @@ fn read_text(
     syntax: Option<Format>,
     export_error: Option<Error>,
     keys: &mut Keys,
-) -> Result<(), Error> {
-    match (syntax, export_error) {
-        (Some(Format::Env), _) => dotenv::read(text, keys),
-        (Some(Format::Properties), _) => properties::read(text, keys),
-        (Some(Format::Toml), _) => toml::parse(text)?.flatten(keys),
-        (Some(Format::Consul), _) => dumps::read_consul(&json::parse(text)?, keys),
-        (Some(Format::Etcdctl), _) => dumps::read_etcdctl(&json::parse(text)?, keys),
-        (_, Some(error)) => read_by_shape(&json_or_yaml(text, syntax)?, &error, keys),
-        (_, None) => json_or_yaml(text, syntax)?.flatten(keys),
+) -> Result<Origin, Error> {
+    use Origin::{Configuration, Dump, Unknown};
+    let root = match syntax {
+        Some(Format::Env) => return dotenv::read(text, keys).and(Ok(Configuration)),
+        Some(Format::Properties) => return properties::read(text, keys).and(Ok(Configuration)),
+        Some(Format::Toml) => return toml::parse(text)?.flatten(keys).and(Ok(Configuration)),
+        _ => json_or_yaml(text, syntax)?,
+    };
+    if syntax == Some(Format::Consul) || dumps::is_consul(&root) {
+        return dumps::read_consul(&root, keys).and(Ok(Dump));
     }
+    let may_be_etcdctl = export_error.is_some() || root.get("kvs").is_some();
+    if syntax == Some(Format::Etcdctl) || (may_be_etcdctl && dumps::is_etcdctl(&root)) {
+        return dumps::read_etcdctl(&root, keys).and(Ok(Dump));
+    }
+    if let Some(error) = export_error
+        && resembles_export(&root)?
+    {
+        return Err(Error::Unusable(format!(
+            "{error}; if the file is not an export, add --format json or --format yaml"
+        )));
+    }
+    root.flatten(keys)?;
+    Ok(syntax.map_or(Unknown, |_| Configuration))
 }
 
 /// Points out what an editor or a web page has left in the line of an error.
@@ -202,22 +221,13 @@ fn refuse_assignments(root: Node) -> Result<Node, Error> {
     }
 }
 
-fn read_by_shape(root: &Node, export_error: &Error, keys: &mut Keys) -> Result<(), Error> {
-    if dumps::is_consul(root) {
-        return dumps::read_consul(root, keys);
-    }
-    if dumps::is_etcdctl(root) {
-        return dumps::read_etcdctl(root, keys);
-    }
-    // An export with a mistake, even in one of its two names, must not become keys below `keys/`.
+/// An export with a mistake in a name or in its indentation must not become keys such as `keys/a`.
+fn resembles_export(root: &Node) -> Result<bool, Error> {
+    let entries = root.top_level()?;
     let known = ["prefix", "keys"]
         .iter()
         .filter_map(|it| root.get(it))
         .count();
-    if known == 2 || (known == 1 && root.top_level()?.len() <= 2) {
-        return Err(Error::Unusable(format!(
-            "{export_error}; if the file is not an export, add --format json or --format yaml"
-        )));
-    }
-    root.flatten(keys)
+    let has_paths = entries.iter().any(|(name, _)| name.contains('/'));
+    Ok(known == 2 || (known == 1 && (entries.len() <= 2 || has_paths)))
 }

@@ -20,7 +20,8 @@ const FILES: &[(&str, &str, &str)] = &[
     ("-", "a: &a {b: 1, c: 2}\nd: {<<: *a, b: 3}", "a/b=1 a/c=2 d/b=3 d/c=2"),
     ("a.json", "// Note\n{\"a\": {\"b\": [1.10, null, true,]}}", "a/b[0]=1.10 a/b[1]= a/b[2]=true"),
     ("a.toml", "[a]\nb = 1.10\n[[c]]\nd = '''\nx\ny'''", "a/b=1.10 c[0]/d=x\ny"),
-    (".env.local", "A=1\nexport A=$HOME # Note\nB=\"x\ny\"\nC", "A=$HOME B=x\ny C="),
+    (".env.local", "A=1\nexport A=$HOME # Note\nB=\"x\ny\"\nC",
+     "A=$HOME B=x\ny C= line 5: no `=`; a value of several lines needs quotes"),
     ("a.properties", "a.b=1\na.b : é\\\n  \\ud83d\\ude00", "a.b=é😀"),
     ("export.env", "keys: {a: [b, c]}", "a=b\nc"),
     ("application.yml", "a: {'[/b]': c}", "a[/b]=c line 1: the Spring starter reads a slash in a name as a dot"),
@@ -72,6 +73,17 @@ fn an_explicit_format_overrides_the_name_and_the_shape() {
 }
 
 #[test]
+fn exports_and_dumps_are_not_flattened_as_json() {
+    for text in [
+        r#"{"prefix": "", "keys": {"a": "x"}}"#,
+        r#"{"header": {}, "kvs": [{"key": "YQ==", "value": "eA=="}]}"#,
+        r#"[{"key": "a", "flags": 0, "value": "eA=="}]"#,
+    ] {
+        assert_eq!(read("-", text, Some(Format::Json)).as_deref(), Ok("a=x"));
+    }
+}
+
+#[test]
 fn a_refusal_has_its_cause_and_line_but_no_value() {
     let deep = "[".repeat(100_000);
     let repeated = format!("{{\"{}\": [{}0]}}", "a".repeat(1 << 20), "0,".repeat(64));
@@ -100,6 +112,7 @@ fn a_refusal_has_its_cause_and_line_but_no_value() {
         ("-", "A=secret: b", "--format"),
         ("-", "", "no keys"),
         ("a.yml", "prefix: a/\nkeys: {a/b: 1}", "if the file is not an export"),
+        ("a.yml", "keys:\na/b: c\na/d: e", "if the file is not an export"),
         ("a.yml", "prefx: a/\nkeys: {a/b: c}", "unknown field `prefx`"),
         ("-", "[{\"key\": \"a\", \"flags\": 0,\n\"value\": \"secret!\"}]", "line 2: the value is not base64"),
         ("-", r#"{"header": {}, "kvs": [], "more": true}"#, "--limit"),
