@@ -201,6 +201,9 @@ impl CommandError {
             Kind::DeadlineExceeded => {
                 "--command-timeout allows more time; `keystead status` checks every member, and their quorum"
             }
+            Kind::Unauthenticated if self.message.contains("invalid auth token") => {
+                "the token is wrong or has expired: get a new one, or log in with --user instead"
+            }
             Kind::Unauthenticated => {
                 "log in with --user NAME:PASSWORD, or set ETCDCTL_USER and ETCDCTL_PASSWORD"
             }

@@ -91,8 +91,8 @@ pub fn metadata(metadata: Value) -> Result<Value, &'static str> {
 
 /// Parses a TTL. A plain number means seconds, as in `lock --ttl`.
 pub fn ttl(text: &str) -> Result<Duration, &'static str> {
-    let ttl =
-        keystead_duration::parse(text).or_else(|_| keystead_duration::parse(&format!("{text}s")));
+    let ttl = keystead_duration::parse_with_days(text)
+        .or_else(|_| keystead_duration::parse(&format!("{text}s")));
     let ttl = ttl.ok().filter(|ttl| ttl.as_secs() > 0);
     ttl.ok_or("expected a second or more, such as 10s or 1m")
 }

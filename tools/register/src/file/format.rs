@@ -19,7 +19,7 @@ use crate::values;
 pub const HOST_VARIABLE: &str = "KEYSTEAD_REGISTER_HOST";
 /// Fields of Consul's service definitions that this format lacks.
 const CONSUL_FIELDS: &str = "service id meta check connect weights kind token enable_tag_override \
-                             tagged_addresses http tcp grpc args interval";
+                             tagged_addresses http tcp grpc args interval name";
 const CONSUL_GUIDE: &str = "to convert a service definition of Consul, \
                             see \"Coming from Consul or ZooKeeper\" (docs/consul.md)";
 

@@ -33,7 +33,7 @@ const BYTES_PER_FUEL: u64 = 64;
 /// take memory.
 const STACK_BYTES: usize = 256 << 20;
 
-const GO_TEMPLATE: &str = "syntax error: this looks like a Go template, but the syntax is Jinja's; \
+const GO_TEMPLATE: &str = "this looks like a Go template, but the syntax is Jinja's; \
                            see \"Coming from Consul or ZooKeeper\" (docs/consul.md)";
 
 /// Returns the keys of a range; `None` if they cannot be read.
@@ -128,8 +128,8 @@ impl Template {
                 MAX_MEMORY_BYTES >> 20,
                 MAX_MEMORY_BYTES / BYTES_PER_FUEL / 1_000_000
             ),
-            (ErrorKind::SyntaxError, _) if line.is_some_and(has_go_syntax) => {
-                GO_TEMPLATE.to_owned()
+            (kind @ ErrorKind::SyntaxError, Some(detail)) if line.is_some_and(has_go_syntax) => {
+                format!("{kind}: {detail}; {GO_TEMPLATE}")
             }
             (ErrorKind::InvalidOperation, Some(detail)) => detail.to_owned(),
             (kind, Some(detail)) => format!("{kind}: {detail}"),
