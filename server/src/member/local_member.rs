@@ -90,7 +90,7 @@ pub struct LocalMember {
     pub(crate) was_removed: watch::Receiver<bool>,
     /// Whether the leader has been missing for several election timeouts, as of the last check.
     pub(crate) misses_leader: AtomicBool,
-    /// What becomes of the clients' connections.
+    /// Whether the client port admits, holds or closes connections.
     pub(crate) reception: watch::Sender<Reception>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,

@@ -107,7 +107,7 @@ pub struct ConnectionLimits {
     pub keepalive: Keepalive,
     /// How long open calls may continue after the member begins to stop.
     pub drain: Duration,
-    /// Where connections report their certificates.
+    /// Collects the expiry dates of client certificates from the TLS handshakes.
     pub certificates: ClientCertificates,
     /// The memory that all connections share.
     pub budget: Budget,

@@ -81,7 +81,7 @@ impl Consensus {
         let member_state = Arc::new(MemberState::of(member_id));
         member_state.incarnation.open(&config.data_dir)?;
         let mut faults = markers::load(&config.data_dir)?;
-        // A single member has stored its alarm, unless an operator has disarmed it.
+        // A single member's CORRUPT alarm is stored, and raising it again would undo a disarm.
         faults.has_new_damage = faults.is_damaged && reader.members().len() > 1;
         member_state.report(|it| *it = faults);
         let log = LogStorage::new(

@@ -37,7 +37,7 @@ pub(crate) async fn maintain(shared: Arc<Shared>, reader: Reader, queue: Arc<Pro
                 .ok();
         }
         tokio::select! {
-            // On a full disk, every write until the alarm uses up the reserve.
+            // NOSPACE cannot wait for the tick: until it is raised, writes use the reserved space.
             _ = health.changed() => {}
             () = shared.member_state.cadence.tick(shared.timing.election / 5) => {}
         }

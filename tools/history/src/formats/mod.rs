@@ -95,7 +95,7 @@ pub fn read_file(
     // An export may have any name and size.
     let export_error = match format {
         Some(Format::Export) => return Ok((File::parse(&text)?, Vec::new())),
-        // With its prefix, an export is unmistakable, and it is JSON too.
+        // Users pass `--format json` for exports too. One that states its prefix stays an export.
         Some(Format::Json | Format::Yaml) => match File::parse(&text) {
             Ok(file) if file.prefix.is_some() => return Ok((file, Vec::new())),
             _ => None,
