@@ -9,6 +9,11 @@
 /// that JSON uses.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.binpb");
 
+/// With this value of HTTP/2's `SETTINGS_MAX_HEADER_LIST_SIZE`, a client promises to move its
+/// streams after a GOAWAY, and a stopping member waits for that. A header could not say so: it
+/// passes through proxies, and GOAWAY does not.
+pub const MOVES_STREAMS: u32 = (16 << 20) + 75;
+
 /// Declares one module per package. Lints are off in generated code.
 macro_rules! package {
     ($(#[doc = $doc:literal] $module:ident = $file:literal,)*) => {$(
