@@ -10,6 +10,7 @@
 //! | the JSON gateway's | HTTP 503 | here |
 
 pub(crate) mod connections;
+mod go_turns;
 pub(crate) mod keepalive_reports;
 pub(crate) mod refusals;
 
