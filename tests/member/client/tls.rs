@@ -37,12 +37,16 @@ fn issue(authority: &Authority, name: &str) -> Identity {
 }
 
 /// The TLS settings of a server with a certificate of this CA. It requires one of the same CA from clients.
+///
+/// It accepts only P-384, for which the client sends no key share at first.
 fn acceptor(authority: &Authority) -> TlsAcceptor {
     let issued = authority.issue("proxy");
     let read = |path| CertificateDer::from_pem_file(path).expect("a certificate");
     let mut roots = RootCertStore::empty();
     roots.add(read(&authority.ca)).expect("it is a CA");
-    let provider = Arc::new(aws_lc_rs::default_provider());
+    let mut provider = aws_lc_rs::default_provider();
+    provider.kx_groups = vec![aws_lc_rs::kx_group::SECP384R1];
+    let provider = Arc::new(provider);
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider.clone());
     let key = PrivateKeyDer::from_pem_file(&issued.key).expect("a key");
     let mut config = ServerConfig::builder_with_provider(provider)

@@ -4,9 +4,9 @@ use std::fmt;
 use std::str::FromStr;
 use std::sync::Arc;
 
-use tokio_rustls::rustls::SupportedProtocolVersion;
 use tokio_rustls::rustls::crypto::{CryptoProvider, aws_lc_rs};
 use tokio_rustls::rustls::version::{TLS12, TLS13};
+use tokio_rustls::rustls::{NamedGroup, SupportedProtocolVersion};
 
 /// A version of TLS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -140,6 +140,11 @@ impl Protocols {
     /// Returns the crypto library, restricted to the configured suites.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider = aws_lc_rs::default_provider();
+        // A client sends a key share for its first classical group. That of X25519 is free, as part
+        // of the post-quantum share. A server that needs P-384 asks for it in a second round trip.
+        provider
+            .kx_groups
+            .sort_by_key(|it| it.name() == NamedGroup::secp384r1);
         if !self.cipher_suites.is_empty() {
             provider.cipher_suites.retain(|suite| {
                 suite.tls13().is_some()
