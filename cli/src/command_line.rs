@@ -4,7 +4,7 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{Args, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::abbreviations::{expand_help, with_old_abbreviations};
 use crate::command_error::Result;
@@ -155,10 +155,24 @@ pub fn definition(program: &'static str) -> clap::Command {
     with_old_abbreviations(commands)
 }
 
+/// The part of [`definition`] that scripts call in loops. Building all of it takes longer than
+/// one of these commands.
+fn frequent_commands(program: &'static str) -> clap::Command {
+    let named = clap::Command::new;
+    let commands = GlobalOptions::augment_args(named(program))
+        .subcommand_required(true)
+        .subcommand(Get::augment_args(named("get")))
+        .subcommand(Put::augment_args(named("put")))
+        .subcommand(Del::augment_args(named("del")));
+    // Only the whole definition knows whether an abbreviation is ambiguous.
+    with_pflag_rules(commands).infer_subcommands(false)
+}
+
 /// Parses the arguments, which start with the program's name, and runs the command.
 pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
-    let read = definition(program)
+    let read = frequent_commands(program)
         .try_get_matches_from(&args)
+        .or_else(|_| definition(program).try_get_matches_from(&args))
         .and_then(|matches| {
             let mut line = CommandLine::from_arg_matches(&matches)?;
             line.globals.record_sources(&matches);
@@ -291,6 +305,24 @@ mod tests {
     #[test]
     fn the_command_definition_is_valid() {
         definition("keystead").debug_assert();
+    }
+
+    #[test]
+    fn the_frequent_commands_are_parsed_as_by_the_whole_definition() {
+        let parse = |it: clap::Command, line: &str| it.try_get_matches_from(line.split(' ')).ok();
+        for (line, is_frequent) in [
+            ("keystead --user put get k --prefix=t -wjson", true),
+            ("keystead put -- k -1", true),
+            ("keystead del a b --hex", true),
+            ("keystead de k", false),
+            ("keystead user get k", false),
+        ] {
+            let whole = parse(definition("keystead"), line).filter(|_| is_frequent);
+            let part = parse(frequent_commands("keystead"), line);
+            assert_eq!(part.is_some(), is_frequent, "{line}");
+            let command = |mut it: clap::ArgMatches| it.remove_subcommand();
+            assert_eq!(part.map(command), whole.map(command), "{line}");
+        }
     }
 
     #[test]
