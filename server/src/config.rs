@@ -118,6 +118,9 @@ pub struct Config {
     /// Whether a standby or a member without a leader sends clients away, although it could serve
     /// them stale reads.
     pub prefer_failover: bool,
+    /// How long a stopping member waits for its clients to move. With the default, the whole stop
+    /// fits into Docker's grace period of 10 s.
+    pub drain_timeout: Duration,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
     /// The commit of the binary, or empty. The binary provides it, so that a new commit does not rebuild this crate.
@@ -337,6 +340,7 @@ impl Default for Config {
             new_cluster_retention: None,
             auto_disarm_nospace: false,
             prefer_failover: false,
+            drain_timeout: Duration::from_secs(5),
             reported_version: REPORTED_VERSION.into(),
             commit: "",
             keepalive: Keepalive::default(),

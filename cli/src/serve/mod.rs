@@ -193,10 +193,11 @@ fn run(start: Start) -> ExitCode {
             ended.send(StopReason::StdinEnded).ok();
         });
     }
+    let (repeat, mut repeated) = watch::channel(false);
     thread::spawn(move || {
         for signal in signals.forever() {
-            // Further signals have no effect.
-            stop.send_replace(true);
+            let was_stopping = stop.send_replace(true);
+            repeat.send_replace(was_stopping);
             signalled.send(StopReason::Signal(signal)).ok();
         }
     });
@@ -268,6 +269,9 @@ fn run(start: Start) -> ExitCode {
         ),
     }
     drop(replication);
+    if !matches!(reason, StopReason::Removed) {
+        member.drain(repeated.wait_for(|is_repeated| *is_repeated));
+    }
     member.shutdown();
     info!("stopped");
     match reason {

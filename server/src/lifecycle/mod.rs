@@ -2,6 +2,7 @@
 
 mod apply_observer;
 mod data_owner;
+mod draining;
 mod memory;
 mod open_files;
 mod peer_port;

@@ -26,7 +26,7 @@ use tokio::task::JoinSet;
 use super::apply_observer::ApplyObserver;
 use super::data_owner::{self, record_removal, stored_identity};
 use super::peer_port::PeerPort;
-use super::{memory, open_files, peer_tls, token_upkeep};
+use super::{draining, memory, open_files, peer_tls, token_upkeep};
 use crate::auth::{DeletedUsers, Passwords, Tokens};
 use crate::budget::{Budget, GRPC_COPIES};
 use crate::certificates::Certificates;
@@ -42,7 +42,6 @@ use crate::member::auth;
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
 use crate::member::serving::NOT_CURRENT;
-use crate::member::shedding::Shedding;
 use crate::metrics::Metrics;
 use crate::net::{
     Bound, ConnectionLimits, Probes, Shards, SocketFiles, StartShards, Traffic, bind,
@@ -58,7 +57,7 @@ use crate::watch::{HubQueue, Publisher, SharedEvents};
 use crate::{auto_disarm, compactor, corruption, gate, history_warning};
 
 /// How long open calls may continue after the member was asked to stop.
-const DRAIN: Duration = Duration::from_secs(2);
+const GRACE: Duration = Duration::from_secs(2);
 /// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
 /// The protocols that clients can choose over TLS, the preferred one first.
@@ -305,7 +304,7 @@ impl RunningMember {
             hash_limit: ConcurrencyLimit::for_hashes(),
             snapshot_limit: ConcurrencyLimit::for_snapshots(),
             was_removed: was_removed.clone(),
-            shedding: Shedding::default(),
+            drain: Arc::default(),
             misses_leader: AtomicBool::new(false),
             reception: watch::Sender::default(),
             stopping,
@@ -387,6 +386,13 @@ impl RunningMember {
         self.standby.clone()
     }
 
+    /// Prepares a [`shutdown`](Self::shutdown): fails readiness, and serves until the clients have
+    /// moved to other members. Blocks for at most [`Config::drain_timeout`], or until `interrupted`.
+    pub fn drain(&self, interrupted: impl Future) {
+        self.runtime
+            .block_on(draining::run(&self.member, interrupted));
+    }
+
     /// Stops the member. It accepts no further calls, gives open ones some time to end, and flushes
     /// the applied writes.
     pub fn shutdown(mut self) {
@@ -394,8 +400,6 @@ impl RunningMember {
         consensus.announce_stop();
         if *self.was_removed.borrow() {
             record_removal(&self.data_dir);
-        } else if consensus.members().len() > 1 {
-            self.runtime.block_on(self.member.shedding.run());
         }
 
         // Transfer the leadership while clients are still served, so that they hardly notice.
@@ -536,7 +540,8 @@ fn start_shards(
         max_message_bytes: config.max_message_bytes(),
         max_concurrent_streams: config.max_concurrent_streams,
         keepalive: config.keepalive,
-        drain: DRAIN,
+        drain: member.drain.clone(),
+        grace: GRACE,
         certificates: member.certificates.of_clients.clone(),
         budget: member.budget.clone(),
         revocations: member.revocations.clone(),

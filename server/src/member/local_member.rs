@@ -20,14 +20,13 @@ use prost::Message;
 use tokio::sync::watch;
 
 use super::header::Headers;
-use super::shedding::Shedding;
 use crate::auth::{Caller, DeletedUsers, Passwords, Tokens};
 use crate::budget::Budget;
 use crate::certificates::Certificates;
 use crate::config::Config;
 use crate::metrics::Metrics;
 use crate::net::grpc::Metadata;
-use crate::net::{HandshakeQueue, Reception};
+use crate::net::{Drain, HandshakeQueue, Reception};
 use crate::threads::concurrency_limit::ConcurrencyLimit;
 use crate::threads::readers::Readers;
 use crate::top::{Load, Measurements};
@@ -94,8 +93,8 @@ pub struct LocalMember {
     pub(crate) reception: watch::Sender<Reception>,
     /// Becomes true when the member begins to stop. Streams end then.
     pub stopping: watch::Receiver<bool>,
-    /// Ends streams gradually before that.
-    pub(crate) shedding: Shedding,
+    /// Moves clients to other members before that.
+    pub(crate) drain: Arc<Drain>,
 }
 
 impl LocalMember {

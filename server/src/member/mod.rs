@@ -6,5 +6,4 @@ pub(crate) mod header;
 pub(crate) mod local_member;
 pub(crate) mod proposals;
 pub(crate) mod serving;
-pub(crate) mod shedding;
 pub(crate) mod stream_end;

@@ -1,6 +1,7 @@
 //! Terminates streams that would otherwise run for ever: when the member stops, when their user is
 //! deleted, or when the member falls behind or sends its clients away.
 
+use futures::future::OptionFuture;
 use keystead_state::Refusal;
 
 use super::local_member::LocalMember;
@@ -12,9 +13,10 @@ impl LocalMember {
     /// Waits until a stream must end, and returns the status to end it with.
     pub(crate) async fn stream_end(&self, metadata: &Metadata) -> GrpcStatus {
         let mut stopping = self.stopping.clone();
+        let drained = metadata.departure.as_ref().map(|it| it.stream_end());
         let refusal = tokio::select! {
             _ = stopping.wait_for(|stopping| *stopping) => Refusal::Stopped,
-            () = self.shedding.turn_of(metadata.address) => Refusal::Stopped,
+            Some(()) = OptionFuture::from(drained) => Refusal::Stopped,
             status = self.sent_away(metadata) => return status,
             refusal = self.user_deleted(metadata) => refusal,
         };

@@ -6,30 +6,32 @@
 //! operator disconnects it or revokes its certificate, when its calls have ended after the member
 //! sent it away, or some time after the member begins to stop.
 
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use h2::server::{Builder, Connection, SendResponse};
-use h2::{Ping, PingPong, Reason, RecvStream};
+use h2::{Reason, RecvStream};
 use http::{Method, Request};
 use keystead_tls::{AcceptedSocket, Socket};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
-use tokio::time::{Instant, Sleep, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 use super::backlog::Backlog;
 use super::call::Call;
+use super::drain::Departure;
 use super::frames::{
     BufferedSocket, PingLimit, StreamWindows, TOO_MANY_PINGS, WriteBuffer, write_buffered,
 };
 use super::grpc;
 use super::http_request::{Http2Body, HttpRequest, RequestBody};
+use super::liveness::Probe;
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
 use super::reception::{Reception, admit, is_grpc_library};
@@ -40,7 +42,6 @@ use super::{
     ConnectionLimits, HANDSHAKE_TIMEOUT, HEADERS_BYTES, Handler, SMALL_FRAMES_BUDGET_BYTES,
     Traffic, http1, http2, rejection,
 };
-use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 use crate::threads::task::spawn_local;
 
@@ -60,6 +61,8 @@ const RESET_STREAMS: usize = 1 << 17;
 const NO_HANDSHAKE: &str = "the client connected and did not begin to speak HTTP in time";
 /// The most calls collected in one round. This limits how long the first one waits.
 const BATCH_CALLS: usize = 256;
+/// The drain does not wait for a client that has not acknowledged its GOAWAY in this time.
+const GOAWAY_TIMEOUT: Duration = Duration::from_secs(2);
 
 type NewCall = (Request<RecvStream>, SendResponse<Bytes>);
 
@@ -270,26 +273,26 @@ async fn serve_http2(
     );
     connection.plain_http = plain_http;
 
+    let registration = limits.drain.register();
+    connection.departure = may_leave.then(|| registration.departure.clone());
+
     let opened = Instant::now();
     loop {
         tokio::select! {
             () = poll_fn(|cx| connection.poll(cx)) => return,
-            () = Reception::next_round(&mut reception), if may_leave => {}
+            () = Reception::next_round(&mut reception), if may_leave => {
+                if reception.borrow().sends_away(connection.is_grpc_library, opened.elapsed()) {
+                    connection.http.graceful_shutdown();
+                }
+            }
+            () = registration.departure.turn() => connection.depart(&registration.departure),
             _ = stopping.wait_for(|stop| *stop) => break,
-        }
-        let round = *reception.borrow();
-        if round.sends_away(connection.is_grpc_library, opened.elapsed()) {
-            break;
         }
     }
     connection.http.graceful_shutdown();
-    tokio::select! {
-        () = poll_fn(|cx| connection.poll(cx)) => return,
-        _ = stopping.wait_for(|stop| *stop) => {}
-    }
     // Calls that are still open after this time are cut off, because watches never end by
     // themselves.
-    let _cut_off = timeout(limits.drain, poll_fn(|cx| connection.poll(cx))).await;
+    let _cut_off = timeout(limits.grace, poll_fn(|cx| connection.poll(cx))).await;
 }
 
 /// Logs the error that has ended a connection, unless the client has ended it.
@@ -366,6 +369,7 @@ struct Served<H> {
     ping_limit: PingLimit,
     /// None until the first request.
     is_grpc_library: Option<bool>,
+    departure: Option<Arc<Departure>>,
 }
 
 impl<H: Handler> Served<H> {
@@ -394,8 +398,19 @@ impl<H: Handler> Served<H> {
             client,
             plain_http: None,
             is_grpc_library: None,
+            departure: None,
             batch: Vec::new(),
             probe,
+        }
+    }
+
+    /// Sends the client to another member. Most libraries move only their new calls after a GOAWAY,
+    /// so their streams must end with it.
+    fn depart(&mut self, departure: &Departure) {
+        self.http.graceful_shutdown();
+        match &mut self.probe {
+            Some(probe) if self.write_buffer.client_moves_streams() => probe.hurry(GOAWAY_TIMEOUT),
+            _ => departure.end_streams(),
         }
     }
 
@@ -504,6 +519,7 @@ impl<H: Handler> Served<H> {
 
             match call {
                 Ok(mut call) => {
+                    call.metadata.departure.clone_from(&self.departure);
                     call.metadata.address = self.client.address;
                     call.metadata.holder.clone_from(&self.client.holder);
                     if !call.metadata.through_gateway {
@@ -517,45 +533,6 @@ impl<H: Handler> Served<H> {
                 Err(status) => rejection::request(self.client.address, &status.message),
             }
         }
-    }
-}
-
-/// Sends HTTP/2 pings to check that the client is alive.
-struct Probe {
-    pings: PingPong,
-    keepalive: Keepalive,
-    timer: Pin<Box<Sleep>>,
-    asked: bool,
-}
-
-impl Probe {
-    fn new(pings: PingPong, keepalive: Keepalive) -> Self {
-        Self {
-            pings,
-            keepalive,
-            timer: Box::pin(sleep(keepalive.interval)),
-            asked: false,
-        }
-    }
-
-    /// Ready when the client has not acknowledged a ping in time.
-    fn poll_dead(&mut self, cx: &mut Context<'_>) -> Poll<()> {
-        if self.asked && self.pings.poll_pong(cx).is_ready() {
-            self.rearm(false, self.keepalive.interval);
-        }
-        while self.timer.as_mut().poll(cx).is_ready() {
-            if self.asked || self.pings.send_ping(Ping::opaque()).is_err() {
-                return Poll::Ready(());
-            }
-            self.rearm(true, self.keepalive.timeout);
-            let _response_comes_later = self.pings.poll_pong(cx);
-        }
-        Poll::Pending
-    }
-
-    fn rearm(&mut self, asked: bool, after: Duration) {
-        self.asked = asked;
-        self.timer.as_mut().reset(Instant::now() + after);
     }
 }
 

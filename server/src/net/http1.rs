@@ -56,7 +56,7 @@ pub(super) async fn serve(
     handler: Rc<impl Handler>,
     mut stopping: watch::Receiver<bool>,
 ) -> Result<(), Invalid> {
-    let drain = services.limits.drain;
+    let grace = services.limits.grace;
     let upgrade = Upgrade::default();
     let service = service_fn(|request: Request<Incoming>| {
         let (mut head, body) = request.into_parts();
@@ -80,7 +80,7 @@ pub(super) async fn serve(
         ended = connection.as_mut() => ended,
         _ = stopping.wait_for(|stop| *stop) => {
             connection.as_mut().graceful_shutdown();
-            let _cut_off = timeout(drain, connection).await;
+            let _cut_off = timeout(grace, connection).await;
             return Ok(());
         }
     };
@@ -91,7 +91,7 @@ pub(super) async fn serve(
             };
             let drained = async {
                 let _stopped = stopping.wait_for(|stop| *stop).await.is_ok();
-                sleep(drain).await;
+                sleep(grace).await;
             };
             // Boxed, so that other connections do not pay for its size.
             tokio::select! {

@@ -10,6 +10,7 @@ mod backlog;
 mod call;
 mod connection;
 mod deframer;
+mod drain;
 mod frames;
 pub mod grpc;
 mod gzip;
@@ -18,6 +19,7 @@ mod http1;
 mod http2;
 mod http_request;
 mod listener;
+mod liveness;
 mod loopback;
 mod probes;
 mod protocol;
@@ -36,6 +38,7 @@ mod tests;
 use std::future::Future;
 use std::net::SocketAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http::Response;
@@ -50,6 +53,7 @@ use crate::client_certificates::ClientCertificates;
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
+pub use drain::{Departure, Drain};
 pub use handshake_queue::HandshakeQueue;
 pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
 pub use listener::{Bound, SocketFiles, bind};
@@ -106,7 +110,9 @@ pub struct ConnectionLimits {
     /// How idle connections are checked with pings.
     pub keepalive: Keepalive,
     /// How long open calls may continue after the member begins to stop.
-    pub drain: Duration,
+    pub grace: Duration,
+    /// Moves clients to other members before that.
+    pub drain: Arc<Drain>,
     /// Collects the expiry dates of client certificates from the TLS handshakes.
     pub certificates: ClientCertificates,
     /// The memory that all connections share.

@@ -15,14 +15,10 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
+use super::frames::follows_connections;
 use super::protocol::replay;
 use super::socket::ClientSocket;
 
-/// The preface of an HTTP/2 client, and the head of the SETTINGS frame that follows it.
-const PREFACE_BYTES: usize = 24;
-const FRAME_HEAD_BYTES: usize = 9;
-/// The setting `MAX_CONCURRENT_STREAMS = 0`.
-const NO_STREAMS: [u8; 6] = [0, 3, 0, 0, 0, 0];
 /// A client that sends more does not wait for the handshake, and is admitted.
 const HELD_BYTES: usize = 4 << 10;
 /// Long enough for a usual start, with its election.
@@ -105,16 +101,6 @@ pub(super) fn is_grpc_library(headers: &HeaderMap) -> bool {
     agent.is_some_and(|it| it.contains("grpc-"))
 }
 
-/// Whether the client that has sent `first` is grpc-java or C-core; `None` until its settings are
-/// complete. The user agent would arrive only after the client has chosen this connection.
-fn follows_connections(first: &[u8]) -> Option<bool> {
-    let (head, rest) = first
-        .get(PREFACE_BYTES..)?
-        .split_first_chunk::<FRAME_HEAD_BYTES>()?;
-    let settings = rest.get(..u32::from_be_bytes([0, head[0], head[1], head[2]]) as usize)?;
-    Some(settings.chunks(NO_STREAMS.len()).any(|it| it == NO_STREAMS))
-}
-
 #[cfg(test)]
 mod tests {
     use std::pin::pin;
@@ -123,6 +109,9 @@ mod tests {
 
     use super::Reception::{Close, Evict, GoAway, Hold, HoldBriefly, Open};
     use super::*;
+
+    /// The setting `MAX_CONCURRENT_STREAMS = 0`.
+    const NO_STREAMS: [u8; 6] = [0, 3, 0, 0, 0, 0];
 
     fn greeting(settings: &[u8]) -> Vec<u8> {
         let head = [0, 0, settings.len() as u8, 4, 0, 0, 0, 0, 0];

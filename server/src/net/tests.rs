@@ -131,13 +131,13 @@ impl Port {
         let ListenAddress::Tcp(address) = bound.addresses()[0] else {
             panic!("the first is a port")
         };
-        let drain = Duration::from_millis(500);
         let limits = ConnectionLimits {
             reception: watch::Sender::default().subscribe(),
             max_message_bytes: LIMIT_BYTES,
             max_concurrent_streams: u32::MAX,
             keepalive,
-            drain,
+            grace: Duration::from_millis(500),
+            drain: Default::default(),
             certificates: Default::default(),
             budget,
             revocations: keystead_tls::Revocations::default(),

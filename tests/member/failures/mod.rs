@@ -3,6 +3,7 @@
 mod auto_start;
 mod bootstrap;
 mod disk;
+mod drain;
 mod etcd_peers;
 mod histories;
 mod leader;

@@ -20,7 +20,8 @@ spec:
     spec:
       {{- include "keystead.pod" . | nindent 6 }}
       # The preStop hook may wait for the end of a scale-down, which takes a minute after the last leader election.
-      terminationGracePeriodSeconds: 150
+      # The member then moves its clients, for up to 30 s.
+      terminationGracePeriodSeconds: 180
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
         {{- range . }}
@@ -117,6 +118,9 @@ spec:
             {{- if not (contains "-auto-disarm-nospace" (join " " .Values.args)) }}
             # Not a flag, because an image that does not know a flag refuses to start.
             - { name: ETCD_AUTO_DISARM_NOSPACE, value: "true" }
+            {{- end }}
+            {{- if not (contains "-drain-timeout" (join " " .Values.args)) }}
+            - { name: ETCD_DRAIN_TIMEOUT, value: 30s }
             {{- end }}
             # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
             - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }

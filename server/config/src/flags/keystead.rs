@@ -92,6 +92,11 @@ pub const FLAGS: &[Flag] = &[
         "On a standby or without a leader, sends jetcd and grpcio to their other endpoints instead of serving them stale reads",
     ),
     field(
+        "drain-timeout",
+        |config| &mut config.drain_timeout,
+        "How long a stopping member waits at most for its clients to move to the others. A second signal ends the wait",
+    ),
+    field(
         "auto-defrag",
         |config| &mut config.consensus.auto_defrag.enabled,
         "Defragments the store when at least half of its file has stayed free",

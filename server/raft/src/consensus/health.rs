@@ -11,6 +11,7 @@ use super::Consensus;
 use crate::disks::{Disk, DiskProblem, hung_after};
 use crate::health::assessment::Health;
 use crate::health::condition::Condition;
+use crate::types::member_info::is_quorum;
 
 /// How often a caller that waits for a sync looks for its end.
 const SYNC_STEP: Duration = Duration::from_millis(5);
@@ -40,6 +41,13 @@ impl Consensus {
     /// Gives this member the condition [`Condition::Stopping`], so that no leader hands over to it.
     pub fn announce_stop(&self) {
         self.0.member_state.report(|it| it.is_stopping = true);
+    }
+
+    /// Whether the other members that this one reaches can serve without it.
+    pub fn has_other_quorum(&self) -> bool {
+        let table = self.0.member_state.table.lock();
+        let others = table.able(|id, _| id != self.0.identity.member_id);
+        is_quorum(table.voters(), &others)
     }
 
     /// Checks that this member can sync a write. An idle log is synced for this, at most twice a second.

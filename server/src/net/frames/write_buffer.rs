@@ -16,6 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::authority::AuthorityFilter;
 use super::counter::FrameCounter;
+use super::greeting::{GREETING_BYTES, moves_streams};
 use super::stream_windows::StreamWindows;
 use crate::net::socket::ClientSocket;
 
@@ -36,6 +37,8 @@ struct Socket {
     stream: ClientSocket,
     /// None once the first request has shown that the client needs no filter.
     filter: Option<AuthorityFilter>,
+    /// The client's first bytes.
+    greeting: Vec<u8>,
     /// The bytes that h2 has written. The first `sent` of them have been written to the stream.
     held: Vec<u8>,
     sent: usize,
@@ -57,6 +60,7 @@ pub(in crate::net) fn write_buffered(
     let socket = Rc::new(RefCell::new(Socket {
         stream,
         filter: Some(AuthorityFilter::new()),
+        greeting: Vec::with_capacity(GREETING_BYTES),
         held: Vec::new(),
         sent: 0,
         holding: false,
@@ -73,6 +77,11 @@ impl WriteBuffer {
     /// Holds back all writes until [`WriteBuffer::poll_release`]. Until then, a flush does nothing.
     pub(in crate::net) fn hold(&self) {
         self.0.borrow_mut().holding = true;
+    }
+
+    /// Whether the client has promised to move its streams after a GOAWAY.
+    pub(in crate::net) fn client_moves_streams(&self) -> bool {
+        moves_streams(&self.0.borrow().greeting)
     }
 
     /// Returns the number of the client's pings since the last call.
@@ -171,7 +180,10 @@ impl AsyncRead for BufferedSocket {
         } else {
             ready!(Pin::new(&mut socket.stream).poll_read(cx, buffer))?;
         }
-        socket.pings.read(&buffer.filled()[before..]);
+        let read = &buffer.filled()[before..];
+        let missing = GREETING_BYTES - socket.greeting.len();
+        socket.greeting.extend(&read[..read.len().min(missing)]);
+        socket.pings.read(read);
         Poll::Ready(Ok(()))
     }
 }

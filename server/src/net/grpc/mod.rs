@@ -17,6 +17,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, Response, StatusCode};
 use keystead_tls::Holder;
 use prost::Message;
 
+use super::drain::Departure;
 use crate::auth::Credential;
 use crate::error::{Code, GrpcStatus};
 pub(crate) use crate::rpc::PREFIX_BYTES;
@@ -57,6 +58,8 @@ pub struct Metadata {
     pub holder: Option<Arc<Holder>>,
     /// The client's address, also if the member's own gateway makes the call. None for a Unix socket.
     pub address: Option<SocketAddr>,
+    /// The connection's part in the drain. None for the member's own gateway.
+    pub departure: Option<Arc<Departure>>,
 }
 
 impl Metadata {
