@@ -18,8 +18,6 @@ from keepers import DEFAULT_TTL_SECS, KEEPER, Command, Keeper, write_profiles
 from processes import KEYSTEAD, Scope, built_by
 from topologies import TOPOLOGIES
 
-# The last release.
-EARLIER_COMMIT = "8c081f3"
 DEPLOYMENTS: dict[str, type[Deployment]] = {"plain": Plain, "secure": Secure}
 
 
@@ -48,7 +46,7 @@ def main() -> int:
 def create_world(scope: Scope, kind: type[Deployment], event: Event, topologies: list[str]) -> World:
     binary = KEYSTEAD
     if event.needs_earlier_release:
-        binary = built_by("KEYSTEAD_EARLIER_BIN", "tests/member/upgrade/build-earlier", EARLIER_COMMIT)
+        binary = built_by("KEYSTEAD_EARLIER_BIN", "tests/member/upgrade/build-earlier")
     deployment = kind(scope, binary, has_standby=event.needs_standby or "sites" in topologies)
     return World(deployment, {name: TOPOLOGIES[name](deployment) for name in topologies})
 

@@ -29,6 +29,6 @@ class Scope(contextlib.ExitStack):
         return process
 
 
-def built_by(variable: str, script: str, *arguments: str) -> Path:
+def built_by(variable: str, script: str) -> Path:
     """The path in an environment variable, or else the one that a build script prints."""
-    return Path(os.environ.get(variable) or subprocess.check_output([ROOT / script, *arguments], text=True).strip())
+    return Path(os.environ.get(variable) or subprocess.check_output([ROOT / script], text=True).strip())
