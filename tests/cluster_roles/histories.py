@@ -4,18 +4,22 @@ All reads are linearizable. So a read must include every write that the member's
 command has announced the loss, or volumes have lost their data and no member can know better.
 """
 
+import subprocess
 import time
 from dataclasses import dataclass, replace
 from itertools import combinations
 
-from deployment import USER, Deployment, Host
 from gateway import Json, prefixed, state_of, transaction
+from host import USER, Host
 from ledger import MAJORITY, NO_LOSS, NO_SPLIT, ONE_HISTORY, PREFIX, BrokenRule, Write
 from observer import Observer
-from programs import Machine
+from programs import Machine, keystead, run
+from testbed import Deployment
 
 # The findings of `keystead status` that report two histories.
 ALERTS = ("Split brain", "different data", "copies of a cluster")
+# With the defaults, commands take the members on a loaded machine for dead.
+TIMEOUTS = ["--dial-timeout=15s", "--command-timeout=30s"]
 
 
 @dataclass(eq=False)
@@ -50,7 +54,7 @@ class Volume:
 class Histories(Observer):
     def __init__(self, machine: Machine, seed: int) -> None:
         super().__init__(machine, seed)
-        self.deployment = Deployment(machine)
+        self.deployment = Deployment(machine.directory / "cluster", options=TIMEOUTS)
         self.hosts = [Host(name, machine, self.deployment) for name in "abc"]
         # Runs clones. No profile has its address.
         self.spare = Host("spare", machine, self.deployment)
@@ -68,6 +72,10 @@ class Histories(Observer):
 
     def forget(self, host: Host, volume: Volume) -> None:
         self.volumes[host] = replace(volume, has_forgotten=True)
+
+    def status(self, profile: str) -> subprocess.CompletedProcess[str]:
+        """Runs `keystead status`. It waits for a frozen member, so its limit is shorter than `TIMEOUTS`."""
+        return run(keystead("--dial-timeout=5s", "--profile", self.deployment.directory / profile, "status"))
 
     def look(self) -> None:
         for host in self.volumes:
@@ -169,7 +177,7 @@ class Histories(Observer):
             split = f"{pair[0]} and {pair[1]} serve different histories"
             if any(self.volumes[host].is_restored_alone for host in pair):
                 return f"{split}, although a member that was restored alone must refuse to start"
-            for printed in map(self.deployment.status, (USER, "admin")):
+            for printed in map(self.status, (USER, "admin")):
                 if printed.returncode == 0 or not any(alert in printed.stdout for alert in ALERTS):
                     return f"{split}, and `keystead status` prints: {printed.stdout}{printed.stderr}"
             self.counts["alerts of a split brain"] += 1

@@ -11,9 +11,9 @@ from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
 
-from deployment import FORCE, SETTINGS, USER, Host
 from gateway import Json
 from histories import Histories, Volume
+from host import FORCE, SETTINGS, USER, Host
 from ledger import MAJORITY, NO_LOSS, PREFIX, PROGRESS, BrokenRule, Write
 from programs import TIMEOUT_SECS, keystead, run
 from recovery_backup import RecoveryBackup
@@ -53,12 +53,13 @@ class RecoverySteps:
     # Procedures
 
     def init(self, mode: str = "") -> None:
-        self._deployment.is_auto = mode == "auto"
+        for host in self._volumes:
+            host.is_auto = mode == "auto"
         hosts, directory = self.world.hosts, self._deployment.directory
-        self._must(run(keystead("init", directory, *(host.address for host in hosts))))
+        self._deployment.init(host.address for host in hosts)
         for number, host in enumerate(hosts, start=1):
             host.member = f"m{number}"
-            with (directory / host.member / "keystead.yaml").open("a") as config:
+            with self._deployment.configuration(host.member).open("a") as config:
                 config.write(SETTINGS)
             host.install(directory / host.member)
             host.start()
@@ -112,7 +113,7 @@ class RecoverySteps:
 
     def renew(self, host: Host) -> None:
         if (host.directory / EXPIRED).exists():
-            self._deployment.renew(host.directory, expired=False)
+            host.renew(expired=False)
             (host.directory / EXPIRED).unlink()
 
     def recover(self, host: Host) -> bool:
@@ -146,10 +147,10 @@ class RecoverySteps:
     def replace(self, host: Host, old: str = "", command: str = REPLACE) -> None:
         """Puts a new member on the host, in the place of its own or the `old` one."""
         host.kill()
-        directory, before = self._deployment.directory, self._deployment.members()
+        directory, before = self._deployment.directory, self._deployment.member_names()
         values = {"DIRECTORY": directory, "HOST": host.address, "NAME": old or host.member}
         if self._operate(self._deployment.as_admin(*(values.get(word, word) for word in command.split()))):
-            (host.member,) = self._deployment.members() - before
+            (host.member,) = self._deployment.member_names() - before
             self.reinstall(host)
             self._volumes[host] = self.world.new_volume(self.world.ledger.empty)
             self.world.counts["replacements"] += 1
@@ -187,7 +188,7 @@ class RecoverySteps:
                 self.take(f"stop {one if other in world.protected else other}")
             world.expect(lambda: world.protected <= world.serving, "the majority does not serve")
             serving = [host for host in hosts if host in world.serving]
-            if serving == hosts and world.record(self._deployment.status("admin")):
+            if serving == hosts and world.record(world.status("admin")):
                 if not self._volumes[hosts[0]].head.includes(self._kept):
                     raise BrokenRule(NO_LOSS, f"the repaired cluster lacks {self._kept}")
                 self.backup()
@@ -205,7 +206,7 @@ class RecoverySteps:
     def start(self, host: Host) -> None:
         if host.runs:
             return
-        if self._deployment.is_auto and self._volumes[host].is_removed:
+        if host.is_auto and self._volumes[host].is_removed:
             # The member sets its data aside, and joins again.
             self._volumes[host] = self.world.new_volume(self.world.ledger.empty)
         volume = self._volumes[host]
@@ -230,7 +231,7 @@ class RecoverySteps:
     def expire(self, host: Host) -> None:
         """Stops the member, and lets its certificates expire."""
         self.stop(host)
-        self._deployment.renew(host.directory, expired=True)
+        host.renew(expired=True)
         (host.directory / EXPIRED).touch()
         self.world.counts["expired certificates"] += 1
 

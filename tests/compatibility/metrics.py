@@ -29,7 +29,7 @@ class Exporters:
 
     def __init__(self, binary: str, stack: ExitStack) -> None:
         self._found: dict[str, set[str]] = {}
-        primary = stack.enter_context(testbed.Deployment())
+        primary = stack.enter_context(testbed.Reference())
         ca, cert, key = (primary.admin / name for name in ("ca.crt", "client.crt", "client.key"))
         tls = ssl.create_default_context(cafile=ca)
         tls.load_cert_chain(cert, key)

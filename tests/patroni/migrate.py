@@ -16,7 +16,7 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from testbed import free_port, until
+from testbed import Deployment, free_port, until
 
 PAGE = (Path(__file__).parents[2] / "docs/migration.md").read_text()
 # Patroni demotes its leader when a request has failed for RETRY_SECS. That leaves a busy machine time for the rollback.
@@ -39,11 +39,12 @@ openssl rand -hex 32 > tokens.key
 """
 
 
-class Deployment:
+class Site:
     """All programs, in one directory. The hosts of the page are ports of this machine."""
 
     def __init__(self, directory: Path, cleanup: contextlib.ExitStack) -> None:
         self.directory = directory
+        self.deployment = Deployment(directory / "cluster", shutil.which("keystead"))
         self._cleanup = cleanup
         # The first ports of each program. Keystead has a third for metrics, and Patroni's API follows PostgreSQL's port.
         self._etcd_ports = {n: free_port(2) for n in MEMBERS}
@@ -100,9 +101,6 @@ class Deployment:
         endpoints = ",".join(f"https://{self.etcd(n)}" for n in MEMBERS)
         tls = "--cacert etcd-ca.crt --cert etcd-root.crt --key etcd-root.key"
         return self.run(f"etcdctl --endpoints {endpoints} {tls} {words}")
-
-    def admin(self, words: str) -> str:
-        return self.run(f"keystead --profile cluster/admin {words}")
 
     def start_standby(self) -> None:
         settings = re.search(r"```yaml\n(.*?) *```", PAGE, re.DOTALL)
@@ -167,7 +165,7 @@ def read(client: Callable[[str], str], key: str) -> dict[str, Any]:
     return found[0]
 
 
-def keeps_leader(site: Deployment, client: Callable[[str], str], leader: dict[str, Any]) -> None:
+def keeps_leader(site: Site, client: Callable[[str], str], leader: dict[str, Any]) -> None:
     """Writes to PostgreSQL for longer than the TTL, which the leader key survives only if Patroni renews it."""
     began, position = time.monotonic(), read(client, "/service/db/status")
     while time.monotonic() - began < TTL_SECS + 2 * LOOP_SECS:
@@ -181,7 +179,7 @@ def keeps_leader(site: Deployment, client: Callable[[str], str], leader: dict[st
     assert "demot" not in (site.directory / "node1.log").read_text().lower().replace("role is demoted", "")
 
 
-def migrate_and_roll_back(site: Deployment) -> None:
+def migrate_and_roll_back(site: Site) -> None:
     site.run(CERTIFICATES)
     # Each start holds an election, so etcd's term is above that of a new cluster.
     for _ in range(4):
@@ -208,7 +206,7 @@ def migrate_and_roll_back(site: Deployment) -> None:
 
     site.run(site.documented("standby promote"))
     site.kill_etcd()
-    keeps_leader(site, site.admin, leader)
+    keeps_leader(site, site.deployment.run, leader)
     print("Patroni has kept its leader through the migration")
 
     began = time.monotonic()
@@ -227,7 +225,7 @@ def main() -> None:
     directory = Path(tempfile.mkdtemp(prefix="keystead-patroni-"))
     print(f"the logs are in {directory} until the test has passed", flush=True)
     with contextlib.ExitStack() as cleanup:
-        migrate_and_roll_back(Deployment(directory, cleanup))
+        migrate_and_roll_back(Site(directory, cleanup))
     shutil.rmtree(directory)
 
 

@@ -11,7 +11,7 @@ import os
 import subprocess
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Literal, Self, TypeVar
 
@@ -22,6 +22,8 @@ Link = Literal["open", "hold", "discard", "refuse"]
 Pattern = Sequence[int | None]
 
 _T = TypeVar("_T")
+_BUILT = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).resolve().parents[2] / "target") / "debug"
+_COMMAND_TIMEOUT_SECS = 120
 
 
 def until(
@@ -49,8 +51,7 @@ class _Connection:
     """The process of the testbed. The waiting threads take turns reading its responses."""
 
     def __init__(self) -> None:
-        target = Path(os.environ.get("CARGO_TARGET_DIR") or Path(__file__).resolve().parents[2] / "target")
-        command = [os.environ.get("KEYSTEAD_TESTBED") or str(target / "debug/keystead-testbed"), "serve"]
+        command = [os.environ.get("KEYSTEAD_TESTBED") or str(_BUILT / "keystead-testbed"), "serve"]
         if not Path(command[0]).exists():
             raise RuntimeError(f"{command[0]} is missing; run: cargo build -p keystead-testbed")
         # In a session of its own it outlives a Ctrl-C, and cleans up.
@@ -223,17 +224,75 @@ class Cluster:
             member.close()
 
 
-class Deployment(_Resource):
-    """The running reference deployment: members from `keystead init`, with mTLS and authentication."""
+class Deployment:
+    """A cluster's directory, as `keystead init` writes it, and the commands of its operator.
+
+    It starts no member, so that a test can control their processes, volumes and clocks.
+    """
+
+    def __init__(self, directory: Path, binary: str | Path | None = None, options: Sequence[str] = ()) -> None:
+        """`binary` is the command line, which gets the `options` in each call."""
+        self.directory = directory.absolute()
+        self.admin = self.directory / "admin"
+        # The application's, after `add_user("app")`.
+        self.profile = self.directory / "app"
+        program = Path(binary or os.environ.get("KEYSTEAD_BIN") or _BUILT / "keystead").absolute()
+        self._keystead = [str(program), *options]
+
+    def init(self, addresses: Iterable[str]) -> None:
+        self._output([*self._keystead, "init", str(self.directory), *addresses])
+
+    def write_profile(self, name: str, endpoints: Iterable[str], **files: str) -> Path:
+        """Creates or changes a profile, for members that are started with flags."""
+        profile = self.directory / name
+        profile.mkdir(parents=True, exist_ok=True)
+        for file, text in {"endpoints": "\n".join(endpoints), **files}.items():
+            (profile / file).write_text(text)
+        return profile
+
+    def add_user(self, name: str, *options: str) -> Path:
+        """Returns the profile of a new user, who may use the keys below `app/`."""
+        self.run(f"cert user {self.directory.name} {name} --prefix app/ {' '.join(options)}", repeat=True)
+        return self.directory / name
+
+    def member_names(self) -> set[str]:
+        return {file.parent.name for file in self.directory.glob("*/keystead.yaml")}
+
+    def configuration(self, member: str) -> Path:
+        return self.directory / member / "keystead.yaml"
+
+    def as_admin(self, *arguments: object) -> list[str]:
+        """The command line of `keystead` with the profile of root."""
+        return [*self._keystead, f"--profile={self.admin}", *map(str, arguments)]
+
+    def run(self, words: str, at: Sequence[str] = (), *, repeat: bool = False) -> str:
+        """Runs `keystead` as root in the directory's parent, and returns its output.
+
+        `at` replaces the profile's endpoints. A failure raises `RuntimeError`, unless `repeat` retries it.
+        """
+        endpoints = [f"--endpoints={','.join(at)}"] if at else []
+        command = self.as_admin(*endpoints, *words.split())
+        if not repeat:
+            return self._output(command)
+        # In a list, an empty output counts as a result too.
+        return until(lambda: [self._output(command)], f"`keystead {words}` to succeed", ignoring=RuntimeError)[0]
+
+    def _output(self, command: list[str]) -> str:
+        parent = self.directory.parent
+        ran = subprocess.run(command, cwd=parent, capture_output=True, text=True, timeout=_COMMAND_TIMEOUT_SECS)
+        if ran.returncode:
+            raise RuntimeError(f"{' '.join(command)}: {ran.stdout}{ran.stderr}")
+        return ran.stdout
+
+
+class Reference(Deployment, _Resource):
+    """The running reference deployment: members from `keystead init`, and the user `app`."""
 
     def __init__(self, members: int = 3) -> None:
         started = _connect().call("deployment", members=members)
-        super().__init__(started["handle"])
+        _Resource.__init__(self, started["handle"])
+        Deployment.__init__(self, Path(started["directory"]))
         self.endpoints: list[str] = started["endpoints"]
-        self.directory = Path(started["directory"])
-        self.admin = self.directory / "admin"
-        # Its user may use the keys below `app/`.
-        self.profile = self.directory / "app"
 
 
 class Relay(_Resource):

@@ -13,7 +13,7 @@ import keystead
 @pytest.fixture(scope="module")
 def cluster():
     """The directory of a running cluster. Its user `worker` may write below `app/`, and read the jobs of `shop/`."""
-    with testbed.Deployment(members=1) as deployment:
+    with testbed.Reference(members=1) as deployment:
         access = ["--prefix", "app/", "--read-prefix", "shop/__jobs/"]
         subprocess.run([KEYSTEAD, "cert", "user", deployment.directory, "worker", *access], check=True)
         yield deployment.directory

@@ -4,7 +4,6 @@ import abc
 import json
 import re
 import signal
-import subprocess
 import urllib.request
 from pathlib import Path
 
@@ -49,17 +48,19 @@ class Member:
             return ""
 
 
-class Deployment(abc.ABC):
+class Clusters(testbed.Deployment, abc.ABC):
+    """The running members of both sites."""
+
     scheme: str
 
     def __init__(self, scope: Scope, binary: Path, *, has_standby: bool, size: int = 3) -> None:
+        super().__init__(scope.directory / "cluster", KEYSTEAD)
         self.scope = scope
         self.primary = [Member(scope, f"m{number + 1}", binary) for number in range(size)]
         self.standby = [Member(scope, f"dr-{number + 1}", KEYSTEAD) for number in range(size) if has_standby]
         self.spare = Member(scope, f"m{size + 1}", binary)
         # For each login, the profile with its credentials.
         self.logins: dict[str, Path | None] = {}
-        self._options: list[str] = []
         self._start_primary()
         if has_standby:
             self._start_standby()
@@ -79,31 +80,16 @@ class Deployment(abc.ABC):
     def add_password_users(self, names: list[str]) -> list[Path]:
         """Returns their profiles. Authentication is on afterwards."""
 
-    def run(self, words: str, at: list[Member] | None = None, *, repeat: bool = False) -> str:
-        """Runs `keystead` as root, with `repeat` until it succeeds."""
-        endpoints = ",".join(f"{self.scheme}://{member.address}" for member in at or self.primary)
-        command = [str(KEYSTEAD), *self._options, f"--endpoints={endpoints}", *words.split()]
-        output = ""
-
-        def succeeds() -> bool:
-            nonlocal output
-            ran = subprocess.run(
-                command, cwd=self.scope.directory, capture_output=True, text=True, timeout=TIMEOUT_SECS
-            )
-            if ran.returncode and not repeat:
-                raise RuntimeError(f"keystead {words}: {ran.stdout}{ran.stderr}")
-            output = ran.stdout
-            return ran.returncode == 0
-
-        until(succeeds, f"`keystead {words}` to succeed")
-        return output
+    def endpoints(self, site: list[Member]) -> list[str]:
+        return [f"{self.scheme}://{member.address}" for member in site]
 
     def member(self, *, leader: bool) -> Member:
         until(lambda: any(member.leads() for member in self.primary), "a leader")
         return max(self.primary, key=lambda member: member.leads() == leader)
 
     def wait_for_standby(self) -> None:
-        until(lambda: "Role: standby" in self.run("standby status", self.standby, repeat=True), "the standby")
+        standby = self.endpoints(self.standby)
+        until(lambda: "Role: standby" in self.run("standby status", standby, repeat=True), "the standby")
 
     def _launch_primary(self) -> None:
         for member in self.primary:
@@ -119,13 +105,14 @@ class Deployment(abc.ABC):
         return ",".join(f"{self.scheme}://{relay.address}" for relay in relays)
 
 
-class Plain(Deployment):
+class Plain(Clusters):
     """Keystead or etcd without TLS and authentication."""
 
     scheme = "http"
 
     def _start_primary(self) -> None:
         self.logins = {"none": None}
+        self.write_profile("admin", self.endpoints(self.primary))
         for member in self.primary:
             self._configure(member, self.primary)
         self._launch_primary()
@@ -148,14 +135,9 @@ class Plain(Deployment):
             self.run(f"user add {name}:secret")
             self.run(f"user grant-role {name} root")
         self.run("auth enable")
-        self._options = ["--user=root:secret"]
-        profiles = [self.scope.directory / name for name in names]
-        endpoints = "\n".join(member.address for member in self.primary)
-        for profile in profiles:
-            profile.mkdir()
-            for file, text in {"endpoints": endpoints, "user": profile.name, "password": "secret"}.items():
-                (profile / file).write_text(text)
-        return profiles
+        endpoints = self.endpoints(self.primary)
+        self.write_profile("admin", endpoints, user="root", password="secret")
+        return [self.write_profile(name, endpoints, user=name, password="secret") for name in names]
 
     def _configure(self, member: Member, site: list[Member], *more: str) -> None:
         member.flags = [
@@ -171,25 +153,24 @@ class Plain(Deployment):
         ]
 
 
-class Secure(Deployment):
+class Secure(Clusters):
     """The reference deployment, with one restricted user for each login."""
 
     scheme = "https"
 
     def _start_primary(self) -> None:
-        self.run("init cluster " + " ".join(member.address for member in self.primary))
-        self._options = ["--profile=cluster/admin"]
+        self.init(member.address for member in self.primary)
         for member in [*self.primary, *self.standby, self.spare]:
-            member.flags = [f"--config-file={self._configuration(member)}"]
+            member.flags = [f"--config-file={self.configuration(member.name)}"]
         self._launch_primary()
-        self.logins["certificate"] = self._add_user("certificate")
-        self.logins["password"] = self._add_user("password", "--gateway")
+        self.logins["certificate"] = self.add_user("certificate")
+        self.logins["password"] = self.add_user("password", "--gateway")
 
     def _start_standby(self) -> None:
         self.run("cert standby cluster dr " + " ".join(member.address for member in self.standby), repeat=True)
         source = self._source_urls()
         for member in self.standby:
-            file = self._configuration(member)
+            file = self.configuration(member.name)
             file.write_text(re.sub(r"(?m)^standby-of:.*", f"standby-of: {source}", file.read_text()))
             member.start()
 
@@ -197,11 +178,4 @@ class Secure(Deployment):
         self.run(f"cert member cluster {self.spare.address} --replace {old.name}", repeat=True)
 
     def add_password_users(self, names: list[str]) -> list[Path]:
-        return [self._add_user(name, "--gateway") for name in names]
-
-    def _add_user(self, name: str, option: str = "") -> Path:
-        self.run(f"cert user cluster {name} --prefix app/ {option}", repeat=True)
-        return self.scope.directory / "cluster" / name
-
-    def _configuration(self, member: Member) -> Path:
-        return self.scope.directory / "cluster" / member.name / "keystead.yaml"
+        return [self.add_user(name, "--gateway") for name in names]

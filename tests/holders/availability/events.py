@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
-from deployments import Deployment, Member
+from deployments import Clusters, Member
 from processes import KEYSTEAD
 from topologies import TOPOLOGIES, Proxy, Topology
 
@@ -18,7 +18,7 @@ PAUSE_SECS = 4
 
 @dataclass
 class World:
-    deployment: Deployment
+    deployment: Clusters
     topologies: dict[str, Topology]
 
     def start(self, member: Member) -> None:
@@ -83,7 +83,7 @@ def renew_certificates(world: World) -> None:
 
 def switch_over(world: World) -> None:
     deployment = world.deployment
-    deployment.run("standby promote", deployment.standby)
+    deployment.run("standby promote", deployment.endpoints(deployment.standby))
     deployment.primary, deployment.standby = deployment.standby, deployment.primary
     world.update_topologies()
 

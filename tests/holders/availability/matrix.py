@@ -12,13 +12,13 @@ import sys
 import tempfile
 import time
 
-from deployments import Deployment, Plain, Secure
+from deployments import Clusters, Plain, Secure
 from events import EVENTS, Event, World
 from keepers import DEFAULT_TTL_SECS, KEEPER, Command, Keeper, write_profiles
 from processes import KEYSTEAD, Scope, built_by
 from topologies import TOPOLOGIES
 
-DEPLOYMENTS: dict[str, type[Deployment]] = {"plain": Plain, "secure": Secure}
+DEPLOYMENTS: dict[str, type[Clusters]] = {"plain": Plain, "secure": Secure}
 
 
 def main() -> int:
@@ -43,7 +43,7 @@ def main() -> int:
     return not all(passed)
 
 
-def create_world(scope: Scope, kind: type[Deployment], event: Event, topologies: list[str]) -> World:
+def create_world(scope: Scope, kind: type[Clusters], event: Event, topologies: list[str]) -> World:
     binary = KEYSTEAD
     if event.needs_earlier_release:
         binary = built_by("KEYSTEAD_EARLIER_BIN", "tests/member/upgrade/build-earlier")

@@ -5,12 +5,12 @@ import socket
 from pathlib import Path
 
 import testbed
-from deployments import Deployment, Member
+from deployments import Clusters, Member
 from testbed import until
 
 
 class Topology:
-    def __init__(self, deployment: Deployment) -> None:
+    def __init__(self, deployment: Clusters) -> None:
         self._deployment, self._scope = deployment, deployment.scope
         # The command that a client must run under.
         self.wrapper: list[str | Path] = []
@@ -48,7 +48,7 @@ class Sites(Topology):
 class Service(Topology):
     """One address that gives each connection to a random member, like a Kubernetes Service."""
 
-    def __init__(self, deployment: Deployment) -> None:
+    def __init__(self, deployment: Clusters) -> None:
         super().__init__(deployment)
         self._relays: list[testbed.Relay] = []
 
@@ -68,7 +68,7 @@ class Name(Topology):
     The name is `localhost`, which the members' certificates contain. Clients get their own /etc/hosts and no DNS.
     """
 
-    def __init__(self, deployment: Deployment) -> None:
+    def __init__(self, deployment: Clusters) -> None:
         super().__init__(deployment)
         self._round_trips_by_port: dict[int, int] = {}
         self._unused_ips = (f"127.0.1.{number}" for number in itertools.count(1))
@@ -108,7 +108,7 @@ class Name(Topology):
 class Proxy(Topology):
     """HAProxy, which terminates TLS and gives each gRPC call to a member that passes its health check."""
 
-    def __init__(self, deployment: Deployment) -> None:
+    def __init__(self, deployment: Clusters) -> None:
         super().__init__(deployment)
         self._ports = {login: testbed.free_port() for login in deployment.logins}
         self._start(has_routes=True)

@@ -1,4 +1,4 @@
-"""The reference deployment: hosts with the members of a `keystead init` cluster, and an application's restricted profile."""
+"""A host of the reference deployment, which the application calls with a restricted profile."""
 
 import contextlib
 import json
@@ -15,7 +15,7 @@ from pathlib import Path
 from gateway import Json
 from ledger import PREFIX, PROGRESS, BrokenRule
 from programs import FAKETIME, Machine, http, keystead, run
-from testbed import free_port
+from testbed import Deployment, free_port
 
 USER = "app"
 # They only save disk space and CPU time.
@@ -23,52 +23,6 @@ SETTINGS = "wal-segment-bytes: 1048576\nbcrypt-cost: 4\n"
 FORCE = "force-new-cluster: true\n"
 # A call that takes longer has an unknown outcome, which the ledger allows for.
 CALL_SECS = 3
-# With the defaults, commands take the members on a loaded machine for dead.
-TIMEOUTS = ["--dial-timeout=15s", "--command-timeout=30s"]
-
-
-class Deployment:
-    """The directory of `keystead init`, on the operator's machine."""
-
-    def __init__(self, machine: Machine) -> None:
-        self.directory = machine.directory / "cluster"
-        self.profile = self.directory / USER
-        # Whether the members have the start mode `auto`.
-        self.is_auto = False
-
-    def as_admin(self, *arguments: object) -> list[str]:
-        return keystead(*TIMEOUTS, "--profile", self.directory / "admin", *arguments)
-
-    def status(self, profile: str) -> subprocess.CompletedProcess[str]:
-        """It waits for a frozen member, so its limit is shorter."""
-        return run(keystead("--dial-timeout=5s", "--profile", self.directory / profile, "status"))
-
-    def members(self) -> set[str]:
-        return {file.parent.name for file in self.directory.glob("*/keystead.yaml")}
-
-    def password(self) -> str:
-        return (self.profile / "password").read_text().strip()
-
-    def renew(self, volume: Path, expired: bool) -> None:
-        """Renews the certificates on a volume, whose member may have left the directory."""
-        with tempfile.TemporaryDirectory(dir=self.directory.parent) as name:
-            copy = Path(name)
-            shutil.copytree(self.directory / "authority", copy / "authority")
-            shutil.copytree(volume, copy / "member", ignore=shutil.ignore_patterns("data"))
-            clock = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-400d"] if expired else []
-            run([*clock, *keystead("cert", "renew", copy)]).check_returncode()
-            for file in ("server.crt", "peer.crt"):
-                (copy / "member" / file).replace(volume / file)
-
-    def provision(self, endpoint: str) -> None:
-        """Creates the application's user in a cluster that lacks it, as a provisioning script would."""
-        for words in (
-            f"role add user-{USER}",
-            f"role grant-permission user-{USER} readwrite {PREFIX} --prefix",
-            f"user add {USER}:{self.password()}",
-            f"user grant-role {USER} user-{USER}",
-        ):
-            run(self.as_admin(f"--endpoints={endpoint}", *words.split()))
 
 
 class Host:
@@ -85,6 +39,8 @@ class Host:
         self.data = self.directory / "data"
         # The member that the deployment's directory has for this address.
         self.member = ""
+        # Whether it uses the start mode `auto`.
+        self.is_auto = False
         self.is_frozen = False
         # It was killed, and has not served a read since.
         self.has_crashed = False
@@ -137,6 +93,17 @@ class Host:
         shutil.copytree(self.directory, target)
         self.freeze(self.is_frozen)
 
+    def renew(self, *, expired: bool) -> None:
+        """Renews the certificates on the volume, whose member may have left the deployment."""
+        with tempfile.TemporaryDirectory(dir=self._machine.directory) as name:
+            copy = Path(name)
+            shutil.copytree(self._deployment.directory / "authority", copy / "authority")
+            shutil.copytree(self.directory, copy / "member", ignore=shutil.ignore_patterns("data"))
+            clock = ["env", f"LD_PRELOAD={FAKETIME}", "FAKETIME=-400d"] if expired else []
+            run([*clock, *keystead("cert", "renew", copy)]).check_returncode()
+            for file in ("server.crt", "peer.crt"):
+                (copy / "member" / file).replace(self.directory / file)
+
     def move(self, ip: str) -> None:
         self.kill()
         self.ip, self._connection = ip, None
@@ -146,7 +113,7 @@ class Host:
         shutil.rmtree(self.data, ignore_errors=True)
 
     def start(self) -> None:
-        if self._deployment.is_auto:
+        if self.is_auto:
             self.config.write_text(re.sub("(?m)^(initial-cluster-state:).*", r"\1 auto", self.config.read_text()))
         self._process = self._machine.serve(self.name, keystead("serve", "--config-file", self.config))
 
@@ -181,16 +148,29 @@ class Host:
             self._log_in()
         status, response = self._post(method, request) if self._token else (0, {})
         if status == HTTPStatus.FORBIDDEN:
-            self._deployment.provision(self.endpoint)
+            self._provision()
         if status != HTTPStatus.OK:
             self._token = ""
         return response if status == HTTPStatus.OK else None
 
     def _log_in(self) -> None:
-        _, response = self._post("auth/authenticate", {"name": USER, "password": self._deployment.password()})
+        _, response = self._post("auth/authenticate", {"name": USER, "password": self._password()})
         if "invalid user ID" in response.get("message", ""):
-            self._deployment.provision(self.endpoint)
+            self._provision()
         self._token = response.get("token", "")
+
+    def _password(self) -> str:
+        return (self._deployment.profile / "password").read_text().strip()
+
+    def _provision(self) -> None:
+        """Creates the application's user in a cluster that lacks it, as a provisioning script would."""
+        for words in (
+            f"role add user-{USER}",
+            f"role grant-permission user-{USER} readwrite {PREFIX} --prefix",
+            f"user add {USER}:{self._password()}",
+            f"user grant-role {USER} user-{USER}",
+        ):
+            run(self._deployment.as_admin(f"--endpoints={self.endpoint}", *words.split()))
 
     def _post(self, method: str, request: Json) -> tuple[int, Json]:
         if not self._connection:
