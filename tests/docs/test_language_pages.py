@@ -6,7 +6,7 @@ import re
 from typing import Any
 
 import pytest
-from snippets import REPOSITORY, SHOWN_ENDPOINT, promised_output, snippets
+from snippets import REPOSITORY, SHOWN_ENDPOINT, code_blocks, promised_output, snippets
 
 import keystead
 
@@ -25,6 +25,12 @@ def test_a_page_has_the_common_sections_and_each_begins_with_a_snippet(language:
 def test_a_new_developer_reads_at_most_6000_words(language: str) -> None:
     pages = ["README.md", "docs/tutorial.md", "docs/concepts.md", f"docs/{language}.md"]
     assert sum(len((REPOSITORY / page).read_text().split()) for page in pages) <= 6000
+
+
+def test_the_rust_statements_of_the_readme_are_among_those_that_are_compiled() -> None:
+    [shown] = code_blocks("rust", (REPOSITORY / "README.md").read_text())
+    compiled = "".join(code_blocks("rust", (REPOSITORY / "docs/rust.md").read_text()))
+    assert [line for line in shown.splitlines() if line not in compiled] == []
 
 
 @pytest.mark.parametrize("code", snippets("python"), ids=lambda code: code.partition("\n")[0])

@@ -96,10 +96,18 @@ def test_the_tutorial_shows_what_happens(reader: Reader) -> None:
 
 def test_the_readme_shows_what_happens(reader: Reader) -> None:
     readme = (REPOSITORY / "README.md").read_text()
-    # The README starts its member on the line that installs it, and leaves the greeting to the tutorial.
-    assert " && keystead serve  " in readme
+    # The README leaves the member's greeting to the tutorial. snippets.py has its programs.
+    assert "\nkeystead serve  " in readme
     start_member(reader)
-    reader.follow(readme)
+    [session] = re.findall(r"```console\n(.*?)```", readme, re.DOTALL)
+    for step in re.split(r"^(?=\$ )", session, flags=re.MULTILINE):
+        # The output of a background job would race with the prompt.
+        terminal = reader.terminal("job" if " &\n" in step else "terminal 2")
+        for line in step.splitlines():
+            terminal.follow(line.removesuffix(" &"))
+
+    reader.terminal("job").follow("^C")
+    reader.terminal("job").follow("keystead: withdrew 10.0.0.1:8080")
     reader.terminal("terminal 1").follow("^C")
     reader.finish()
 
