@@ -1,8 +1,8 @@
 //! Tells a slow response from a silent one, for the time limits of streams and scans.
 //!
 //! A call makes progress when a part of its own response arrives, and while its connection is
-//! receiving a frame or uploading. That data is its own or ahead of its own. Whole frames of other
-//! calls do not count: a proxy may serve those while this call hangs.
+//! receiving a frame or uploading. That data belongs to this call or delays it. Whole frames of
+//! other calls do not count: a proxy may serve those while this call hangs.
 
 use std::pin::pin;
 use std::sync::Arc;

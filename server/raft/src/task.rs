@@ -1,4 +1,5 @@
-//! Starts tasks. tokio compiles hundreds of functions for each type of task, so all tasks with the same result have one type.
+//! Starts tasks. Futures are boxed to reduce compile time: tokio instantiates hundreds of functions
+//! for each type of future that it spawns.
 
 use futures::future::BoxFuture;
 use tokio::task::JoinHandle;

@@ -52,9 +52,9 @@ pub struct Budget {
     pub(crate) requests: Pool,
     /// Calls that wait, with what has arrived of their requests. Nothing waits for this part.
     pub(crate) waiting: Pool,
-    /// Responds, from before they are read until the socket has taken them.
+    /// Responses, from the read of their data until they are sent.
     pub(crate) responses: Pool,
-    /// Events of watchers, likewise.
+    /// Watch events, until they are sent.
     pub(crate) events: Pool,
     max_message_bytes: usize,
 }
