@@ -143,15 +143,12 @@ def _is_public(owner: str, function: Function) -> bool:
 def _method(function: Function, of_asyncio: bool) -> str:
     decorators = [ast.unparse(decorator) for decorator in function.decorator_list]
     result = ast.unparse(function.returns or ast.Constant(None))
-    # `cleanup_on_error` supplies the argument `taken`, and is otherwise invisible, as are the other two.
-    invisible = ("cleanup_on_error(", "pickled_as_call", "suggests(")
+    # `cleanup_on_error` supplies the argument `taken`, and is otherwise invisible, as are the others.
+    invisible = ("cleanup_on_error(", "awaited", "pickled_as_call", "suggests(")
     decorators = [each for each in decorators if not each.startswith(invisible)]
     arguments = ast.unparse(function.args).replace(", taken: list[Any]", "")
-    if "awaited" in decorators:
-        decorators.remove("awaited")
-        result = f"Returns[{result}]"
     # A stub declares an asynchronous generator without `async`.
-    is_async = isinstance(function, ast.AsyncFunctionDef) and not result.startswith(("Returns[", "AsyncIterator["))
+    is_async = isinstance(function, ast.AsyncFunctionDef) and not result.startswith("AsyncIterator[")
     result = re.sub(r"^Returns\[(.*)\]$", r"Coroutine[Any, Any, \1]" if of_asyncio else r"\1", result)
     result = re.sub(r"^Opens\[(.*)\]$", r"Opening[\1]" if of_asyncio else r"\1", result)
     head = "".join(f"@{decorator}\n" for decorator in decorators) + "async " * is_async

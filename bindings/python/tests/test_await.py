@@ -5,6 +5,7 @@
 from __future__ import annotations
 
 import asyncio
+import dis
 import inspect
 
 import pytest
@@ -40,7 +41,9 @@ def test_no_method_returns_a_coroutine_with_a_truth_value() -> None:
     for name in keystead.__all__:
         if name.startswith("Async"):
             for method, function in inspect.getmembers(getattr(keystead, name), inspect.isfunction):
-                is_async = function.__code__.co_flags & inspect.CO_COROUTINE
+                # In Python 3.11, `awaited` has the flag without the instruction.
+                suspends = any(each.opname == "RETURN_GENERATOR" for each in dis.get_instructions(function))
+                is_async = suspends and function.__code__.co_flags & inspect.CO_COROUTINE
                 assert method.startswith("__") or not is_async, f"{name}.{method} lacks the decorator `awaited`"
 
 

@@ -1,15 +1,17 @@
 """Threads and tasks that run the application's callbacks. None of them fails without a log record."""
 
-import asyncio
 import contextlib
 import inspect
 import threading
 from collections.abc import Callable, Coroutine, Iterator
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from . import _forks, _log, _native
 from ._errors import Closed, Forked
-from ._event_loop import running_loop
+from ._event_loop import is_own_cancellation, running_loop
+
+if TYPE_CHECKING:
+    import asyncio
 
 # An event loop keeps only weak references to its tasks.
 _tasks: set["asyncio.Task[None]"] = set()
@@ -86,14 +88,9 @@ def logging_failure(message: str) -> Iterator[None]:
         raise
     except BaseException as error:
         # The timeouts of gevent and eventlet are no `Exception`, nor is the cancellation of something that was awaited.
-        if isinstance(error, asyncio.CancelledError) and _is_cancelled():
+        if is_own_cancellation(error):
             raise
         _log.failure(message, error)
-
-
-def _is_cancelled() -> bool:
-    task = asyncio.current_task() if asyncio._get_running_loop() else None
-    return task is not None and task.cancelling() > 0
 
 
 def _in_child() -> None:

@@ -4,7 +4,6 @@ begin a block on one and end it on another, and run other requests on the same t
 Nothing here keeps a frame, because that would keep the application's local variables alive.
 """
 
-import asyncio
 import dis
 import inspect
 import sys
@@ -15,6 +14,8 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from types import CodeType, FrameType
 from typing import Any, Generic, NamedTuple, TypeVar
+
+from ._event_loop import current_loop, current_task
 
 _T = TypeVar("_T")
 _ASYNC = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
@@ -36,7 +37,7 @@ class CallSite(NamedTuple):
 
 def runner() -> Any:
     """The task, green thread or thread that runs the caller."""
-    if (loop := asyncio._get_running_loop()) and (task := asyncio.current_task(loop)):
+    if task := current_task():
         return task
     if (current := getattr(sys.modules.get("greenlet"), "getcurrent", None)) and current().parent is not None:
         return current()
@@ -45,7 +46,7 @@ def runner() -> Any:
 
 def scheduler() -> int:
     """Identifies what a blocking call would stop: the running event loop, or else the caller's thread."""
-    return id(asyncio._get_running_loop() or runner())
+    return id(current_loop() or runner())
 
 
 class Site:
@@ -69,7 +70,7 @@ class Site:
             while frame is not None and (id(frame), id(frame.f_code)) != innermost:
                 frame = frame.f_back
             return frame is not None
-        return caller is not None and not (caller.done() if asyncio.isfuture(caller) else caller.dead)
+        return caller is not None and not (caller.dead if hasattr(caller, "dead") else caller.done())
 
     def distance(self, earlier: "Site") -> int:
         """How many calls lie between this site and the innermost function that it shares with `earlier`."""

@@ -174,7 +174,7 @@ class AsyncCacheSubscription:
     def __init__(self, native: Any) -> None: ...
     def cancel(self) -> None:
         """Cancels the subscription, which then returns nothing more. Never blocks."""
-    def next(self, timeout: Duration | None = None) -> Coroutine[Any, Any, CacheNotice | None]:
+    async def next(self, timeout: Duration | None = None) -> CacheNotice | None:
         """Waits for the next `CacheNotice`. Returns None after `cancel`. Raises `DeadlineExceeded` after `timeout`
         seconds.
         """

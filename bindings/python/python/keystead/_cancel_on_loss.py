@@ -1,6 +1,5 @@
 """The body of an `async with`: cancels it when its lock or session is lost, and warns if it leaves a thread behind."""
 
-import asyncio
 import traceback
 
 from ._modes import OnLoop
@@ -18,6 +17,8 @@ class CancelledOnLoss:
         """`lost` is the native call that waits for the loss. `given_up` returns true if the body itself released the
         lock or closed the session.
         """
+        import asyncio
+
         self._lost = False
         self._given_up = given_up
         self._body = asyncio.current_task()
@@ -34,6 +35,8 @@ class CancelledOnLoss:
         """Ends the watching after the body has ended with `error`. Returns true if only this object cancelled the
         body.
         """
+        import asyncio
+
         self._watcher.cancel()
         if not self._lost:
             return False
@@ -43,6 +46,8 @@ class CancelledOnLoss:
 
 def warn_of_abandoned_thread(error, held, place):
     """Warns if `error` cancelled a body while that waited for a thread. `held` names what its block releases."""
+    import asyncio
+
     if not isinstance(error, asyncio.CancelledError):
         return
     modules = [frame.f_globals.get("__name__", "") for frame, _ in traceback.walk_tb(error.__traceback__)]

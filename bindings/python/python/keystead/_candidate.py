@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import contextlib
 import threading
 from collections.abc import Callable, Iterator
@@ -144,6 +143,8 @@ class AsyncCandidate(CandidateMethods, OnLoop):
     @awaited
     async def close(self) -> None:
         """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
+        import asyncio
+
         if not self._closed:
             self._closed = True
             self._task.cancel()
@@ -152,6 +153,8 @@ class AsyncCandidate(CandidateMethods, OnLoop):
 
     @awaited
     async def _campaign(self) -> None:
+        import asyncio
+
         while True:
             with self._round():
                 async with await self._run_for_guard(self._request(), self._elected) as leadership:

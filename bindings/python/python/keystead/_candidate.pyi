@@ -1,6 +1,6 @@
 # bindings/generate writes this file from the annotations in _candidate.py.
 
-from collections.abc import Callable, Coroutine
+from collections.abc import Callable
 from types import TracebackType
 from typing import Any, Self
 
@@ -45,7 +45,7 @@ class AsyncCandidate:
         """Why the last campaign or term failed, such as `PermissionDenied`. None if none has failed since this
         candidate was last elected. Another exception of the leader's function is its `__cause__`. Sends no request.
         """
-    def close(self) -> Coroutine[Any, Any, None]:
+    async def close(self) -> None:
         """Cancels the function, waits until it has ended, and leaves the election. Closing it again does nothing."""
     async def __aenter__(self) -> Self: ...
     async def __aexit__(

@@ -2,7 +2,6 @@
 so a check also fails if its loop never gets a turn.
 """
 
-import asyncio
 import concurrent.futures
 import contextlib
 import dataclasses
@@ -15,7 +14,7 @@ from typing import Any
 
 from . import _green, _log
 from ._errors import Closed, Forked
-from ._event_loop import running_loop
+from ._event_loop import is_own_cancellation, running_loop
 from ._modes import OnLoop, wait
 from ._values import Duration
 
@@ -110,6 +109,8 @@ async def _run_on_loop(runner: Any, function: Callable[[], object]) -> None:
 
 
 async def _call_on_thread(function: Callable[[], object]) -> object:
+    import asyncio
+
     # Not the loop's executor: `asyncio.run` and the interpreter's exit would wait for a function that hangs there.
     result: concurrent.futures.Future[object] = concurrent.futures.Future()
     result.set_running_or_notify_cancel()
@@ -132,12 +133,13 @@ def _discard(done: concurrent.futures.Future[object]) -> None:
 
 async def _await(running: Any, timeout: float) -> object:
     """Returns the result of an async function, or its exception. Cancels it at the timeout."""
+    import asyncio
+
     try:
         async with asyncio.timeout(timeout):
             return await running
     except asyncio.CancelledError as error:
-        # The function may have awaited something else that was cancelled.
-        if (task := asyncio.current_task()) and task.cancelling():
+        if is_own_cancellation(error):
             raise
         return error
     except Exception as error:

@@ -962,9 +962,9 @@ class AsyncClient:
         """Takes the options of `Client`. Connects when it is entered as a context manager, otherwise with its first
         call.
         """
-    def update(
+    async def update(
         self, key: Data, decide: Callable[[KeyValue | None], Data | None], *, lease: int | HasLease | None = None
-    ) -> Coroutine[Any, Any, Header]:
+    ) -> Header:
         """Reads a key, computes its new value and writes it back.
 
         `decide` gets the `KeyValue`, or None if the key does not exist, and returns the new value, or None to delete
@@ -975,22 +975,22 @@ class AsyncClient:
 
         Raises `CompareFailed` if other clients changed the key first until the deadline.
         """
-    def update_and_get(
+    async def update_and_get(
         self, key: Data, decide: Callable[[KeyValue | None], _NewValue], *, lease: int | HasLease | None = None
-    ) -> Coroutine[Any, Any, _NewValue]:
+    ) -> _NewValue:
         """Like `update`, but returns the result of `decide` that was written.
 
         >>> await client.update_and_get("visits", lambda now: str(1 + int(now.value if now else 0)))
         '1'
         """
-    def stm(
+    async def stm(
         self,
         work: Callable[[AsyncStm], Awaitable[_T]],
         *,
         isolation: Literal[
             "serializable_snapshot", "serializable", "repeatable_reads", "read_committed"
         ] = "serializable_snapshot",
-    ) -> Coroutine[Any, Any, _T]:
+    ) -> _T:
         """Runs `work`, an async function, as an atomic transaction: it reads and writes keys as if it were the only
         client.
 
@@ -1013,7 +1013,7 @@ class AsyncClient:
     @property
     def sync(self) -> Client:
         """The same client for threads. Both share all connections and options."""
-    def close(self) -> Coroutine[Any, Any, None]:
+    async def close(self) -> None:
         """Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls raise
         `Closed`. Closing it again does nothing.
         """

@@ -38,7 +38,7 @@ class AsyncLeadership(_AsyncGuard):
         """Changes the value that observers of the election see. Raises `LockLost` if this candidate no longer leads;
         the value is then unchanged.
         """
-    def resign(self) -> Coroutine[Any, Any, None]:
+    async def resign(self) -> None:
         """Resigns, so that the next candidate leads. Resigning again does nothing. Raises `LockLost` if this
         candidate had lost the leadership before.
         """

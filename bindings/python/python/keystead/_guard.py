@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import sys
 from collections.abc import Callable, Sequence
 from types import TracebackType
@@ -224,6 +223,8 @@ class _AsyncGuard(GuardMethods, OnLoop):
 
         No release takes effect before the function has returned, also if this task is cancelled.
         """
+        import asyncio
+
         return await asyncio.to_thread(self._work, function, args)
 
     def _work(self, function, args):

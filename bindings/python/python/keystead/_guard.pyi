@@ -104,7 +104,7 @@ class _AsyncGuard:
         """
     def on_lost(self, callback: Callable[[str], object]) -> None:
         """Calls `callback` with the cause, in a task of its own, if this is lost before it is released. It may be async."""
-    def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> Coroutine[Any, Any, _T]:
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:
         """Calls `function(guard, *args)` on a thread, as `asyncio.to_thread` does, and returns its result. `guard` is
         this one for threads; the function should stop when that is no longer `held`.
 
@@ -125,5 +125,5 @@ class AsyncGuard(_AsyncGuard):
     asyncio the body is cancelled when it is lost. A guard that is garbage-collected is released in the background,
     with a `DroppedWarning`.
     """
-    def unlock(self) -> Coroutine[Any, Any, None]:
+    async def unlock(self) -> None:
         """Releases the lock. Unlocking it again does nothing. Raises `LockLost` if it had been lost before."""

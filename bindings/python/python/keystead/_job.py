@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import functools
 import inspect
 import traceback
@@ -260,6 +259,7 @@ class AsyncJob(JobMethods, OnLoop):
         is nothing to do. The run lasts until the function has returned, also if this task is cancelled. A name that is
         a function gets `args`.
         """
+        import asyncio
 
         def work():
             with Job(functools.partial(self._start, *args)) as run:

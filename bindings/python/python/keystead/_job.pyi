@@ -68,7 +68,7 @@ class AsyncJob:
     def __call__(
         self, function: Callable[_P, Coroutine[Any, Any, _T]]
     ) -> Callable[_P, Coroutine[Any, Any, _T | None]]: ...
-    def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> Coroutine[Any, Any, _T | None]:
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T | None:
         """Starts the job on a thread, calls `function(run, *args)` there, and returns its result. Returns None if there
         is nothing to do. The run lasts until the function has returned, also if this task is cancelled. A name that is
         a function gets `args`.

@@ -118,12 +118,12 @@ class AsyncLock:
         default is the lock's own timeout, and -1 waits without a limit. Raises `Unavailable` if the cluster did not
         respond.
         """
-    def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> Coroutine[Any, Any, _T]:
+    async def run_in_thread(self, function: Callable[..., _T], /, *args: Any) -> _T:
         """Takes the lock, calls `function(guard, *args)` on a thread, and returns its result. `guard` is a `Guard`; the
         function should stop when that is no longer `held`.
 
         The lock is released when the function has returned, and no earlier, also if this task is cancelled. Raises
         `LockLost` as soon as the lock is lost.
         """
-    def locked(self) -> Coroutine[Any, Any, bool]:
+    async def locked(self) -> bool:
         """Asks the cluster whether any client holds the lock. That may have changed when this returns."""

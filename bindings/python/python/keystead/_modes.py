@@ -11,7 +11,6 @@ A shared method is annotated with the classes for threads, and with `Returns` or
 `bindings/generate` writes the stubs of both classes.
 """
 
-import asyncio
 import contextlib
 import functools
 import inspect
@@ -25,7 +24,7 @@ from ._cleanup import cleanup_on_error
 from ._deadlock import detect_deadlock, warn_of_blocked_loop
 from ._drop_warning import WarnsOnDrop
 from ._errors import DeadlineExceeded, KeysteadError, LockTimeout
-from ._event_loop import running_loop
+from ._event_loop import current_loop, running_loop
 
 _T = TypeVar("_T")
 
@@ -86,7 +85,7 @@ class Blocking:
                 pass
             else:
                 deadlock.report()
-        if timeout is None and asyncio._get_running_loop() is not None:
+        if timeout is None and current_loop() is not None:
             try:
                 return cls._run_for_guard(request(0), wrap)
             except DeadlineExceeded:
@@ -234,7 +233,9 @@ def awaited(method):
 
     if sys.version_info >= (3, 12):
         return inspect.markcoroutinefunction(call)
-    call._is_coroutine = asyncio.coroutines._is_coroutine
+    # Python 3.11 has its marker in asyncio, which is slow to import. This flag changes only what `inspect` reports: an
+    # instruction creates a coroutine, and `call` does not have it.
+    call.__code__ = call.__code__.replace(co_flags=call.__code__.co_flags | inspect.CO_COROUTINE)
     return call
 
 

@@ -1,18 +1,21 @@
 """What the package does differently on Windows, whose default event loop has no `add_reader`."""
 
-import asyncio
 import contextlib
 import selectors
 import threading
 import weakref
+from typing import TYPE_CHECKING
 
 from . import _native
+
+if TYPE_CHECKING:
+    import asyncio
 
 # How often a relay checks whether its event loop was closed. asyncio does not announce that.
 _CLOSED_CHECK_SECS = 1.0
 
 
-def drain_when_readable(loop: asyncio.AbstractEventLoop, queue: _native.Loop) -> None:
+def drain_when_readable(loop: "asyncio.AbstractEventLoop", queue: _native.Loop) -> None:
     """Makes `loop` drain `queue` whenever it has results. Does not keep `loop` alive."""
     try:
         loop.add_reader(queue.fileno(), queue.drain)
@@ -23,7 +26,7 @@ def drain_when_readable(loop: asyncio.AbstractEventLoop, queue: _native.Loop) ->
 class _Relay:
     """Waits for a queue's descriptor in place of an event loop, and wakes the loop once for all results."""
 
-    def __init__(self, loop: asyncio.AbstractEventLoop, queue: _native.Loop) -> None:
+    def __init__(self, loop: "asyncio.AbstractEventLoop", queue: _native.Loop) -> None:
         self._loop = weakref.ref(loop)
         self._queue = queue
         # The descriptor stays readable until the loop has drained the queue.

@@ -5,7 +5,6 @@ The native half starts the process. It never sends requests to the member; `clie
 
 from __future__ import annotations
 
-import asyncio
 import os
 import weakref
 from collections.abc import Mapping, Sequence
@@ -198,6 +197,8 @@ class Server:
         self.close()
 
     async def __aenter__(self) -> Self:
+        import asyncio
+
         entering = asyncio.ensure_future(asyncio.to_thread(self.__enter__))
         try:
             return await asyncio.shield(entering)
@@ -213,6 +214,8 @@ class Server:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
+        import asyncio
+
         # The server is closed even if this task is cancelled meanwhile.
         await asyncio.shield(asyncio.to_thread(self.close))
 

@@ -75,15 +75,15 @@ class AsyncWatch:
         """
     def lag(self) -> Lag:
         """How far the watch is behind the server: a `Lag`."""
-    def next(self, timeout: Duration | None = None) -> Coroutine[Any, Any, Notice | None]:
+    async def next(self, timeout: Duration | None = None) -> Notice | None:
         """Waits for the next notice. Returns None when the watch has ended. Cancelling it loses no notice.
 
         Raises the error that ended the watch, once. Raises `DeadlineExceeded` if there was no notice within `timeout`
         seconds.
         """
-    def next_batch(
+    async def next_batch(
         self, max_events: int = 1000, timeout: Duration | None = None, *, most: int | None = None
-    ) -> Coroutine[Any, Any, list[Notice] | None]:
+    ) -> list[Notice] | None:
         """Like `next`, but returns all notices that have arrived, up to `max_events` changes or slightly more: a list.
         `most` is an alias that overrides `max_events`.
         """
