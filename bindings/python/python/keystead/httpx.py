@@ -1,0 +1,150 @@
+"""Transports for httpx that send each request to an endpoint of a service. They need the extra `keystead[httpx]`.
+
+>>> with client.resolve("services/api", exact=True) as api, httpx.Client(mounts={"all://api": Transport(api)}) as http:
+...     http.get("http://api/orders")
+"""
+
+from __future__ import annotations
+
+import contextlib
+import re
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Literal
+
+import httpx
+
+from ._errors import Unavailable
+from ._registry import AsyncResolver, Resolver
+
+__all__ = ["AsyncTransport", "NoEndpoint", "Transport"]
+
+# Each attempt may take a whole connect timeout, so a request must not try all endpoints of a large service.
+_MAX_ATTEMPTS = 8
+
+_NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout)
+# Other errors, such as a full connection pool, are not the endpoint's fault.
+_NO_RESPONSE = (httpx.NetworkError, httpx.ReadTimeout, httpx.WriteTimeout, httpx.RemoteProtocolError)
+
+_HOST_AND_PORT = re.compile(r"((?:[\w-]{1,63}\.)*[\w-]{1,63}\.?|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")
+
+if TYPE_CHECKING:
+    _Pick = Literal["round_robin", "random", "weighted"]
+
+
+class NoEndpoint(httpx.ConnectError):
+    """The request was not sent, because the service has no healthy endpoint or its resolver is not loaded yet."""
+
+
+class Transport(httpx.BaseTransport):
+    """Sends each request to the `HOST:PORT` endpoint that `resolver.pick(pick)` returns. The URL's host remains the
+    `Host` header and the name that TLS verifies. `response.extensions["keystead_address"]` is the endpoint's address.
+
+    An endpoint that does not respond is reported to the resolver. The request goes to another one only if connecting
+    failed, so it is never sent twice. After 8 endpoints, or all of them, the last error is raised.
+
+    `transport` makes the connections, and has the options for TLS, HTTP/2 and the pool. It is closed with this
+    transport, whereas the resolver stays open.
+    """
+
+    def __init__(
+        self, resolver: Resolver, *, pick: _Pick = "round_robin", transport: httpx.BaseTransport | None = None
+    ) -> None:
+        _check_resolver(resolver)
+        self._resolver = resolver
+        self._pick: _Pick = pick
+        self._transport = transport or httpx.HTTPTransport()
+
+    def handle_request(self, request: httpx.Request) -> httpx.Response:
+        attempts = _Attempts(self._resolver, self._pick, request)
+        while True:
+            with attempts.next() as address:
+                return _served_by(address, self._transport.handle_request(_addressed(request, address)))
+
+    def close(self) -> None:
+        self._transport.close()
+
+
+class AsyncTransport(httpx.AsyncBaseTransport):
+    """Like `Transport`, for `httpx.AsyncClient`. Either kind of resolver works, because `pick` reads from memory."""
+
+    def __init__(
+        self,
+        resolver: AsyncResolver | Resolver,
+        *,
+        pick: _Pick = "round_robin",
+        transport: httpx.AsyncBaseTransport | None = None,
+    ) -> None:
+        _check_resolver(resolver)
+        self._resolver = resolver
+        self._pick: _Pick = pick
+        self._transport = transport or httpx.AsyncHTTPTransport()
+
+    async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
+        attempts = _Attempts(self._resolver, self._pick, request)
+        while True:
+            with attempts.next() as address:
+                return _served_by(address, await self._transport.handle_async_request(_addressed(request, address)))
+
+    async def aclose(self) -> None:
+        await self._transport.aclose()
+
+
+def _check_resolver(resolver: object) -> None:
+    if not isinstance(resolver, Resolver | AsyncResolver):
+        raise TypeError(f"expected a resolver from `[await] client.resolve(...)`, not {type(resolver).__name__}")
+
+
+class _Attempts:
+    """Decides where one request goes, and whether it may go elsewhere after a failure."""
+
+    def __init__(self, resolver: AsyncResolver | Resolver, pick: _Pick, request: httpx.Request) -> None:
+        self._resolver = resolver
+        self._pick: _Pick = pick
+        self._host = request.url.host
+        self._tried: list[str] = []
+        try:
+            first = resolver.pick(pick)
+        except Unavailable as error:
+            raise NoEndpoint(f'the service "{self._host}" cannot be resolved: {error}') from error
+        if first is None:
+            raise NoEndpoint(f'the service "{self._host}" has no healthy endpoint') from resolver.error
+        self._address = first.address
+
+    @contextlib.contextmanager
+    def next(self) -> Iterator[str]:
+        """Yields the address to try. Suppresses the block's error if another attempt should follow."""
+        self._tried.append(self._address)
+        try:
+            yield self._address
+        except (*_NOT_SENT, *_NO_RESPONSE) as error:
+            self._resolver.report_failure(self._address)
+            may_retry = isinstance(error, _NOT_SENT) and len(self._tried) < _MAX_ATTEMPTS
+            if not may_retry or (other := self._untried()) is None:
+                error.add_note(f'tried these endpoints of "{self._host}": {", ".join(self._tried)}')
+                raise
+            self._address = other
+
+    def _untried(self) -> str | None:
+        if (picked := self._resolver.pick(self._pick)) and picked.address not in self._tried:
+            return picked.address
+        # Once all endpoints are reported, `pick` no longer avoids any. One of the others may have recovered.
+        return next((each.address for each in self._resolver.endpoints() if each.address not in self._tried), None)
+
+
+def _addressed(request: httpx.Request, address: str) -> httpx.Request:
+    """A copy of `request` for an endpoint. The original keeps its URL, which cookies and redirects depend on."""
+    extensions = {"sni_hostname": request.url.raw_host.decode("ascii"), **request.extensions}
+    url = _with_address(request.url, address)
+    return httpx.Request(request.method, url, headers=request.headers, stream=request.stream, extensions=extensions)
+
+
+def _with_address(url: httpx.URL, address: str) -> httpx.URL:
+    if (parts := _HOST_AND_PORT.fullmatch(address)) and (port := int(parts[2])) in range(1, 65536):
+        with contextlib.suppress(httpx.InvalidURL):
+            return url.copy_with(host=parts[1], port=port)
+    raise httpx.ConnectError(f'the endpoint "{address}" is not HOST:PORT')
+
+
+def _served_by(address: str, response: httpx.Response) -> httpx.Response:
+    response.extensions = {**response.extensions, "keystead_address": address}
+    return response
