@@ -6,7 +6,7 @@
   <artifactId>keystead-spring-boot-starter</artifactId>
   <version>0.3.0</version>
   <name>Keystead for Spring Boot</name>
-  <description>The client, health, properties, registration and scheduled jobs of Keystead and etcd, for Spring Boot</description>
+  <description>The client, health, properties, registration, discovery and scheduled jobs of Keystead and etcd, for Spring Boot</description>
   <licenses>
     <license>
       <name>Apache-2.0</name>
@@ -20,6 +20,7 @@
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
     <built>${project.basedir}/../../target</built>
+    <spring-cloud.version>4.3.0</spring-cloud.version>
   </properties>
 
   <dependencyManagement>
@@ -82,6 +83,25 @@
       <optional>true</optional>
     </dependency>
     <dependency>
+      <groupId>org.springframework.cloud</groupId>
+      <artifactId>spring-cloud-commons</artifactId>
+      <version>${spring-cloud.version}</version>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>org.springframework.cloud</groupId>
+      <artifactId>spring-cloud-loadbalancer</artifactId>
+      <version>${spring-cloud.version}</version>
+      <optional>true</optional>
+      <exclusions><exclusion><groupId>*</groupId><artifactId>*</artifactId></exclusion></exclusions>
+    </dependency>
+    <dependency>
+      <groupId>io.projectreactor</groupId>
+      <artifactId>reactor-core</artifactId>
+      <optional>true</optional>
+    </dependency>
+    <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter</artifactId>
       <scope>test</scope>
@@ -117,8 +137,13 @@
         <version>3.5.5</version>
         <configuration>
           <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC</argLine>
-          <!-- These tests run on Spring Boot 3. -->
-          <classpathDependencyExcludes><exclude>org.springframework.boot:spring-boot-health</exclude></classpathDependencyExcludes>
+          <!-- These tests run on Spring Boot 3, and without Spring Cloud: ../spring-cloud tests that. -->
+          <classpathDependencyExcludes>
+            <exclude>org.springframework.boot:spring-boot-health</exclude>
+            <exclude>org.springframework.cloud:spring-cloud-commons</exclude>
+            <exclude>org.springframework.cloud:spring-cloud-loadbalancer</exclude>
+            <exclude>io.projectreactor:reactor-core</exclude>
+          </classpathDependencyExcludes>
           <!-- It would override the tests' settings, and may name a cluster that they must not touch. -->
           <excludedEnvironmentVariables>KEYSTEAD_PROFILE</excludedEnvironmentVariables>
           <environmentVariables>

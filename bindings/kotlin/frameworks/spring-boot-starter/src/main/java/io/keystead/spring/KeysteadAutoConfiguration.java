@@ -21,7 +21,7 @@ import org.springframework.core.env.Environment;
 @AutoConfiguration
 @Conditional(KeysteadEnabled.class)
 @EnableConfigurationProperties(KeysteadProperties.class)
-@Import(HealthConfiguration.class)
+@Import({DiscoveryConfiguration.class, HealthConfiguration.class})
 public class KeysteadAutoConfiguration {
     @Bean
     @ConditionalOnMissingBean

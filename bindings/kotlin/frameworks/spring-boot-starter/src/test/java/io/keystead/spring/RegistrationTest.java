@@ -85,6 +85,12 @@ class RegistrationTest {
         assertTrue(failure.getMessage().contains("keystead.registration.port"), failure::getMessage);
     }
 
+    @Test
+    void discovery_without_spring_cloud_does_not_start(Server server) {
+        var failure = assertThrows(RuntimeException.class, () -> Applications.start(server, "keystead.discovery.enabled=true"));
+        assertTrue(failure.getMessage().contains("spring-cloud-starter-loadbalancer"), failure::getMessage);
+    }
+
     /** Has the phase in which Spring Boot's web servers stop taking requests. */
     static final class WebServer implements SmartLifecycle {
         private volatile boolean running;

@@ -1,0 +1,2 @@
+<!-- Several tests provoke errors. -->
+<configuration><root level="OFF"/></configuration>
