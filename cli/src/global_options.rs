@@ -86,8 +86,8 @@ pub struct GlobalOptions {
     /// Also accept endpoints without TLS from DNS
     #[arg(long, global = true, default_value = "true")]
     pub insecure_discovery: bool,
-    /// Time limit for each request, which then also waits for a server that is starting [default: 5s without
-    /// progress, so a slow transfer continues]
+    /// Time limit for each request or listing, which then also waits for a server that is starting [default: 5s
+    /// without progress, so a slow transfer continues]
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     pub command_timeout: Option<std::time::Duration>,
     /// Time limit for connecting to a member. Any but the default includes DNS, and ends a slow attempt

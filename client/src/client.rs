@@ -6,10 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message;
+use tokio::time::Instant;
 
 use crate::background::{Executor, Tasks};
 use crate::channel::{Boxed, Channel, Rpc};
 use crate::connection_status::ConnectionStatus;
+use crate::deadline;
 use crate::error::{Code, Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
@@ -44,6 +46,8 @@ pub struct Client {
     settings: Arc<Settings>,
     namespace: Arc<Namespace>,
     call: CallOptions,
+    /// The deadline that all requests share. See [`Client::for_listing`].
+    shared_deadline: Option<Instant>,
     sessions: Arc<Sessions>,
     watches: Arc<StreamHandles>,
     queue_watches: Arc<QueueWatches>,
@@ -122,6 +126,7 @@ impl Client {
             channel,
             namespace: Arc::new(Namespace::new(options.namespace.clone())),
             call: options.call,
+            shared_deadline: None,
             settings: Arc::new(settings),
             epoch: None,
             starts_offline: false,
@@ -222,9 +227,24 @@ impl Client {
         }
     }
 
+    /// The same client for one call that reads data of any size with several requests. They share
+    /// a deadline that starts now, unless that limits only silence.
+    pub(crate) fn for_listing(&self) -> Client {
+        let mut client = self.for_bulk_reads();
+        if !client.channel.times_silence() && self.shared_deadline.is_none() {
+            client.shared_deadline = Some(deadline::after(self.call.deadline));
+        }
+        client
+    }
+
     /// The options for this client's calls.
     pub fn call_options(&self) -> CallOptions {
-        self.call
+        CallOptions {
+            deadline: self
+                .shared_deadline
+                .map_or(self.call.deadline, deadline::left),
+            ..self.call
+        }
     }
 
     /// The same client for an election, which must not be won again after [`Client::end_sessions`].
@@ -326,6 +346,6 @@ impl Client {
         rpc: &Rpc<Q, A>,
         request: &Q,
     ) -> Result<A> {
-        self.channel.call(rpc, request, &self.call).await
+        self.channel.call(rpc, request, &self.call_options()).await
     }
 }

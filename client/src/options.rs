@@ -336,8 +336,8 @@ impl fmt::Debug for Credentials {
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct CallOptions {
     /// The time limit for a call, including retries and waits. The default of ten seconds exceeds etcd's own limit of
-    /// seven seconds, so that etcd's error arrives first. With that default, a scan's page and a cache's first load may
-    /// take as long as their bytes keep arriving.
+    /// seven seconds, so that etcd's error arrives first. With that default, a listing, a scan's page and a cache's
+    /// first load may take as long as their bytes keep arriving.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub deadline: Duration,
     /// Let a member without a leader refuse the call immediately instead of waiting for a leader. Applies to streams

@@ -70,7 +70,7 @@ impl Election {
     /// The same election, with `session` for candidates.
     pub fn with_session(self, session: &Session) -> Election {
         Election {
-            session_source: SessionSource::Own(session.clone()),
+            session_source: SessionSource::Own(Box::new(session.clone())),
             ..self
         }
     }

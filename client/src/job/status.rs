@@ -46,13 +46,14 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn jobs(&self, prefix: impl Into<Bytes>) -> Result<Vec<JobStatus>> {
-        let mut scan = self.scan(Scan::new(KeyRange::prefix(key(&prefix.into()))));
+        let client = self.for_listing();
+        let mut scan = client.scan(Scan::new(KeyRange::prefix(key(&prefix.into()))));
         let mut jobs = Vec::new();
         while let Some(kv) = scan.next().await? {
             let Some(record) = Record::read(&kv.value) else {
                 continue;
             };
-            let is_alive = record.result.is_none() && self.is_alive(record.alive).await?;
+            let is_alive = record.result.is_none() && client.is_alive(record.alive).await?;
             jobs.push(status(kv.key.slice(PREFIX.len()..), record, is_alive));
         }
         Ok(jobs)

@@ -84,7 +84,7 @@ impl Client {
     /// ```
     pub fn scan(&self, scan: Scan) -> Scanner {
         Scanner {
-            client: self.for_bulk_reads(),
+            client: self.clone(),
             scan,
             page: Vec::new().into_iter(),
             more: true,
@@ -142,20 +142,24 @@ impl Scanner {
     }
 
     async fn read(&mut self) -> Result<Option<Vec<KeyValue>>> {
+        let client = &self.client.for_listing();
         let kvs = loop {
             if !self.more {
                 return Ok(None);
             }
+            if client.call_options().deadline.is_zero() {
+                return Err(client.channel().timeout_error());
+            }
             match &mut self.source {
                 ReadMode::Page => {
-                    let page = self.read_page().await?;
+                    let page = self.read_page(client).await?;
                     self.source = ReadMode::Stream;
                     break page;
                 }
-                ReadMode::Pages => break self.read_page().await?,
-                ReadMode::Stream => self.open().await?,
+                ReadMode::Pages => break self.read_page(client).await?,
+                ReadMode::Stream => self.open(client).await?,
                 ReadMode::Streaming(_) => {
-                    if let Some(part) = self.read_part().await? {
+                    if let Some(part) = self.read_part(client).await? {
                         break part;
                     }
                 }
@@ -167,11 +171,11 @@ impl Scanner {
         Ok((!kvs.is_empty()).then_some(kvs))
     }
 
-    async fn read_page(&mut self) -> Result<Vec<KeyValue>> {
+    async fn read_page(&mut self, client: &Client) -> Result<Vec<KeyValue>> {
         let page = loop {
             let range = self.range();
             let keys = range.limit;
-            match self.client.range(range).await {
+            match client.range(range).await {
                 Err(error) if error.kind == Kind::TooLarge && keys > 1 => self.scan.page = keys / 2,
                 page => break page?,
             }
@@ -184,14 +188,14 @@ impl Scanner {
         Ok(page.kvs)
     }
 
-    async fn open(&mut self) -> Result<()> {
+    async fn open(&mut self, client: &Client) -> Result<()> {
         let request = Range {
             limit: 0,
             ..self.range()
         };
-        let request = request.into_request(self.client.keys());
-        let options = self.client.call_options();
-        let channel = self.client.channel();
+        let request = request.into_request(client.keys());
+        let options = client.call_options();
+        let channel = client.channel();
         let (mut sender, parts) = channel.open(&rpc::RANGE_STREAM, &options).await?;
         sender.send(&request);
         sender.finish();
@@ -200,15 +204,18 @@ impl Scanner {
     }
 
     /// The next part of the stream; `None` when the stream has ended or another way of reading must be used.
-    async fn read_part(&mut self) -> Result<Option<Vec<KeyValue>>> {
+    async fn read_part(&mut self, client: &Client) -> Result<Option<Vec<KeyValue>>> {
         let ReadMode::Streaming(parts) = &mut self.source else {
             return Ok(None);
         };
-        let namespace = self.client.keys();
-        let limit = self.client.call_options().deadline;
-        let part = match self.client.channel().times_silence() {
+        let namespace = client.keys();
+        let limit = client.call_options().deadline;
+        let part = match client.channel().times_silence() {
             true => parts.next_within(limit).await,
-            false => timeout(limit, parts.next()).await.ok(),
+            // A silent stream leaves time for a page.
+            false => timeout(limit, parts.next_within(limit / 2))
+                .await
+                .unwrap_or(None),
         };
         match part {
             Some(Ok(Some(part))) => {

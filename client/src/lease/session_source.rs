@@ -20,7 +20,7 @@ pub(crate) enum SessionSource {
     /// The client's shared session with this TTL.
     Shared(Duration),
     /// A session of the user.
-    Own(Session),
+    Own(Box<Session>),
 }
 
 impl Default for SessionSource {

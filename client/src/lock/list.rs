@@ -89,16 +89,17 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn locks(&self, prefix: impl Into<Bytes>) -> Result<Vec<LockQueue>> {
+        let client = self.for_listing();
         let keys = KeyRange::prefix(prefix);
         let mut queues = Queues::default();
-        let mut scan = self.scan(Scan::new(keys.clone()));
+        let mut scan = client.scan(Scan::new(keys.clone()));
         while let Some(kv) = scan.next().await? {
             queues.add_entry(&kv);
         }
 
         // A second pass, because a key may precede the entries of its lock, and the keys may not
         // fit in memory.
-        let mut scan = self.scan(Scan {
+        let mut scan = client.scan(Scan {
             keys_only: true,
             ..Scan::new(keys)
         });

@@ -78,7 +78,7 @@ impl Lock {
     /// The same lock, held through `session`.
     pub fn with_session(self, session: &Session) -> Lock {
         Lock {
-            session_source: SessionSource::Own(session.clone()),
+            session_source: SessionSource::Own(Box::new(session.clone())),
             ..self
         }
     }

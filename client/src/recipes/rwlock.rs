@@ -68,7 +68,7 @@ impl RwLock {
     /// The same lock, held through `session`.
     pub fn with_session(self, session: &Session) -> RwLock {
         RwLock {
-            session_source: SessionSource::Own(session.clone()),
+            session_source: SessionSource::Own(Box::new(session.clone())),
             ..self
         }
     }

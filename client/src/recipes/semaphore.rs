@@ -62,7 +62,7 @@ impl Semaphore {
     /// The same semaphore, with permits held through `session`.
     pub fn with_session(self, session: &Session) -> Semaphore {
         Semaphore {
-            session_source: SessionSource::Own(session.clone()),
+            session_source: SessionSource::Own(Box::new(session.clone())),
             ..self
         }
     }

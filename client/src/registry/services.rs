@@ -29,9 +29,10 @@ impl Client {
     /// # Errors
     /// See [`Scanner::next_batch`](crate::Scanner::next_batch).
     pub async fn services(&self, prefix: impl Into<Bytes>) -> Result<Vec<Service>> {
+        let client = self.for_listing();
         let prefix = prefix.into();
         let mut services = BTreeMap::<Bytes, Addresses>::new();
-        let mut scanner = self.scan(Scan::new(KeyRange::prefix(prefix.clone())));
+        let mut scanner = client.scan(Scan::new(KeyRange::prefix(prefix.clone())));
         while let Some(kv) = scanner.next().await? {
             if let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value)
                 && entry.service.starts_with(&prefix)
@@ -54,11 +55,12 @@ impl Client {
     /// `PermissionDenied`: the user must be able to read the prefixes `NAME/` and `NAME#failing/`. See also
     /// [`Scanner::next_batch`](crate::Scanner::next_batch).
     pub async fn service(&self, name: impl Into<Bytes>) -> Result<Service> {
+        let client = self.for_listing();
         let name = name.into();
         let mut addresses = Addresses::default();
         let mut revision = 0;
         for prefix in [entry::prefix(&name), entry::failing_prefix(&name)] {
-            let mut scanner = self.scan(Scan {
+            let mut scanner = client.scan(Scan {
                 revision,
                 ..Scan::new(KeyRange::prefix(prefix))
             });

@@ -58,11 +58,10 @@ impl Contention {
     /// `CompareFailed`: the deadline has passed.
     pub(super) async fn back_off(&mut self, sent: Instant) -> Result<()> {
         self.conflicts = self.conflicts.saturating_add(1);
-        let spent = match self.conflicts < SLOW_ATTEMPTS {
-            true => self.spent + sent.elapsed(),
-            false => self.began.elapsed(),
-        };
-        let left = self.deadline.checked_sub(spent);
+        if self.conflicts >= SLOW_ATTEMPTS {
+            self.spent = sent - self.began;
+        }
+        let left = self.deadline.checked_sub(self.spent + sent.elapsed());
         let Some(left) = left.filter(|left| !left.is_zero()) else {
             let Contention {
                 conflicts,

@@ -135,7 +135,7 @@ impl StmRuns {
     /// Starts a run. A run that is never committed changes nothing.
     pub fn begin(&mut self) -> Stm {
         Stm {
-            client: self.client.clone(),
+            client: self.contention.limit(&self.client),
             isolation: self.isolation,
             run: Arc::default(),
         }

@@ -88,7 +88,7 @@ impl Queue {
 
     /// The same queue, with claims held through `session`.
     pub fn with_session(mut self, session: &Session) -> Queue {
-        self.0.session_source = SessionSource::Own(session.clone());
+        self.0.session_source = SessionSource::Own(Box::new(session.clone()));
         self
     }
 
@@ -113,7 +113,7 @@ impl Queue {
     /// See [`Client::range`].
     #[doc(alias = "len")]
     pub async fn length(&self) -> Result<u64> {
-        inspection::length(&self.0.client, &self.0.layout).await
+        inspection::length(&self.0.client.for_listing(), &self.0.layout).await
     }
 
     /// Counts the items in each state, and lists the claims. It reads the keys of all items.

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures::FutureExt as _;
 use futures::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::methods::{Class, METHODS, Method, TTL, WAIT, WITHOUT_DEADLINE, lock};
 use super::network::{Network, Outage};
 use crate::simulation::{SETTLE, in_virtual_time, secs};
-use crate::{Error, Kind, Outcome};
+use crate::{Error, Isolation, KeyRange, Kind, Outcome, Scan};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Timers round up to milliseconds.
@@ -142,5 +143,87 @@ fn callers_share_a_grant_but_each_has_its_own_deadline() {
         };
         let leases = join_all([("a", 2), ("b", 10), ("c", 1), ("d", 10)].map(lease)).await;
         assert!(matches!(leases[..], [None, Some(one), None, Some(other)] if one == other));
+    });
+}
+
+/// A cluster with two pages of keys below `prefix`, whose responses each take `response_time`.
+fn slow_cluster(prefix: &str, response_time: Duration) -> Network {
+    let network = Network::start();
+    for number in 0..501 {
+        network.clusters[0].write(|store| store.set(format!("{prefix}/{number}"), ""));
+    }
+    network.settings.lock().response_time = response_time;
+    network
+}
+
+#[test]
+fn a_chosen_deadline_limits_a_whole_listing_and_the_default_only_its_silence() {
+    for deadline in [secs(8), DEADLINE] {
+        in_virtual_time(async {
+            let name = "__jobs/a";
+            let client = slow_cluster(name, secs(6)).client().with_deadline(deadline);
+            let queue = client.queue(name);
+            let listings = [
+                client.locks(name).map(Result::err).boxed_local(),
+                client.jobs("a").map(Result::err).boxed_local(),
+                client.services(name).map(Result::err).boxed_local(),
+                client.service(name).map(Result::err).boxed_local(),
+                client
+                    .maintenance_marks(name)
+                    .map(Result::err)
+                    .boxed_local(),
+                queue.length().map(Result::err).boxed_local(),
+                queue.status().map(Result::err).boxed_local(),
+            ];
+            let expected = match deadline {
+                DEADLINE => (None, false),
+                _ => (Some(Kind::DeadlineExceeded), true),
+            };
+            for (row, listing) in listings.into_iter().enumerate() {
+                let began = Instant::now();
+                let kind = listing.await.map(|it| it.kind);
+                let is_in_time = began.elapsed() <= deadline + ROUNDING;
+                assert_eq!((kind, is_in_time), expected, "row {row}");
+            }
+        });
+    }
+}
+
+#[test]
+fn each_step_of_a_scan_has_one_deadline() {
+    in_virtual_time(async {
+        let network = slow_cluster("a", secs(6));
+        let client = network.client().with_deadline(secs(8));
+        let mut scan = client.scan(Scan::new(KeyRange::all()));
+        scan.next_batch().await.expect("it is one request");
+
+        let step = timeout(secs(8) + ROUNDING, scan.next_batch()).await;
+        step.expect("it ends in time")
+            .expect_err("it needs a stream and a page");
+        let rest = scan.next_batch().await.expect("it repeats only the page");
+        assert_eq!(rest.map(|it| it.len()), Some(1));
+    });
+}
+
+#[test]
+fn the_last_commit_of_an_stm_has_the_rest_of_the_deadline_and_the_overtime() {
+    in_virtual_time(async {
+        let (network, began) = (Network::start(), Instant::now());
+        let client = network.client();
+        let conflicts = client.stm(Isolation::default(), async |stm| {
+            stm.get("k").await?;
+            stm.put("k", "own");
+            network.clusters[0].write(|store| store.set("k", "other"));
+            if began.elapsed() > secs(8) {
+                network.set(Some(Outage::Refused)).await;
+            }
+            Ok::<_, Error>(())
+        });
+        assert_eq!(
+            conflicts.await.map_err(|it| it.kind),
+            Err(Kind::Unavailable)
+        );
+        // The time in the function does not count.
+        assert!(began.elapsed() < DEADLINE + secs(4));
     });
 }

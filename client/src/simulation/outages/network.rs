@@ -53,6 +53,7 @@ pub(super) struct Settings {
     /// The cluster that DNS returns.
     pub answer: Result<u16, io::ErrorKind>,
     pub lookup_time: Duration,
+    pub response_time: Duration,
     /// The only endpoint that accepts connections.
     pub endpoint: &'static str,
     pub other_endpoints: Outage,
@@ -79,6 +80,7 @@ impl Network {
             settings: Arc::new(Mutex::new(Settings {
                 answer: Ok(0),
                 lookup_time: Duration::ZERO,
+                response_time: Duration::ZERO,
                 endpoint: ENDPOINT,
                 other_endpoints: Outage::Refused,
                 bad_dials: Vec::new(),
@@ -109,6 +111,10 @@ impl Network {
     }
 
     async fn respond(&self, cluster: &Shared, mut rpc: Rpc) -> Option<()> {
+        let delay = self.settings.lock().response_time;
+        if !delay.is_zero() {
+            sleep(delay).await;
+        }
         let (outage, password) = (*self.outage.borrow(), self.settings.lock().password);
         match (outage, password) {
             (Some(Outage::Http503), _) => {
