@@ -91,10 +91,12 @@ impl Context {
             },
             // A script that starts together with a server sets a time limit, and so gets all of it.
             wait_for_server: globals.command_timeout.is_some(),
-            dial_timeout: globals.dial_timeout,
             keepalive_interval: globals.keepalive_time,
             keepalive_timeout: globals.keepalive_timeout,
-            ..ConnectOptions::new(endpoints.iter().map(|name| address(name, encrypted)))
+            ..dial_options(
+                &globals,
+                endpoints.iter().map(|name| address(name, encrypted)),
+            )
         };
         let client = client(
             options.clone(),
@@ -204,6 +206,17 @@ fn client(
     }
 }
 
+fn dial_options(
+    globals: &GlobalOptions,
+    endpoints: impl IntoIterator<Item = String>,
+) -> ConnectOptions {
+    let mut options = ConnectOptions::new(endpoints);
+    if let Some(timeout) = globals.dial_timeout {
+        options.set_dial_timeout(timeout);
+    }
+    options
+}
+
 async fn endpoints(globals: &GlobalOptions) -> Result<Vec<String>> {
     let (domain, name) = (&globals.discovery_srv, &globals.discovery_srv_name);
     if domain.is_empty() {
@@ -216,11 +229,7 @@ async fn endpoints(globals: &GlobalOptions) -> Result<Vec<String>> {
         format!("/{name}")
     };
     let service = format!("srv://{domain}{path}");
-    let options = ConnectOptions {
-        dial_timeout: globals.dial_timeout,
-        ..ConnectOptions::new([service.as_str()])
-    };
-    let found = look_up_endpoints(&options).await?;
+    let found = look_up_endpoints(&dial_options(globals, [service.clone()])).await?;
     let is_accepted = |endpoint: &String| {
         let accepted = globals.insecure_discovery || endpoint.starts_with("https://");
         if !accepted {

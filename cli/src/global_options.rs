@@ -90,9 +90,10 @@ pub struct GlobalOptions {
     /// without progress, so a slow transfer continues]
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     pub command_timeout: Option<std::time::Duration>,
-    /// Time limit for connecting to a member. Any but the default includes DNS, and ends a slow attempt
-    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "2s")]
-    pub dial_timeout: std::time::Duration,
+    /// Time limit for connecting to a member, including DNS [default: 2s, after which the attempt continues
+    /// alongside others]
+    #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
+    pub dial_timeout: Option<std::time::Duration>,
     /// Interval of pings on an idle connection
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse, default_value = "6s")]
     pub keepalive_time: std::time::Duration,

@@ -55,7 +55,7 @@ pub struct ConnectOptions {
     pub call: CallOptions,
     /// How long an endpoint may take to accept a connection and send its first data, before it counts as unreachable.
     /// With the default of two seconds, the slow attempt continues for a minute alongside later ones. Any other timeout
-    /// ends it, and includes the lookup of the host.
+    /// ends it, and includes the lookup of the host. See also [`ConnectOptions::set_dial_timeout`].
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub dial_timeout: Duration,
     /// The minimum time between pings on a connection that is in use but silent. etcd closes connections that ping more
@@ -77,6 +77,8 @@ pub struct ConnectOptions {
 }
 
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same timeout when the user has chosen it. The options cannot get a field to record that.
+const CHOSEN_DIAL_TIMEOUT: Duration = DIAL_TIMEOUT.saturating_add(Duration::from_nanos(1));
 /// How long a dial runs on after the default timeout. A throttled member may need that for the handshakes of all clients.
 const SLOW_DIAL_LIMIT: Duration = Duration::from_secs(60);
 
@@ -116,11 +118,28 @@ impl ConnectOptions {
         }
     }
 
+    /// Sets a dial timeout that ends the attempt and includes the lookup, even if it equals the
+    /// default.
+    pub fn set_dial_timeout(&mut self, timeout: Duration) {
+        self.dial_timeout = match timeout {
+            DIAL_TIMEOUT => CHOSEN_DIAL_TIMEOUT,
+            other => other,
+        };
+    }
+
+    /// When a dial counts as failed.
+    pub(crate) fn dial_timeout(&self) -> Duration {
+        match self.dial_timeout {
+            CHOSEN_DIAL_TIMEOUT => DIAL_TIMEOUT,
+            other => other,
+        }
+    }
+
     /// When a dial is given up.
     pub(crate) fn dial_limit(&self) -> Duration {
         match self.dial_timeout {
             DIAL_TIMEOUT if !failpoint!(AbandonSlowDial) => SLOW_DIAL_LIMIT,
-            explicit => explicit,
+            _ => self.dial_timeout(),
         }
     }
 

@@ -91,7 +91,7 @@ impl Connect {
         options.namespace = self.namespace.unwrap_or(options.namespace);
         options.call = call_options(options.call, self.deadline, self.requires_leader)?;
         if let Some(limit) = self.dial_timeout {
-            options.dial_timeout = above_zero(limit, "dial_timeout")?;
+            options.set_dial_timeout(above_zero(limit, "dial_timeout")?);
         }
         if let Some(interval) = self.sync_interval {
             options.sync_interval = Some(above_zero(interval, "sync_interval")?);

@@ -168,7 +168,7 @@ impl Channel {
             profile: profile.cloned(),
             nameservers: options.nameservers.clone(),
             wait_for_server: options.wait_for_server,
-            dial_timeout: deadline::capped(options.dial_timeout),
+            dial_timeout: deadline::capped(options.dial_timeout()),
             dial_limit: deadline::capped(options.dial_limit()),
         };
         warn_of_plain_text(options, pem);

@@ -135,19 +135,25 @@ fn the_first_connection_gets_past_a_dead_member_behind_its_address() {
 
 #[test]
 fn a_closed_port_or_an_explicit_dial_timeout_ends_the_first_connection() {
-    for outage in [Outage::Refused, Outage::Silent, Outage::SilentDns] {
+    let outages = [Outage::Refused, Outage::Silent, Outage::SilentDns];
+    // The second limit equals the default.
+    for (outage, limit) in outages
+        .into_iter()
+        .flat_map(|it| [(it, secs(1)), (it, secs(2))])
+    {
         in_virtual_time(async {
             let (network, began) = (Network::start(), Instant::now());
             network.set(Some(outage)).await;
             if outage == Outage::Silent {
                 network.settings.lock().lookup_time = Duration::from_millis(700);
             }
-            let options = ConnectOptions {
-                dial_timeout: secs(1),
-                ..ConnectOptions::new([ENDPOINT])
-            };
+            let mut options = ConnectOptions::new([ENDPOINT]);
+            options.set_dial_timeout(limit);
             Client::connect(options).await.expect_err("it is down");
-            assert!(began.elapsed() < Duration::from_millis(1010), "{outage:?}");
+            assert!(
+                began.elapsed() < limit + Duration::from_millis(10),
+                "{outage:?}"
+            );
         });
     }
 }
