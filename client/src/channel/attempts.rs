@@ -63,6 +63,15 @@ impl Channel {
         loop {
             let is_first = last.number == 0;
             let connection = self.balancer.connection(self.driven_by(), is_first).await?;
+            if effect != Effect::Read && connection.confirmation.is_pending() {
+                let cause = format!("no response from DNS ({})", connection.name());
+                let earlier = last.failure.replace(Failure::Unreachable(cause));
+                Box::pin(connection.confirmation.wait()).await;
+                last.failure = earlier;
+                if !connection.is_open() {
+                    continue;
+                }
+            }
             last.reads_before = connection.reads();
             last.connection = Some(connection.clone());
             last.number += 1;

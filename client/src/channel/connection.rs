@@ -16,6 +16,7 @@ use tokio::time::Instant;
 
 use super::activity::{Activity, Waiting};
 use super::address::Address;
+use super::confirmation::Confirmation;
 use super::failure::Failure;
 use super::frame::{self, Deframer};
 use super::progress::Progress;
@@ -31,6 +32,7 @@ pub(crate) struct Connection {
     requests: SendRequest<Bytes>,
     activity: Arc<Activity>,
     address: Address,
+    pub(super) confirmation: Confirmation,
     established: Instant,
     /// The number of [`StreamSlot`]s.
     reserved: AtomicUsize,
@@ -66,6 +68,7 @@ impl Connection {
             requests,
             activity,
             address: address.clone(),
+            confirmation: Confirmation::default(),
             established: Instant::now(),
             reserved: AtomicUsize::new(0),
             responded: AtomicBool::new(false),

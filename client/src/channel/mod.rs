@@ -32,7 +32,7 @@
 //! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
 //! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart. | `dials` |
 //! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
-//! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. | `lookups` |
+//! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. Writes wait longer for that answer. | `lookups` |
 //! | Every endpoint keeps failing. | The cluster is unavailable. Only this state ends a wait early. | `outage` |
 //! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
 //! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
@@ -54,6 +54,7 @@ mod balancer;
 #[cfg(feature = "tls")]
 mod certificate_expiry;
 mod classification;
+mod confirmation;
 mod connection;
 mod dial;
 mod failure;

@@ -203,12 +203,13 @@ impl Balancer {
         driven_by: DrivenBy,
         fallbacks: Vec<Fallback>,
     ) {
-        for fallback in fallbacks {
-            self.tasks.spawn(
-                self.lookups
-                    .clone()
-                    .recheck(fallback, Arc::downgrade(&connection)),
-            );
+        let names = connection.confirmation.require(fallbacks.len());
+        for (fallback, may_write) in fallbacks.into_iter().zip(names) {
+            self.tasks.spawn(self.lookups.clone().recheck(
+                fallback,
+                Arc::downgrade(&connection),
+                may_write,
+            ));
         }
 
         let mut state = self.state.lock();

@@ -6,21 +6,27 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use keystead_lookup::{Found, LastGood};
 use keystead_tls::fork_gate::look_up_host;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::channel::address::Address;
 use crate::channel::connection::Connection;
 use crate::channel::srv::Srv;
+use crate::mutex::Mutex;
 use crate::platform::is_unknown_name;
 
 /// The pause after a failed lookup for a fallback that is in use: the usual timeout of a resolver.
 const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How long writes wait for DNS after a fallback has connected. A resolver repeats a lost query
+/// within that time, and half of the default deadline remains.
+const SILENCE: Duration = Duration::from_secs(5);
 
 /// The last good results.
 pub(super) struct Lookups {
@@ -29,9 +35,12 @@ pub(super) struct Lookups {
     nameservers: Vec<SocketAddr>,
     /// The time limit for SRV records.
     limit: Duration,
+    /// The name whose answer has last closed a connection, and when.
+    corrected: Mutex<Option<(Fallback, Instant)>>,
 }
 
 /// A name whose old result has led to an address.
+#[derive(PartialEq)]
 pub(super) enum Fallback {
     Host((String, u16)),
     Service(Srv),
@@ -44,6 +53,7 @@ impl Lookups {
             services: LastGood::default(),
             nameservers,
             limit,
+            corrected: Mutex::default(),
         }
     }
 
@@ -79,11 +89,31 @@ impl Lookups {
         self.services.get_within(&name, patience, lookup).await
     }
 
-    /// Closes `connection` unless the next answer for `fallback` has its address.
-    pub(super) async fn recheck(self: Arc<Self>, fallback: Fallback, connection: Weak<Connection>) {
+    /// Closes `connection` unless the next answer for `fallback` has its address. Sets
+    /// `may_write` when writes should no longer wait for that answer.
+    pub(super) async fn recheck(
+        self: Arc<Self>,
+        fallback: Fallback,
+        connection: Weak<Connection>,
+        may_write: watch::Sender<bool>,
+    ) {
+        // The writes have just waited for the answer that has led here.
+        let is_fresh =
+            |(name, at): &(Fallback, Instant)| *name == fallback && at.elapsed() < SILENCE;
+        may_write.send_replace(self.corrected.lock().as_ref().is_some_and(is_fresh));
+
         let open = || connection.upgrade().filter(|it| it.is_open());
         while let Some(address) = open().map(|it| it.address().clone()) {
-            match self.clone().leads_to(&fallback, &address).await {
+            let mut lookup = pin!(self.clone().leads_to(&fallback, &address));
+            let timely = timeout(SILENCE, &mut lookup).await;
+            if !matches!(timely, Ok(Some(_))) {
+                may_write.send_replace(true);
+            }
+            let is_listed = match timely {
+                Ok(is_listed) => is_listed,
+                Err(_) => lookup.await,
+            };
+            match is_listed {
                 Some(true) => return,
                 Some(false) => break,
                 None => sleep(RECHECK_INTERVAL).await,
@@ -94,6 +124,7 @@ impl Lookups {
                 endpoint = connection.name(),
                 "closing a connection to an address that DNS no longer lists"
             );
+            *self.corrected.lock() = Some((fallback, Instant::now()));
             connection.abort();
         }
     }

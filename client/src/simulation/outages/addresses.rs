@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::network::{ENDPOINT, Network};
 use crate::simulation::{in_virtual_time, secs};
-use crate::{Client, ConnectOptions, profile};
+use crate::{Client, ConnectOptions, Outcome, profile};
 
 /// A client that has lost its connection to the first cluster, after DNS has changed.
 async fn reconnecting(answer: Result<u16, ErrorKind>, lookup_time: Duration) -> (Network, Client) {
@@ -22,7 +22,7 @@ async fn reconnecting(answer: Result<u16, ErrorKind>, lookup_time: Duration) -> 
 
 #[test]
 fn a_working_resolver_is_awaited_before_a_write() {
-    for lookup_ms in [0, 80, 300, 900] {
+    for lookup_ms in [0, 80, 300, 900, 1100, 3000, 5100] {
         in_virtual_time(async {
             let (network, client) = reconnecting(Ok(1), Duration::from_millis(lookup_ms)).await;
             client.put("k", "").await.expect("it is healthy");
@@ -32,8 +32,20 @@ fn a_working_resolver_is_awaited_before_a_write() {
 }
 
 #[test]
+fn a_slow_resolver_holds_up_only_writes() {
+    in_virtual_time(async {
+        let (_network, client) = reconnecting(Ok(0), secs(30)).await;
+        let client = client.with_deadline(secs(2));
+        client.get("k").await.expect("it has a fallback");
+        let error = client.put("k", "").await.expect_err("DNS may still answer");
+        assert_eq!(error.outcome, Outcome::NotApplied);
+        assert!(error.message.contains("no response from DNS"), "{error}");
+    });
+}
+
+#[test]
 fn an_old_address_is_used_until_an_answer_excludes_it() {
-    for (answer, lookup_time) in [(Ok(0), secs(5)), (Err(ErrorKind::TimedOut), secs(0))] {
+    for (answer, lookup_time) in [(Ok(0), secs(8)), (Err(ErrorKind::TimedOut), secs(0))] {
         for (later, keys, reconnections) in [
             (Ok(0), [2, 0], 1),
             (Ok(1), [1, 1], 2),
