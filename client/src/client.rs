@@ -275,6 +275,10 @@ impl Client {
         self.channel.tasks()
     }
 
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
     /// The certificates that it was given in memory.
     pub(crate) fn pem(&self) -> &Pem {
         &self.settings.pem

@@ -6,7 +6,7 @@ use crate::background::Executor;
 use crate::client::{Client, Settings};
 use crate::error::Result;
 use crate::options::{ConnectOptions, Pem};
-use crate::profile::LiveProfile;
+use crate::profile::{self, LiveProfile};
 
 impl Client {
     /// Connects to a randomly chosen endpoint, so that many clients spread over the members.
@@ -25,7 +25,7 @@ impl Client {
         Client::builder(options).lazy()
     }
 
-    /// Prepares a client that follows a profile, or whose certificates are in memory.
+    /// Prepares a client whose certificates are in memory.
     pub fn builder(options: ConnectOptions) -> ClientBuilder {
         ClientBuilder(Settings {
             options,
@@ -34,9 +34,25 @@ impl Client {
             executor: None,
         })
     }
+
+    /// Prepares another client with the settings that this one was created with.
+    #[doc(hidden)]
+    pub fn to_builder(&self) -> ClientBuilder {
+        ClientBuilder(self.settings().clone())
+    }
+
+    /// The options of this client, with the endpoints and credentials that its profile has now.
+    #[doc(hidden)]
+    pub fn current_options(&self) -> ConnectOptions {
+        let mut options = self.connect_options().clone();
+        if self.settings().profile.is_some() {
+            self.channel().update_from_profile(&mut options);
+        }
+        options
+    }
 }
 
-/// Creates a [`Client`] with more than its options.
+/// Creates a [`Client`] that follows a profile, or whose certificates are in memory.
 ///
 /// Certificates from memory, such as those of a secret manager, take precedence over the files in
 /// [`Tls`](crate::Tls). Unlike those, they cannot be replaced while the client runs.
@@ -56,11 +72,56 @@ impl Client {
 pub struct ClientBuilder(Settings);
 
 impl ClientBuilder {
-    /// Reads the profile's endpoints again for every connection, and its password for every login.
-    /// Endpoints or credentials in the options that differ from the profile's stay as they are.
+    /// Uses a profile: a directory that `keystead init` or `keystead cert user` wrote. The client
+    /// reads it again for every connection and login, so it follows new endpoints, certificates and
+    /// passwords.
+    ///
+    /// ```no_run
+    /// # async fn connect() -> keystead_client::Result<keystead_client::Client> {
+    /// keystead_client::ClientBuilder::from_profile("/etc/worker/keystead")?
+    ///     .configure(|options| options.namespace = "worker/".into())
+    ///     .connect()
+    ///     .await
+    /// # }
+    /// ```
     ///
     /// # Errors
-    /// See [`ConnectOptions::from_profile`], which has an example.
+    /// `InvalidArgument`: the directory cannot be read, or lacks a file.
+    pub fn from_profile(dir: impl AsRef<Path>) -> Result<ClientBuilder> {
+        Client::builder(ConnectOptions::from_profile(&dir)?).follow_profile(dir)
+    }
+
+    /// Uses [the environment variables](ConnectOptions::from_env), and
+    /// [follows](ClientBuilder::from_profile) the profile in `KEYSTEAD_PROFILE`.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: the profile or the file with the password cannot be read.
+    pub fn from_env() -> Result<ClientBuilder> {
+        let builder = Client::builder(ConnectOptions::try_from_env()?);
+        match profile::from_env() {
+            Some(dir) => builder.follow_profile(dir),
+            None => Ok(builder),
+        }
+    }
+
+    /// Changes the options. Changed endpoints or credentials no longer follow the profile.
+    pub fn configure(mut self, change: impl FnOnce(&mut ConnectOptions)) -> ClientBuilder {
+        let before = self.0.options.clone();
+        change(&mut self.0.options);
+        if self.0.options.endpoints != before.endpoints {
+            self.0.profile = self.0.profile.map(LiveProfile::without_endpoints);
+        }
+        if self.0.options.credentials != before.credentials {
+            self.0.profile = self.0.profile.map(LiveProfile::without_login);
+        }
+        self
+    }
+
+    /// Follows the profile's endpoints and credentials, unless the options have other ones.
+    ///
+    /// # Errors
+    /// See [`ClientBuilder::from_profile`].
+    #[doc(hidden)]
     pub fn follow_profile(mut self, dir: impl AsRef<Path>) -> Result<ClientBuilder> {
         let options = &self.0.options;
         let login = options.credentials.clone().map(|it| (it.user, it.password));

@@ -8,7 +8,7 @@
 //! # if std::env::var_os("ETCDCTL_ENDPOINTS").is_none() { return Ok(()); }
 //! use keystead_client::*;
 //!
-//! let client = Client::connect(ConnectOptions::from_env()).await?; // or ::new(["https://10.0.0.1:2379", ...])
+//! let client = ClientBuilder::from_env()?.connect().await?; // or Client::connect(options)
 //! // This client sees only keys with this prefix.
 //! let client = client.namespace("tour/");
 //! client.kv().put("greeting", "hello").await?;

@@ -145,15 +145,8 @@ impl ConnectOptions {
 
     /// The default options with the endpoints and certificates of a profile: a directory that `keystead init` or
     /// `keystead cert user` wrote. The endpoints and a password are read now, and the certificates for every new
-    /// connection. A long-running client should [follow](crate::ClientBuilder::follow_profile) the whole profile:
-    ///
-    /// ```no_run
-    /// # use keystead_client::{Client, ConnectOptions};
-    /// # async fn connect() -> keystead_client::Result<Client> {
-    /// let dir = "/etc/worker/keystead";
-    /// Client::builder(ConnectOptions::from_profile(dir)?).follow_profile(dir)?.connect().await
-    /// # }
-    /// ```
+    /// connection. To follow the whole profile, use
+    /// [`ClientBuilder::from_profile`](crate::ClientBuilder::from_profile).
     ///
     /// # Errors
     /// `InvalidArgument`: the directory cannot be read, or lacks a file.
@@ -180,6 +173,7 @@ impl ConnectOptions {
     /// disables the verification of server certificates. `ETCDCTL_USER` is the user, or `user:password` when
     /// `ETCDCTL_PASSWORD` is not set.
     /// `ETCDCTL_PASSWORD_FILE` is a file with the password, and takes precedence.
+    /// To follow changes of the profile, use [`ClientBuilder::from_env`](crate::ClientBuilder::from_env).
     ///
     /// If the profile or that file cannot be used, the options have no endpoints, and creating a client fails with the reason.
     pub fn from_env() -> ConnectOptions {
@@ -192,7 +186,7 @@ impl ConnectOptions {
     /// `InvalidArgument`: the profile or the file with the password cannot be read.
     pub fn try_from_env() -> Result<ConnectOptions> {
         let set = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let base = match std::env::var_os(profile::VARIABLE).filter(|it| !it.is_empty()) {
+        let base = match profile::from_env() {
             Some(dir) => ConnectOptions::from_profile(dir)?,
             None => ConnectOptions::default(),
         };

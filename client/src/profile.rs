@@ -26,6 +26,12 @@ pub const USER: &str = "user";
 /// The file with that password.
 pub const PASSWORD: &str = "password";
 
+/// The directory that [`VARIABLE`] specifies.
+pub fn from_env() -> Option<PathBuf> {
+    let dir = std::env::var_os(VARIABLE).filter(|it| !it.is_empty());
+    dir.map(PathBuf::from)
+}
+
 /// The contents of a profile. Its paths are absolute, because an application may change its directory before it
 /// reconnects.
 pub(crate) struct Profile {
@@ -116,6 +122,13 @@ impl LiveProfile {
     pub(crate) fn without_endpoints(self) -> LiveProfile {
         LiveProfile {
             has_endpoints: false,
+            ..self
+        }
+    }
+
+    pub(crate) fn without_login(self) -> LiveProfile {
+        LiveProfile {
+            has_login: false,
             ..self
         }
     }

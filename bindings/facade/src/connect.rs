@@ -47,9 +47,8 @@ impl Connect {
     /// # Errors
     /// An option is wrong, or one of a pair is missing.
     pub fn builder(self, program: Option<String>) -> Result<ClientBuilder, Refused> {
-        let from_env =
-            std::env::var_os(profile::VARIABLE).filter(|it| self.from_env && !it.is_empty());
-        let directory = self.profile.clone().or(from_env.map(PathBuf::from));
+        let from_env = profile::from_env().filter(|_| self.from_env);
+        let directory = self.profile.clone().or(from_env);
         let has_endpoints = self
             .endpoints
             .as_ref()

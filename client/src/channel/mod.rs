@@ -288,6 +288,14 @@ impl Channel {
         Ok(self.balancer.names())
     }
 
+    /// Gives `options` the last valid endpoints and credentials of the profile.
+    pub(crate) fn update_from_profile(&self, options: &mut ConnectOptions) {
+        options.endpoints = self.balancer.current_seeds().names();
+        if let Some(auth) = &self.auth {
+            options.credentials = Some(auth.credentials());
+        }
+    }
+
     /// Starts the member sync, at the first call.
     fn start_tasks(&self) {
         if let Some(member_sync) = &self.member_sync {

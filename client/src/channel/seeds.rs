@@ -31,4 +31,11 @@ impl Seeds {
             services,
         })
     }
+
+    /// The endpoints as the user wrote them.
+    pub(super) fn names(&self) -> Vec<String> {
+        let addresses = self.addresses.iter().map(|it| it.name().to_owned());
+        let services = self.services.iter().map(|it| it.name.clone());
+        addresses.chain(services).collect()
+    }
 }

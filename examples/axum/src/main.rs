@@ -17,7 +17,7 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::routing::get;
-use keystead_client::{Cache, Client, ConnectOptions, Endpoint, KeyRange, Leadership};
+use keystead_client::{Cache, Client, ClientBuilder, Endpoint, KeyRange, Leadership};
 use tokio::net::TcpListener;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
@@ -35,7 +35,7 @@ async fn main() -> Result<(), Error> {
         .init();
     let address = std::env::args().nth(1).ok_or("usage: greeter IP:PORT")?;
     let listener = TcpListener::bind(address).await?;
-    let client = Client::lazy(ConnectOptions::try_from_env()?)?.with_offline_start();
+    let client = ClientBuilder::from_env()?.lazy()?.with_offline_start();
     let served = serve(&client, listener).await;
     client.shutdown().await?;
     served

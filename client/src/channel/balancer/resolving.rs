@@ -139,7 +139,7 @@ impl Balancer {
         }
     }
 
-    fn current_seeds(&self) -> Seeds {
+    pub(in crate::channel) fn current_seeds(&self) -> Seeds {
         let profile = self.configured.profile.as_ref();
         let current = profile.and_then(|it| it.endpoints(Seeds::parse));
         let mut seeds = self.configured.seeds.lock();

@@ -7,7 +7,7 @@ use tokio::time::sleep;
 
 use super::network::{ENDPOINT, Network};
 use crate::simulation::{in_virtual_time, secs};
-use crate::{Client, ConnectOptions, Outcome, profile};
+use crate::{Client, ClientBuilder, Credentials, Outcome, profile};
 
 /// A client that has lost its connection to the first cluster, after DNS has changed.
 async fn reconnecting(answer: Result<u16, ErrorKind>, lookup_time: Duration) -> (Network, Client) {
@@ -90,11 +90,12 @@ fn a_client_follows_the_endpoints_and_the_password_of_its_profile() {
         };
         write(profile::USER, "app");
         change(ENDPOINT, "old");
-        let options = ConnectOptions::from_profile(&dir).expect("a profile");
-        let client = Client::builder(options)
-            .follow_profile(&dir)
-            .and_then(|it| it.lazy())
-            .expect("a profile");
+        let builder = ClientBuilder::from_profile(&dir).expect("a profile");
+        let client = builder.clone().lazy().expect("it is valid");
+        let overridden = builder.configure(|options| {
+            options.endpoints = vec!["other.invalid:1".to_owned()];
+            options.credentials = Some(Credentials::new("other", "own"));
+        });
         let pinned = client.at(ENDPOINT).expect("it is valid");
         client.get("k").await.expect("it is healthy");
 
@@ -102,9 +103,14 @@ fn a_client_follows_the_endpoints_and_the_password_of_its_profile() {
         network.set(None).await;
         client.get("k").await.expect("it has followed");
         pinned.get("k").await.expect_err("its member is gone");
+        let other = overridden.clone().lazy().expect("it is valid");
+        assert_eq!(other.current_options(), *overridden.options());
 
         write(profile::ENDPOINTS, "ftp://mistake");
         network.set(None).await;
         client.get("k").await.expect("it keeps the last valid list");
+        let current = client.current_options();
+        assert_eq!(current.endpoints, ["http://new.invalid:1"]);
+        assert_eq!(current.credentials, Some(Credentials::new("app", "new")));
     });
 }
