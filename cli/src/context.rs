@@ -3,7 +3,7 @@
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStringExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use keystead_client::bytes::Bytes;
@@ -42,7 +42,6 @@ pub struct Context {
     /// The time limit, if the user set one.
     pub explicit_timeout: Option<Duration>,
     encrypted: bool,
-    profile: Option<PathBuf>,
 }
 
 impl Context {
@@ -118,7 +117,6 @@ impl Context {
             timeout,
             explicit_timeout: globals.command_timeout,
             encrypted,
-            profile: globals.profile,
         })
     }
 
@@ -131,15 +129,9 @@ impl Context {
         let Some(name) = name else {
             return Ok(self.client.clone());
         };
-        let options = ConnectOptions {
-            program: name.to_string_lossy().into_owned(),
-            ..self.options.clone()
-        };
-        Ok(client(
-            options,
-            self.profile.as_deref(),
-            self.has_profile_endpoints,
-        )?)
+        let program = name.to_string_lossy().into_owned();
+        let builder = self.client.to_builder();
+        Ok(builder.configure(|it| it.program = program).lazy()?)
     }
 
     /// Connects, for commands that would otherwise wait for a server indefinitely. Does nothing if the user set a time

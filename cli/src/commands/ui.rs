@@ -26,10 +26,10 @@ pub struct Ui {
 
 impl Ui {
     pub async fn run(self, context: Context) -> Result<()> {
-        let mut connect = context.options;
-        connect.call.deadline = context.explicit_timeout.unwrap_or(TIMEOUT);
+        let deadline = context.explicit_timeout.unwrap_or(TIMEOUT);
+        let connect = context.client.to_builder();
         let options = Options {
-            connect,
+            connect: connect.configure(|it| it.call.deadline = deadline),
             port: self.port.unwrap_or(0),
             allows_changes: self.allow_changes,
         };

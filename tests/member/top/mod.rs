@@ -2,6 +2,7 @@
 
 mod clients;
 mod log_lines;
+mod profile;
 mod space;
 
 use std::time::Duration;

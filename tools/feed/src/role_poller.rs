@@ -55,11 +55,11 @@ impl RolePoller {
     /// # Errors
     /// An endpoint is not valid.
     pub fn start(client: &Client) -> Result<RolePoller, Error> {
-        let endpoints = client.endpoints().iter();
-        let responses = Responses(endpoints.clone().map(|it| (it.clone(), None)).collect());
+        let endpoints = client.current_options().endpoints;
+        let responses = Responses(endpoints.iter().map(|it| (it.clone(), None)).collect());
         let responses = watch::Sender::new(responses);
         let mut polling = Vec::new();
-        for (index, endpoint) in endpoints.enumerate() {
+        for (index, endpoint) in endpoints.iter().enumerate() {
             let (member, responses) = (client.at(endpoint)?, responses.clone());
             polling.push(Task::spawn(async move {
                 loop {
@@ -101,7 +101,8 @@ impl RolePoller {
     }
 
     /// Waits until `primary` has the wrong endpoints: one of them is outdated, or another one leads to the same cluster or
-    /// to its successor. `timeline` is that of its feed.
+    /// to its successor. `timeline` is that of its feed. It also returns when the client's profile has
+    /// other endpoints, which need a new poller.
     pub async fn moved(&self, primary: &Primary, timeline: Option<&Timeline>) {
         let is_wrong = |(endpoint, status, outdated): (&String, &RoleStatus, Option<Outdated>)| {
             let is_related = status.is_same_cluster(&primary.status) || status.continues(timeline);
@@ -110,8 +111,17 @@ impl RolePoller {
                 false => outdated.is_none() && is_related,
             }
         };
-        self.wait_until(|all| all.assessed(timeline).into_iter().any(is_wrong))
-            .await;
+        tokio::select! {
+            () = self.wait_until(|all| all.assessed(timeline).into_iter().any(is_wrong)) => {}
+            () = self.endpoints_changed() => {}
+        }
+    }
+
+    async fn endpoints_changed(&self) {
+        let polled = Vec::from_iter(self.responses.borrow().0.iter().map(|it| it.0.clone()));
+        while self.client.current_options().endpoints == polled {
+            sleep(INTERVAL).await;
+        }
     }
 
     /// The endpoints of the cluster that has the newest writes, by the last responses. `known` is as for

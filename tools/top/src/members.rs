@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 
 use futures::future::join_all;
 use keystead_client::relay::Relay;
-use keystead_client::{CallOptions, Client, ConnectOptions, Kind};
+use keystead_client::{Client, Kind};
 use keystead_status::{Role, Status, may_call};
 use prost::Message;
 
@@ -17,7 +17,7 @@ const WITHOUT_TOP: &str = "`keystead endpoint status` shows the size of the stor
 
 /// Keeps a connection to each address.
 pub struct Members<'a> {
-    options: &'a ConnectOptions,
+    cluster: &'a Client,
     clients: HashMap<String, Client>,
 }
 
@@ -44,10 +44,10 @@ pub(super) struct Responses<'a, A> {
 }
 
 impl<'a> Members<'a> {
-    /// Connects to nothing yet. `options` has the user's endpoints and credentials.
-    pub fn new(options: &'a ConnectOptions) -> Self {
+    /// Connects to nothing yet. `cluster` has the user's endpoints and credentials.
+    pub fn new(cluster: &'a Client) -> Self {
         let clients = HashMap::new();
-        Self { options, clients }
+        Self { cluster, clients }
     }
 
     /// Lists the members that have started, by name.
@@ -55,7 +55,7 @@ impl<'a> Members<'a> {
     /// # Errors
     /// No endpoint returns the member list.
     pub async fn find(&mut self) -> Result<Vec<Member>, Error> {
-        let endpoints = &self.options.endpoints;
+        let endpoints = &self.cluster.current_options().endpoints;
         let mut probed = self.probe(endpoints.clone()).await;
         let mut listed = list(&probed).await?;
         listed.retain(|member| !member.client_urls.is_empty());
@@ -115,17 +115,11 @@ impl<'a> Members<'a> {
         if let Some(client) = self.clients.get(address) {
             return Ok(client.clone());
         }
-        let options = self.options;
-        let client = Client::lazy(ConnectOptions {
-            endpoints: vec![address.to_owned()],
-            sync_interval: None,
-            wait_for_server: false,
-            call: CallOptions {
-                requires_leader: false,
-                ..options.call
-            },
-            ..options.clone()
-        })?;
+        let builder = self.cluster.to_builder().configure(|options| {
+            options.wait_for_server = false;
+            options.call.requires_leader = false;
+        });
+        let client = builder.at(address.to_owned()).lazy()?;
         self.clients.insert(address.to_owned(), client.clone());
         Ok(client)
     }

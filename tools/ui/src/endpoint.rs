@@ -6,7 +6,7 @@ use bytes::Bytes;
 use http::header::CONTENT_TYPE;
 use http::{HeaderValue, Response};
 use keystead_client::relay::{HttpDialler, Relay};
-use keystead_client::{Client, Code, ConnectOptions};
+use keystead_client::{Client, Code};
 use keystead_proto::etcdserverpb::StatusResponse;
 use keystead_status::scrape;
 use prost::Message as _;
@@ -25,18 +25,10 @@ pub(crate) struct Endpoint {
 
 impl Endpoint {
     /// Prepares the connections to `address` without making them.
-    pub(crate) fn new(
-        address: &str,
-        options: &ConnectOptions,
-    ) -> keystead_client::Result<Endpoint> {
-        let options = ConnectOptions {
-            endpoints: vec![address.to_owned()],
-            sync_interval: None,
-            ..options.clone()
-        };
+    pub(crate) fn new(address: &str, cluster: &Client) -> keystead_client::Result<Endpoint> {
         Ok(Endpoint {
-            http: HttpDialler::new(address, options.tls.clone())?,
-            client: Client::lazy(options)?,
+            http: HttpDialler::new(address, cluster.current_options().tls)?,
+            client: cluster.at(address)?,
         })
     }
 

@@ -25,7 +25,7 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
 
-use keystead_client::{Client, ConnectOptions, Error, Kind};
+use keystead_client::{ClientBuilder, Error, Kind};
 use keystead_listener::accept;
 use keystead_metrics::SharedCounter;
 use tokio::net::TcpListener;
@@ -43,7 +43,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(5);
 /// What to serve, and where.
 pub struct Options {
     /// The cluster, the credentials to use, and the deadline of the web UI's calls.
-    pub connect: ConnectOptions,
+    pub connect: ClientBuilder,
     /// The port on 127.0.0.1. With 0, a free one is chosen.
     pub port: u16,
     /// Whether the web UI may change the cluster.
@@ -75,10 +75,12 @@ impl Ui {
     /// # Errors
     /// Every kind of [`StartError`].
     pub async fn start(options: Options) -> Result<Ui, StartError> {
-        let mut connect = options.connect;
         // The web UI must also show a cluster that has no leader.
-        connect.call.requires_leader = false;
-        let client = Client::connect(connect.clone()).await?;
+        let builder = options
+            .connect
+            .configure(|it| it.call.requires_leader = false);
+        let connect = builder.options().clone();
+        let client = builder.connect().await?;
         let mut login_failure = None;
         if connect.credentials.is_some() {
             let with_short_deadline =
@@ -99,8 +101,7 @@ impl Ui {
             allows_changes: options.allows_changes,
             identity: identity::describe(&connect),
             deadline: connect.call.deadline,
-            members: Members::new(client.clone(), connect.clone())?,
-            connect,
+            members: Members::new(client.clone()),
             client,
         };
         Ok(Ui {

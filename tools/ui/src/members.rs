@@ -11,7 +11,7 @@ use futures::stream::FuturesUnordered;
 use http::{HeaderValue, Response};
 use keystead_client::mutex::Mutex;
 use keystead_client::relay::Relay;
-use keystead_client::{Client, Code, ConnectOptions};
+use keystead_client::{Client, Code};
 use keystead_proto::etcdserverpb::{Member, MemberListResponse};
 use keystead_status::may_call;
 use prost::Message as _;
@@ -27,23 +27,19 @@ const HEAD_START: Duration = Duration::from_secs(1);
 pub(crate) struct Members {
     /// For the member list.
     client: Client,
-    options: ConnectOptions,
-    given: Vec<Arc<Endpoint>>,
+    /// The user's endpoints at their last use, by address.
+    given: Mutex<HashMap<String, Arc<Endpoint>>>,
     /// Holds only ids of the latest member list.
     found: Mutex<HashMap<u64, Arc<Endpoint>>>,
 }
 
 impl Members {
-    pub(crate) fn new(client: Client, options: ConnectOptions) -> keystead_client::Result<Members> {
-        let given = options.endpoints.iter();
-        let given = given.map(|address| Endpoint::new(address, &options).map(Arc::new));
-        let given = given.collect::<Result<_, _>>()?;
-        Ok(Members {
+    pub(crate) fn new(client: Client) -> Members {
+        Members {
             client,
-            options,
-            given,
-            found: Mutex::new(HashMap::new()),
-        })
+            given: Mutex::default(),
+            found: Mutex::default(),
+        }
     }
 
     /// Returns the address at which a member responds. The caller must [`Members::forget`] it when it stops responding.
@@ -57,10 +53,10 @@ impl Members {
         }
         let member = self.listed(id, token.clone()).await?;
         let ask = |candidates| responding_as(id, candidates, token.as_ref());
-        let endpoint = match timeout(HEAD_START, ask(self.given.clone())).await {
+        let endpoint = match timeout(HEAD_START, ask(self.given())).await {
             Ok(Err(refusal)) if !concerns_user(&refusal) => ask(self.advertised(&member)).await?,
             Ok(given) => given?,
-            Err(_) => ask([self.given.clone(), self.advertised(&member)].concat()).await?,
+            Err(_) => ask([self.given(), self.advertised(&member)].concat()).await?,
         };
         self.found.lock().insert(id, endpoint.clone());
         Ok(endpoint)
@@ -68,7 +64,8 @@ impl Members {
 
     /// The metrics of the first endpoint that serves them. They need no login, so they also tell why none succeeds.
     pub(crate) async fn any_metrics(&self) -> Result<Response<Bytes>, Refusal> {
-        let mut responses = FuturesUnordered::from_iter(self.given.iter().map(|it| it.metrics()));
+        let given = self.given();
+        let mut responses = FuturesUnordered::from_iter(given.iter().map(|it| it.metrics()));
         let mut last = Err(Refusal::not_served());
         while last.is_err()
             && let Some(response) = responses.next().await
@@ -95,10 +92,26 @@ impl Members {
         member.ok_or_else(|| Refusal::new(Code::NotFound, "etcdserver: member not found"))
     }
 
+    /// The user's endpoints, which change with the profile.
+    fn given(&self) -> Vec<Arc<Endpoint>> {
+        let addresses = self.client.current_options().endpoints;
+        let mut given = self.given.lock();
+        given.retain(|address, _| addresses.contains(address));
+        for address in addresses {
+            if !given.contains_key(&address)
+                && let Ok(endpoint) = Endpoint::new(&address, &self.client)
+            {
+                given.insert(address, Arc::new(endpoint));
+            }
+        }
+        given.values().cloned().collect()
+    }
+
     fn advertised(&self, member: &Member) -> Vec<Arc<Endpoint>> {
+        let given = self.client.current_options().endpoints;
         let urls = member.client_urls.iter();
-        urls.filter(|url| may_call(url, &self.options.endpoints))
-            .filter_map(|url| Endpoint::new(url, &self.options).ok().map(Arc::new))
+        urls.filter(|url| may_call(url, &given))
+            .filter_map(|url| Endpoint::new(url, &self.client).ok().map(Arc::new))
             .collect()
     }
 }

@@ -8,7 +8,7 @@ use http::request::Parts;
 use http::{HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
 use hyper::body::Incoming;
-use keystead_client::{Client, Code, ConnectOptions};
+use keystead_client::{Client, Code};
 use keystead_json::handshake;
 use keystead_status::{Finding, compare_endpoints};
 use keystead_web_ui::{Context, Identity};
@@ -35,8 +35,6 @@ pub(crate) struct Routes {
     /// Fails over between the user's endpoints.
     pub client: Client,
     pub members: Members,
-    /// The options of that client.
-    pub connect: ConnectOptions,
 }
 
 /// The extension of a response after which the connection is a WebSocket for watches.
@@ -101,9 +99,10 @@ impl Routes {
 
     /// The findings of `keystead status` about the user's endpoints, which the browser does not know.
     async fn comparison(&self) -> Response<Bytes> {
-        let findings = match self.connect.endpoints.len() {
+        let options = self.client.current_options();
+        let findings = match options.endpoints.len() {
             1 => Vec::new(),
-            _ => Box::pin(compare_endpoints(&self.connect)).await,
+            _ => Box::pin(compare_endpoints(&options)).await,
         };
         let describe = |it: Finding| {
             json!({

@@ -64,7 +64,7 @@ enum Action {
 impl Top {
     pub async fn run(self, context: Context) -> Result<()> {
         context.printer.require_format_of_top()?;
-        let mut members = Members::new(&context.options);
+        let mut members = Members::new(&context.client);
         if let Some(Action::Disconnect(disconnect)) = self.action {
             return disconnect.run(&context, &members.find().await?).await;
         }

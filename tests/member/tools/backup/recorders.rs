@@ -3,7 +3,7 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-use keystead_tests::{Cluster, Kind, Server, eventually};
+use keystead_tests::{Cluster, Kind, Relay, Server, eventually};
 
 use super::{Destination, assert_says, keys, write};
 
@@ -30,6 +30,27 @@ async fn two_agents_share_a_chain_and_either_may_die() {
         fs::write(chunk, "damaged").expect("written");
     }
     assert_eq!(keys(&mut destination.restored(&[]).await).await, "a b c");
+}
+
+#[tokio::test]
+async fn a_chain_continues_at_the_new_endpoints_of_a_profile() {
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let (old, profile) = (
+        Relay::before(source.address()).await,
+        destination.dir.path(),
+    );
+    let list = |address: String| fs::write(profile.join("endpoints"), address).expect("written");
+    list(old.address().to_string());
+    let flag = format!("--profile={}", profile.display());
+    let recorder = destination.record_at("", &[&flag]).await;
+    recorder
+        .reports("snapshot_timestamp_seconds", |it| it > 0.0)
+        .await;
+
+    old.stall(true);
+    list(source.address().to_string());
+    let last = recorder.stores(&source, "a").await;
+    assert_eq!(destination.spans(), [(1, last)]);
 }
 
 #[tokio::test]

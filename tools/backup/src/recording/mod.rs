@@ -220,7 +220,7 @@ impl Backup {
             () = self.stopped() => return FINAL_READ_TIMEOUT,
             () = queue.wait_until(is_ahead) => tracing::warn!("the system clock moved backwards, so a new chain begins"),
             () = moved => {
-                tracing::info!("the roles of the endpoints have changed");
+                tracing::info!("the endpoints or their roles have changed");
                 queue.set_outdated();
             }
         }
