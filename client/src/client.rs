@@ -196,11 +196,10 @@ impl Client {
         }
     }
 
-    /// The same client for a thread that runs a current-thread runtime only while it waits for a call. Its calls use a
-    /// second connection, which that runtime drives.
+    /// The same client for a thread that runs a current-thread runtime only while it waits for a call.
     ///
     /// Make one call at a time, and only calls for keys and transactions: watches, leases and locks need a runtime that
-    /// runs all the time. The connection stays open until the runtime is dropped.
+    /// runs all the time. A second connection that the calls earn stays open until the runtime is dropped.
     #[doc(hidden)]
     pub fn for_waiting_thread(self) -> Client {
         Client {

@@ -211,8 +211,10 @@
 //!
 //! # Threads and runtimes
 //!
-//! A plain call runs on the caller's Tokio runtime, over a connection for that runtime. Sessions, locks, registrations,
-//! watches and caches run on the thread `keystead-io`, which all clients of a process share, over another connection.
+//! A client has one connection, on the thread `keystead-io`, which all clients of a process share. A runtime that makes
+//! 64 calls within a second gets a second connection while it stays busy, so that its calls wake no other thread.
+//!
+//! Sessions, locks, registrations, watches and caches run on `keystead-io` too.
 //! They continue while the application's runtime is blocked, and after it has ended. A process that hangs therefore
 //! keeps its locks; only a [`Check`] notices that. A forked child must create its own clients.
 //!

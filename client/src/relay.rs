@@ -73,6 +73,7 @@ impl Relay {
     /// # Errors
     /// No endpoint could be reached, or the client's password was refused.
     pub async fn watch(&self) -> Result<RelayedWatch> {
+        self.channel.forbid_second_connections();
         let (requests, responses) = self.channel.open(&rpc::WATCH, &self.options).await?;
         Ok(RelayedWatch {
             requests,
@@ -85,6 +86,7 @@ impl Relay {
     /// # Errors
     /// See [`Relay::watch`].
     pub async fn changes(&self, request: &ChangesRequest) -> Result<RelayedChanges> {
+        self.channel.forbid_second_connections();
         let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
         requests.send(request);
         requests.finish();

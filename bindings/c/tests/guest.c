@@ -17,7 +17,7 @@ static ks_client *client;
 
 /* After some requests a thread sends the next ones itself. */
 static void read_often(ks_client *reader) {
-    for (int each = 0; each < 50; each++) {
+    for (int each = 0; each < 150; each++) {
         ks_error *failed = NULL;
         ks_free(ks_wait_get(reader, t("k"), LIMIT_MS, &failed));
         check(failed == NULL);

@@ -155,7 +155,7 @@ void a_lock_that_is_taken_away_is_handed_over_by_its_destructor(const Client& cl
 struct Node {
     explicit Node(const std::string& endpoint) : client(connect(endpoint)), lock(client.lock("node")) {
         // After some requests a thread sends the next ones itself.
-        for (int each = 0; each < 50; ++each) client.get("k");
+        for (int each = 0; each < 150; ++each) client.get("k");
     }
 
     ~Node() {

@@ -101,7 +101,7 @@ static void lose_server(const char *url) {
     ks_client *hasty = keep(ks_with_options(here, OPTIONS(ks_call_options, .deadline_ms = 1000), &error));
     for (int round = 0; round < 3; round++) {
         /* After some calls the thread sends the next ones itself. */
-        for (int each = 0; each < 40; each++) {
+        for (int each = 0; each < 150; each++) {
             ok(ks_get(here, t("k")));
         }
         /* The server reads nothing, so this thread still has bytes to write when the server is killed. */

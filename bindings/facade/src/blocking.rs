@@ -1,5 +1,5 @@
-//! Requests that run on the thread that waits for them. The thread sends the request and reads the response itself, over a second connection
-//! of the client, so no other thread has to wake up.
+//! Requests that run on the thread that waits for them. Once their rate has earned a second
+//! connection, the thread sends the request and reads the response itself, so no other thread wakes.
 //!
 //! Each client has one small runtime for this, which runs only while a thread waits. If another thread uses it, a request runs on the I/O
 //! thread instead. A client has this runtime only while it makes many requests, because a server that stops or pings would otherwise wait for
@@ -23,10 +23,10 @@ use crate::runtime::{Inbox, WaitingThread};
 use crate::task::{Op, Value, Work};
 use crate::wait_limit::WaitLimit;
 
-/// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no second connection. After two threads
+/// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no small runtime. After two threads
 /// have made requests at the same time, the next ones run there too, because requests of several threads cost less CPU together.
 const FIRST_REQUESTS: u32 = 16;
-/// The second connection is closed after one or two of these intervals without a request.
+/// The runtime and its connection are closed after one or two of these intervals without a request.
 const IDLE_CHECK: Duration = Duration::from_millis(250);
 /// How often a thread that runs its request checks whether the process exits. The exit waits for it for a second.
 const END_CHECK: Duration = Duration::from_millis(500);

@@ -1,4 +1,4 @@
-"""Requests of the blocking client. Beyond a client's first requests, the calling thread sends them itself."""
+"""Requests of the blocking client. At a high rate, the calling thread sends them itself."""
 
 import contextlib
 import pathlib
@@ -17,7 +17,7 @@ from testbed import free_port
 import keystead
 
 # Enough requests that the calling thread sends the next one itself.
-FIRST_REQUESTS = 20
+FIRST_REQUESTS = 150
 
 
 def warm_up(client):
@@ -114,7 +114,7 @@ def test_ctrl_c_ends_a_request_to_a_paused_member(pausable):
         # Programs that a shell runs in the background ignore this signal otherwise.
         signal.signal(signal.SIGINT, signal.default_int_handler)
         client = keystead.Client(sys.argv[1], deadline="60s")
-        for _ in range(20):
+        for _ in range(150):
             client.get("nothing")
         print("ready", flush=True)
         sys.stdin.readline()
@@ -156,7 +156,7 @@ def test_a_signal_handler_can_make_requests_and_fork_while_a_request_waits(pausa
         from servers import stop
         client = keystead.Client(sys.argv[1], deadline="60s")
         server = int(sys.argv[2])
-        for _ in range(20):
+        for _ in range(150):
             client.get("nothing")
 
         def handler(*_):

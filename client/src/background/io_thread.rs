@@ -3,6 +3,7 @@
 use std::cell::Cell;
 use std::io;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
@@ -67,11 +68,13 @@ impl IoRuntime {
     ) -> io::Result<IoThread> {
         let ended = Arc::<(Mutex<bool>, Condvar)>::default();
         let report = ended.clone();
+        self.executor.has_thread.store(true, Ordering::Relaxed);
         let run = move || {
             IS_IO_THREAD.set(true);
             if let Some(runtime) = self.runtime.take() {
                 runtime.block_on(main);
                 runtime.block_on(self.executor.revoke_leases());
+                self.executor.has_thread.store(false, Ordering::Relaxed);
                 runtime.shutdown_timeout(LOOKUP_TIMEOUT);
             }
             *report.0.lock() = true;
@@ -120,6 +123,7 @@ impl IoThread {
 #[derive(Clone, Debug)]
 pub struct Executor {
     runtime: Handle,
+    has_thread: Arc<AtomicBool>,
     leaseholders: Arc<Mutex<Vec<Weak<dyn Leaseholder>>>>,
 }
 
@@ -133,6 +137,7 @@ impl Executor {
     pub(super) fn new(runtime: Handle) -> Executor {
         Executor {
             runtime,
+            has_thread: Arc::default(),
             leaseholders: Arc::default(),
         }
     }
@@ -140,6 +145,13 @@ impl Executor {
     /// The runtime.
     pub fn runtime(&self) -> &Handle {
         &self.runtime
+    }
+
+    /// The runtime, unless it is an application's or its thread has ended.
+    pub(crate) fn io_thread(&self) -> Option<&Handle> {
+        self.has_thread
+            .load(Ordering::Relaxed)
+            .then_some(&self.runtime)
     }
 
     /// Notifies `leaseholder` of the exit, unless it was dropped before.

@@ -1,5 +1,4 @@
-//! The background tasks of one client. Only the tasks that dial and drive a connection start elsewhere, on the runtime
-//! that uses the connection.
+//! The background tasks of one client. Only the tasks that dial and drive a connection start elsewhere.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -29,7 +28,7 @@ pub fn use_runtime_of_this_thread() {
 
 /// The tasks of a client and its clones.
 pub(crate) struct Tasks {
-    /// Chosen for the first task, so that a client with only plain calls needs no thread.
+    /// Chosen for the first call or task, so that an unused client needs no thread.
     executor: OnceLock<Executor>,
     is_stopping: AtomicBool,
     /// Each task has a receiver.

@@ -62,7 +62,11 @@ impl Channel {
     ) -> Result<Bytes, Failure> {
         loop {
             let is_first = last.number == 0;
-            let connection = self.balancer.connection(self.driven_by(), is_first).await?;
+            let second = self.balancer.second_connection(self.is_for_waiting_thread);
+            let connection = match second.await {
+                Some(second) => second,
+                None => self.balancer.connection(is_first).await?,
+            };
             if effect != Effect::Read && connection.confirmation.is_pending() {
                 let cause = format!("no response from DNS ({})", connection.name());
                 let earlier = last.failure.replace(Failure::Unreachable(cause));

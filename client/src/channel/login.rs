@@ -78,12 +78,12 @@ impl Channel {
 
         // A waiting thread does not take this lock, because it may be held up in the middle of a
         // call.
-        let _renewal = match self.driven_by() {
-            it if Some(it) == self.balancer.background() => {
-                Some(auth.background_renewal.lock().await)
-            }
-            DrivenBy::Runtime(_) => Some(auth.renewal.lock().await),
-            DrivenBy::WaitingThread => None,
+        let _renewal = if self.is_for_waiting_thread {
+            None
+        } else if self.balancer.background() == Some(DrivenBy::current_runtime()) {
+            Some(auth.background_renewal.lock().await)
+        } else {
+            Some(auth.renewal.lock().await)
         };
 
         // Another call may have logged in while this one waited for the lock.

@@ -35,6 +35,7 @@
 //! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. Writes wait longer for that answer. | `lookups` |
 //! | Every endpoint keeps failing. | The cluster is unavailable. Only this state ends a wait early. | `outage` |
 //! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
+//! | A runtime makes many calls. | Dial a second connection for them, for which no call waits. | `second` |
 //! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
 //!
 //! # Invariants
@@ -124,7 +125,7 @@ use crate::telemetry::{Call, Failed, Sink};
 #[derive(Clone)]
 pub(crate) struct Channel {
     balancer: Arc<Balancer>,
-    /// Selects the connection for calls with a single response.
+    /// The caller's runtime runs only during its calls.
     is_for_waiting_thread: bool,
     /// The deadline of a call counts from its last progress.
     times_silence: bool,
@@ -212,7 +213,7 @@ impl Channel {
         })
     }
 
-    /// The same channel over the connection of a waiting thread.
+    /// The same channel for the calls of a waiting thread.
     pub(crate) fn for_waiting_thread(self) -> Channel {
         Channel {
             is_for_waiting_thread: true,
@@ -232,11 +233,9 @@ impl Channel {
         self.times_silence
     }
 
-    fn driven_by(&self) -> DrivenBy {
-        match self.is_for_waiting_thread {
-            true => DrivenBy::WaitingThread,
-            false => DrivenBy::current_runtime(),
-        }
+    /// Makes all later calls share the connection of the streams, and so reach the same member.
+    pub(crate) fn forbid_second_connections(&self) {
+        self.balancer.forbid_second_connections();
     }
 
     /// Notified just before a silent stream is probed, so that renewals can leave in the same

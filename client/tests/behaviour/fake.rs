@@ -99,6 +99,8 @@ struct Shared {
     /// The action for each received request, in order.
     acts: Mutex<Vec<Act>>,
     connections: Mutex<usize>,
+    /// New connections get no response.
+    is_full: Mutex<bool>,
     pings: Mutex<usize>,
 }
 
@@ -156,6 +158,16 @@ impl Fake {
         *self.shared.pings.lock()
     }
 
+    /// Accepts later connections, but sends nothing on them.
+    pub fn ignore_new_connections(&self) {
+        *self.shared.is_full.lock() = true;
+    }
+
+    /// Adds to the script.
+    pub fn continue_with(&self, script: impl IntoIterator<Item = Act>) {
+        self.shared.script.lock().extend(script);
+    }
+
     /// Stops the server and closes its connections.
     pub fn stop(&self) {
         self.listener.stop();
@@ -197,6 +209,9 @@ enum Next {
 
 impl Connection {
     async fn serve(socket: TcpStream, shared: Arc<Shared>) -> io::Result<()> {
+        if *shared.is_full.lock() {
+            return std::future::pending().await;
+        }
         let mut connection = Connection {
             socket,
             shared,

@@ -17,6 +17,7 @@ mod outcomes;
 mod property;
 mod registry;
 mod scan;
+mod second_connection;
 mod session;
 mod standby;
 mod telemetry;

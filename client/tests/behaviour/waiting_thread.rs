@@ -1,20 +1,18 @@
-//! Calls of a thread whose runtime runs only while it waits for them. Between calls its connection stands still.
+//! Calls of a thread whose runtime runs only while it waits for them. Between calls its second
+//! connection stands still.
 
 use std::pin::pin;
-use std::sync::mpsc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use keystead_client::{
-    Client, ConnectOptions, ConnectionChange, ConnectionEvent, KeyRange, Kind, Outcome, Range,
-    Telemetry, TelemetrySink,
-};
+use keystead_client::{Client, ConnectOptions, KeyRange, Kind, Outcome, Range};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::fake::{Act, Fake};
+use crate::second_connection::{OpenConnections, call_until};
 use crate::watch_server::{LIMIT, WatchServer, kv};
 
-/// A runtime with a thread, for servers and for a client's first connection.
+/// A runtime with a thread, for servers.
 fn running() -> Runtime {
     let runtime = Builder::new_multi_thread()
         .worker_threads(1)
@@ -27,16 +25,28 @@ fn running() -> Runtime {
 struct WaitingThread {
     runtime: Runtime,
     client: Client,
+    open: OpenConnections,
 }
 
 impl WaitingThread {
     fn new(options: ConnectOptions) -> WaitingThread {
         let runtime = Builder::new_current_thread().enable_all().build();
-        let client = Client::lazy(options).expect("the URLs are valid");
+        let open = OpenConnections::default();
         WaitingThread {
             runtime: runtime.expect("there are free descriptors"),
-            client: client.for_waiting_thread(),
+            client: open.client(options).for_waiting_thread(),
+            open,
         }
+    }
+
+    /// One whose calls have earned a second connection.
+    fn busy(options: ConnectOptions) -> WaitingThread {
+        let thread = WaitingThread::new(options);
+        let has_second = || thread.open.count() == 2;
+        thread
+            .runtime
+            .block_on(call_until(&thread.client, has_second));
+        thread
     }
 
     fn put(&self, key: &'static str) -> keystead_client::Result<()> {
@@ -49,13 +59,14 @@ fn a_connection_that_closed_between_calls_fails_no_call() {
     let mut servers = running();
     let mut fake = servers.block_on(Fake::start([]));
     let address = fake.address();
-    let thread = WaitingThread::new(fake.options());
     for _ in 0..20 {
+        let thread = WaitingThread::busy(fake.options());
         thread.put("k").expect("it gets a response");
         // This closes the connections before it returns.
         drop((fake, servers));
         servers = running();
         fake = servers.block_on(Fake::start_at(address, []));
+        servers.block_on(thread.open.reach(1));
         // A write that was sent on the old connection would fail, because the client could not know whether it ran.
         thread.put("k").expect("it uses a new connection");
         assert_eq!((fake.ran().len(), fake.connections()), (1, 1));
@@ -65,32 +76,35 @@ fn a_connection_that_closed_between_calls_fails_no_call() {
 #[test]
 fn pings_and_shutdowns_of_the_server_fail_no_call() {
     let servers = running();
-    let fake = servers.block_on(Fake::start([
+    let fake = servers.block_on(Fake::start([]));
+    let thread = WaitingThread::busy(fake.options());
+    let before = fake.ran().len();
+    fake.continue_with([
         Act::ResponsePonged,
         Act::GoAwayAfter,
         Act::Response,
         Act::GoAwayBefore,
-    ]));
-    let thread = WaitingThread::new(fake.options());
+    ]);
     for _ in 0..5 {
         thread.put("k").expect("every call gets a response");
     }
-    assert_eq!((fake.ran().len(), fake.connections()), (5, 3));
+    assert_eq!((fake.ran().len() - before, fake.connections()), (5, 3));
 }
 
 #[test]
 fn a_broken_connection_ends_its_call_and_the_next_one_works() {
     let servers = running();
     for act in [Act::DropAfter, Act::DropBeforeStatus] {
-        let fake = servers.block_on(Fake::start([act]));
-        let thread = WaitingThread::new(fake.options());
+        let fake = servers.block_on(Fake::start([]));
+        let thread = WaitingThread::busy(fake.options());
+        fake.continue_with([act]);
         let error = thread.put("k").expect_err("the connection broke");
         assert_eq!(
             (error.kind, error.outcome),
             (Kind::Unavailable, Outcome::Unknown)
         );
         thread.put("k").expect("the next connection works");
-        assert_eq!(fake.connections(), 2);
+        assert_eq!(fake.connections(), 3);
     }
 }
 
@@ -126,8 +140,9 @@ fn a_silent_server_is_left_for_another_endpoint() {
 #[test]
 fn a_call_that_passes_its_deadline_leaves_the_connection_for_the_next() {
     let servers = running();
-    let fake = servers.block_on(Fake::start([Act::Ignore]));
-    let thread = WaitingThread::new(fake.options());
+    let fake = servers.block_on(Fake::start([]));
+    let thread = WaitingThread::busy(fake.options());
+    fake.continue_with([Act::Ignore]);
     let hasty = thread.client.with_deadline(Duration::from_secs(3));
     let ended = thread.runtime.block_on(hasty.put("k", "v"));
     let error = ended.expect_err("it is ignored");
@@ -136,7 +151,7 @@ fn a_call_that_passes_its_deadline_leaves_the_connection_for_the_next() {
         (Kind::DeadlineExceeded, Outcome::Unknown)
     );
     thread.put("k").expect("it gets a response");
-    assert_eq!(fake.connections(), 1);
+    assert_eq!(fake.connections(), 2);
 }
 
 #[test]
@@ -173,7 +188,7 @@ fn large_requests_and_responses_pass() {
         (kv.key, kv.value) = (key.clone(), value.clone());
         store.kvs = vec![kv];
     });
-    let thread = WaitingThread::new(server.options());
+    let thread = WaitingThread::busy(server.options());
     let range = Range {
         limit: 1,
         ..Range::new(KeyRange::key(key))
@@ -183,30 +198,11 @@ fn large_requests_and_responses_pass() {
     assert!(got.expect("it gets a response").kvs[0].value == value);
 }
 
-/// Sends every event of a connection.
-struct Events(mpsc::Sender<ConnectionEvent>);
-
-impl Telemetry for Events {
-    fn connection(&self, change: &ConnectionChange<'_>) {
-        let _ = self.0.send(change.event);
-    }
-}
-
 #[test]
-fn the_connection_closes_with_its_runtime() {
+fn the_second_connection_closes_with_its_runtime() {
     let servers = running();
     let fake = servers.block_on(Fake::start([]));
-    let (event, events) = mpsc::channel();
-    let WaitingThread { runtime, client } = WaitingThread::new(ConnectOptions {
-        telemetry: Some(TelemetrySink::new(Events(event))),
-        ..fake.options()
-    });
-    runtime
-        .block_on(client.put("k", "v"))
-        .expect("it gets a response");
-    assert_eq!(events.try_iter().collect::<Vec<_>>(), [ConnectionEvent::Up]);
-    drop(runtime);
-    let after = events.try_iter().collect::<Vec<_>>();
-    assert_eq!(after, [ConnectionEvent::Down]);
-    client.close();
+    let thread = WaitingThread::busy(fake.options());
+    drop(thread.runtime);
+    assert_eq!(thread.open.count(), 1);
 }

@@ -19,6 +19,7 @@ mod pacer;
 mod policy;
 mod pool;
 mod resolving;
+mod second;
 mod status;
 
 use std::net::SocketAddr;
@@ -26,8 +27,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::task::yield_now;
 use tokio::time::Instant;
 
 use self::lookups::Lookups;
@@ -38,6 +39,7 @@ use self::policy::Policy;
 pub(crate) use self::policy::attempt_budget;
 pub(crate) use self::pool::DrivenBy;
 use self::pool::Pool;
+use self::second::Callers;
 use super::address::Address;
 use super::connection::{Connection, StreamSlot};
 use super::dial::Dialler;
@@ -117,6 +119,7 @@ impl Configured {
 struct BalancerState {
     policy: Policy,
     pool: Pool,
+    callers: Callers,
     /// The last ejected connection, if its member still responded.
     refusing: Option<(DrivenBy, Arc<Connection>)>,
     /// The last ejected connection, until another one is made.
@@ -164,7 +167,7 @@ impl Balancer {
         }
     }
 
-    /// Returns the current connection, or waits for a new one without a time limit.
+    /// Returns the main connection, or waits for a new one without a time limit.
     ///
     /// During a pause, a call's first attempt gets the connection of the member that refused last,
     /// which may serve other calls, such as serializable reads.
@@ -174,22 +177,14 @@ impl Balancer {
     /// and the options say not to wait.
     pub(super) async fn connection(
         self: &Arc<Self>,
-        driven_by: DrivenBy,
         is_first_attempt: bool,
     ) -> Result<Arc<Connection>, Failure> {
-        let refusing =
-            |state: &BalancerState| self.refusing(state, driven_by).filter(|_| is_first_attempt);
-        if driven_by == DrivenBy::WaitingThread {
-            if let Some(connection) = refusing(&self.state.lock()) {
-                return Ok(connection);
-            }
-            return self.connection_of_waiting_thread().await;
-        }
-
         // The pause may begin while this call waits, if a stream gets the new connection first.
-        let take =
-            |state: &BalancerState, _| Ok(state.main(driven_by)?.or_else(|| refusing(state)));
-        self.wait_for(driven_by, take, Self::finds_no_server).await
+        let take = |state: &BalancerState, driven_by| {
+            let refusing = || self.refusing(state, driven_by).filter(|_| is_first_attempt);
+            Ok(state.main(driven_by)?.or_else(refusing))
+        };
+        self.wait_for(take, Self::finds_no_server).await
     }
 
     /// Like `connection`, with room for a stream.
@@ -199,27 +194,7 @@ impl Balancer {
     ) -> Result<StreamSlot, Failure> {
         let reserve =
             |state: &BalancerState, driven_by| state.pool.reserve(driven_by, is_keepalive);
-        self.wait_for(DrivenBy::current_runtime(), reserve, Self::finds_no_server)
-            .await
-    }
-
-    async fn connection_of_waiting_thread(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        // The connection was not driven since the last call. During the first yield the runtime learns whether data has
-        // arrived, and during the second one the connection reads it. So a connection that has ended is not used.
-        yield_now().await;
-        yield_now().await;
-        loop {
-            let ready = {
-                let mut state = self.state.lock();
-                state.prune()?;
-                state.pool.main(DrivenBy::WaitingThread).cloned()
-            };
-            if let Some(connection) = ready {
-                return Ok(connection);
-            }
-            // Not in a task, which would stand still if the call ended first.
-            Box::pin(self.connect(DrivenBy::WaitingThread, &|| true)).await;
-        }
+        self.wait_for(reserve, Self::finds_no_server).await
     }
 
     /// Like `connection`, but gives up in an outage.
@@ -227,20 +202,14 @@ impl Balancer {
     /// # Errors
     /// The failure of the last endpoint.
     pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        self.wait_for(
-            DrivenBy::current_runtime(),
-            BalancerState::main,
-            Self::cannot_connect,
-        )
-        .await
+        self.wait_for(BalancerState::main, Self::cannot_connect)
+            .await
     }
 
     /// Whether there is a connection, or one round of dials makes one.
     pub(super) async fn is_reachable(self: &Arc<Self>) -> bool {
         let gives_up: GivesUp = |_, state, _| state.policy.all_unreachable();
-        self.wait_for(DrivenBy::current_runtime(), BalancerState::main, gives_up)
-            .await
-            .is_ok()
+        self.wait_for(BalancerState::main, gives_up).await.is_ok()
     }
 
     /// By default a timeout is not enough, because the next dial may reach another member.
@@ -266,9 +235,20 @@ impl Balancer {
         (is_driven && connection.is_open()).then(|| connection.clone())
     }
 
+    /// What drives the caller's main connection.
+    fn main_driver(&self) -> DrivenBy {
+        DrivenBy(self.main_runtime().id())
+    }
+
+    /// An application's runtime may be blocked, so only an I/O thread serves other runtimes.
+    fn main_runtime(&self) -> Handle {
+        let io_thread = self.tasks.executor().io_thread();
+        io_thread.cloned().unwrap_or_else(Handle::current)
+    }
+
     /// What drives the connections of the background tasks.
     pub(super) fn background(&self) -> Option<DrivenBy> {
-        self.tasks.runtime_id().map(DrivenBy::Runtime)
+        self.tasks.runtime_id().map(DrivenBy)
     }
 
     fn has_background_connection(&self) -> bool {
@@ -391,6 +371,7 @@ impl Balancer {
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.closed.get_or_insert_with(SystemTime::now);
+        state.callers = Callers::default();
         (state.pool, state.refusing) = (Pool::default(), None);
         drop(state);
         self.changed.notify_waiters();
@@ -403,11 +384,10 @@ impl Balancer {
     /// Has connections made until `take` finds what it needs, or `gives_up` after a failed dial.
     async fn wait_for<T>(
         self: &Arc<Self>,
-        driven_by: DrivenBy,
         take: impl Fn(&BalancerState, DrivenBy) -> Result<Option<T>, Failure>,
         gives_up: GivesUp,
     ) -> Result<T, Failure> {
-        let mut waiting = None;
+        let (driven_by, mut waiting) = (self.main_driver(), None);
         loop {
             let changed = {
                 let mut state = self.state.lock();
@@ -424,7 +404,7 @@ impl Balancer {
                 let demand = waiting.get_or_insert_with(|| state.demand(driven_by));
                 if !demand.has_task.swap(true, Ordering::AcqRel) {
                     let (balancer, demand) = (self.clone(), demand.clone());
-                    tokio::spawn(async move {
+                    self.main_runtime().spawn(async move {
                         let _connecting = ConnectingTask(&balancer, &demand);
                         balancer
                             .connect(driven_by, &|| Arc::strong_count(&demand) > 1)
@@ -490,14 +470,15 @@ impl BalancerState {
         if !self.pool.contains(connection) {
             return;
         }
+        if self.pool.is_second(connection) {
+            return self.pool.retain(|it| !Arc::ptr_eq(it, connection));
+        }
         if connection.has_responded() && connection.age() >= STABLE_AGE {
             self.policy.worked(connection.address());
         } else if !connection.has_responded() && connection.age() < HEDGE_DELAY {
             self.policy.failed(connection.address(), Instant::now());
         }
-        // A waiting thread closes its connection whenever it is idle.
-        self.has_lost_connection |=
-            self.pool.driver_of_main(connection) != Some(DrivenBy::WaitingThread);
+        self.has_lost_connection = true;
         self.pool.retain(|it| !Arc::ptr_eq(it, connection));
     }
 
@@ -521,7 +502,7 @@ impl BalancerState {
         }
         self.policy.failed(address, Instant::now());
         let driven_by = self.pool.driver_of_main(connection);
-        let driven_by = driven_by.filter(|it| responds && *it != DrivenBy::WaitingThread);
+        let driven_by = driven_by.filter(|_| responds);
         self.refusing = driven_by.map(|it| (it, connection.clone()));
         self.pool = Pool::default();
         self.unreplaced = Arc::downgrade(connection);

@@ -1,7 +1,7 @@
 //! The connections to the current endpoint, and which of them a call or a stream gets.
 //!
-//! Each runtime has connections of its own. So a call never waits for another thread, and a runtime that is blocked or
-//! has ended delays no other.
+//! The I/O thread drives the main connection, so a runtime that is blocked or has ended delays no
+//! other. `second.rs` adds a connection for the unary calls of a busy runtime.
 //!
 //! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch occupies its stream for
 //! as long as it runs. Watches therefore get only half of the main connection, and then overflow connections.
@@ -17,33 +17,31 @@ use crate::channel::failure::Failure;
 /// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit of open files.
 const MAX_OVERFLOW_CONNECTIONS: usize = 256;
 
-/// What drives a connection.
+/// The runtime that drives a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum DrivenBy {
-    /// A runtime that runs all the time.
-    Runtime(Id),
-    /// A runtime that runs only while a thread waits for a call. There is one such call at a time.
-    WaitingThread,
-}
+pub(crate) struct DrivenBy(pub(super) Id);
 
 impl DrivenBy {
     pub(crate) fn current_runtime() -> DrivenBy {
-        DrivenBy::Runtime(Handle::current().id())
+        DrivenBy(Handle::current().id())
     }
 }
 
 /// The connections that new calls use. Running calls and streams keep theirs open after it has left the pool.
 #[derive(Default)]
 pub(super) struct Pool {
-    /// At most one for each runtime. It ends with its runtime.
+    /// One, or for a client without an I/O thread one for each runtime. It ends with its runtime.
     main: Vec<(DrivenBy, Arc<Connection>)>,
     overflow: Vec<(DrivenBy, Arc<Connection>)>,
+    second: Vec<(DrivenBy, Arc<Connection>)>,
 }
 
 impl Pool {
     /// Adds a connection, and removes those to other endpoints.
     pub(super) fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
         self.retain(|it| it.address().is_same_endpoint(connection.address()));
+        self.second
+            .retain(|(_, it)| it.address() == connection.address());
         let list = match self.main(driven_by) {
             Some(_) => &mut self.overflow,
             None => &mut self.main,
@@ -54,6 +52,7 @@ impl Pool {
     pub(super) fn retain(&mut self, keep: impl Fn(&Arc<Connection>) -> bool) {
         self.main.retain(|(_, it)| keep(it));
         self.overflow.retain(|(_, it)| keep(it));
+        self.second.retain(|(_, it)| keep(it));
     }
 
     /// The connection for unary calls.
@@ -72,11 +71,31 @@ impl Pool {
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &Arc<Connection>> {
-        self.main.iter().chain(&self.overflow).map(|(_, it)| it)
+        let all = self.main.iter().chain(&self.overflow).chain(&self.second);
+        all.map(|(_, it)| it)
     }
 
     pub(super) fn contains(&self, connection: &Arc<Connection>) -> bool {
         self.iter().any(|it| Arc::ptr_eq(it, connection))
+    }
+
+    pub(super) fn second(&self, driven_by: DrivenBy) -> Option<&Arc<Connection>> {
+        let (_, second) = self.second.iter().find(|(by, _)| *by == driven_by)?;
+        Some(second)
+    }
+
+    pub(super) fn is_second(&self, connection: &Arc<Connection>) -> bool {
+        self.second
+            .iter()
+            .any(|(_, it)| Arc::ptr_eq(it, connection))
+    }
+
+    pub(super) fn add_second(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
+        self.second.push((driven_by, connection));
+    }
+
+    pub(super) fn remove_second(&mut self, driven_by: DrivenBy) {
+        self.second.retain(|(by, _)| *by != driven_by);
     }
 
     /// Reserves a stream. `None` if that needs another connection.
