@@ -49,3 +49,13 @@ package! {
     /// The service behind `keystead top`.
     top = "keystead.top",
 }
+
+impl mvccpb::KeyValue {
+    /// The value, decoded as UTF-8.
+    ///
+    /// # Errors
+    /// The value is not valid UTF-8.
+    pub fn text(&self) -> Result<&str, std::str::Utf8Error> {
+        std::str::from_utf8(&self.value)
+    }
+}
