@@ -82,7 +82,7 @@ def holders(cluster: Deployment, count: int, seconds: float) -> list[Figure]:
         return sum(member.memory_bytes("RssAnon") for member in cluster.members) / 1e3
 
     before_kb = memory_kb()
-    with holding(keystead_holders("--one-connection"), count, cluster.profile) as clients:
+    with holding(keystead_holders(), count, cluster.profile) as clients:
         if not clients.acquire():
             sys.exit("the clients did not get their locks")
         # The first cycle includes the creation of the watches.

@@ -13,8 +13,8 @@ from member import built
 SETUP_TIMEOUT_SECS = 60
 
 
-def keystead_holders(*flags: str) -> list[str]:
-    return [built("keystead-bench", "KEYSTEAD_BENCH_BIN"), "hold", *flags]
+def keystead_holders() -> list[str]:
+    return [built("keystead-bench", "KEYSTEAD_BENCH_BIN"), "hold"]
 
 
 class Holders:

@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use anyhow::Result;
 use clap::Args;
-use keystead_client::background::use_runtime_of_this_thread;
 use keystead_client::{Client, ConnectOptions};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -24,16 +23,10 @@ pub struct Plan {
     clients: u32,
     /// The directory with the endpoints and certificates.
     profile: PathBuf,
-    /// Make calls on the connection of the background tasks, as the other languages do.
-    #[arg(long)]
-    one_connection: bool,
 }
 
 /// Runs until the process is killed.
 pub async fn run(plan: &Plan) -> Result<()> {
-    if plan.one_connection {
-        use_runtime_of_this_thread();
-    }
     let (restart, restarted) = watch::channel(false);
     let mut starts = interval(RAMP_UP / plan.clients);
     for number in 0..plan.clients {
