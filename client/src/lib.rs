@@ -414,6 +414,8 @@ pub use registry::check::{Check, Probe};
 pub use registry::endpoint::Endpoint;
 pub use registry::entry::{CheckFailure, RegistryEntry};
 #[doc(hidden)]
+pub use registry::fallback::Fallback;
+#[doc(hidden)]
 pub use registry::host_name;
 pub use registry::location::{BadAddress, Host, Location};
 pub use registry::maintenance::mark::{MaintenanceMark, MaintenanceTarget};

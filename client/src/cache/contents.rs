@@ -36,6 +36,13 @@ pub(super) struct Position {
     pub ended: bool,
 }
 
+/// Sees changes and interruptions in their order, before any reader does. It is called under the
+/// cache's lock, and must not use the cache.
+pub(crate) trait Observer: Send + Sync {
+    fn set_connected(&self, is_connected: bool);
+    fn changed(&self, events: &[Event]);
+}
+
 #[derive(Default)]
 struct CachedRange {
     keys: Keys,
@@ -45,6 +52,7 @@ struct CachedRange {
     /// The error that currently interrupts the watch.
     interruption: Option<Error>,
     inboxes: Vec<Weak<Inbox>>,
+    observer: Option<Arc<dyn Observer>>,
 }
 
 /// Keys in order, with their total size.
@@ -135,6 +143,12 @@ impl Contents {
         self.state.read().interruption.clone()
     }
 
+    pub(super) fn observe(&self, observer: Arc<dyn Observer>) {
+        let mut state = self.state.write();
+        observer.set_connected(state.interruption.is_none());
+        state.observer = Some(observer);
+    }
+
     /// Registers `inbox` for all further changes and returns the current keys. Before they are loaded, it returns `None`
     /// and wakes `inbox` later.
     pub(super) fn subscribe(&self, inbox: &Arc<Inbox>) -> Result<Option<CacheView>> {
@@ -201,7 +215,7 @@ impl Contents {
         let before = std::mem::replace(&mut state.keys, keys);
         let changes = before.difference(&state.keys, revision);
         state.revision = revision;
-        state.interruption = None;
+        state.set_interruption(None);
         let changed = !changes.is_empty();
         state.publish(changes);
         self.publish_position(&state, changed, restored);
@@ -209,7 +223,7 @@ impl Contents {
 
     /// Records the error that interrupts the watch, or that it is connected again, and wakes the waiting readers.
     pub(super) fn set_interruption(&self, error: Option<Error>) {
-        self.state.write().interruption = error;
+        self.state.write().set_interruption(error);
         self.position.send_modify(|_| {});
     }
 
@@ -240,10 +254,20 @@ impl Contents {
 }
 
 impl CachedRange {
+    fn set_interruption(&mut self, error: Option<Error>) {
+        if let Some(observer) = &self.observer {
+            observer.set_connected(error.is_none());
+        }
+        self.interruption = error;
+    }
+
     /// Passes changes to all subscribers and forgets dropped ones.
     fn publish(&mut self, events: Vec<Event>) {
         if events.is_empty() {
             return;
+        }
+        if let Some(observer) = &self.observer {
+            observer.changed(&events);
         }
         let revision = self.revision;
         let events: Arc<[Event]> = events.into();

@@ -31,6 +31,7 @@ use crate::error::{Error, Kind, Result};
 use crate::key_range::KeyRange;
 use crate::watch::Watch;
 use crate::watch::notice::Lag;
+pub(crate) use contents::Observer;
 use contents::Position;
 use read_index::ReadIndex;
 use reflector::Reflector;
@@ -277,6 +278,11 @@ impl Cache {
         let closed = Error::local(Kind::Closed, Code::Cancelled, "the cache was closed");
         self.0.reflector.contents().end(closed);
         self.0.end();
+    }
+
+    /// Sets the cache's only observer.
+    pub(crate) fn observe(&self, observer: Arc<dyn Observer>) {
+        self.0.reflector.contents().observe(observer);
     }
 
     fn reflector(&self) -> &Reflector {

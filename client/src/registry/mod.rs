@@ -8,12 +8,15 @@
 //!
 //! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which decides what the registry
 //! should hold, and a `claim` for each session, which writes and follows the keys of its `subject` and its `reason`.
-//! `maintenance` keeps a claim from writing its healthy key.
+//! `maintenance` keeps a claim from writing its healthy key. After an outage, a resolver's
+//! `departures` are its `fallback`.
 
 pub(crate) mod check;
 mod claim;
+mod departures;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
+pub(crate) mod fallback;
 pub mod host_name;
 mod json;
 mod lazy_watch;

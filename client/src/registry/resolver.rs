@@ -8,12 +8,13 @@ use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
 use tokio::time::Instant;
 
+use super::departures::Departures;
 use super::endpoint::Endpoint;
 use super::entry::{self, RegistryEntry};
 use super::picker::{Pick, Picker};
 use super::raw_endpoint::RawEndpoint;
-use crate::cache::Cache;
 use crate::cache::subscription::{CacheNotice, Subscription};
+use crate::cache::{Cache, CacheView};
 use crate::client::Client;
 use crate::error::{Error, Result};
 use crate::key_range::KeyRange;
@@ -78,6 +79,9 @@ struct Shared {
     tags: Vec<String>,
     changes: Subscription,
     decoded: Mutex<Decoded>,
+    departures: Arc<Departures>,
+    /// The keys that were last taken from `departures`, and their endpoints.
+    fallback: Mutex<(Arc<CacheView>, Decoded)>,
 }
 
 /// The endpoints, as of the last change that was taken from the cache. A change updates only its own address.
@@ -122,25 +126,26 @@ impl Client {
     /// See [`Client::cache`].
     pub async fn resolve_with(&self, resolve: Resolve) -> Result<Resolver> {
         let keys = KeyRange::prefix(entry::prefix(&resolve.service));
-        Ok(Resolver::new(self.cache(keys).await?, resolve, Vec::new()))
+        let (cache, departures) = (self.cache(keys).await?, Arc::new(Departures::new()));
+        cache.observe(departures.clone());
+        Ok(Resolver::new(cache, departures, resolve, Vec::new()))
     }
 }
 
 impl Resolver {
-    fn new(cache: Cache, resolve: Resolve, tags: Vec<String>) -> Resolver {
-        let decoded = Mutex::new(Decoded {
-            entries: BTreeMap::new(),
-            addresses: HashMap::new(),
-            chosen: BTreeMap::new(),
-            picker: Picker::new(resolve.zone.clone(), resolve.avoid_for),
-            endpoints: None,
-            raw: None,
-        });
+    fn new(
+        cache: Cache,
+        departures: Arc<Departures>,
+        resolve: Resolve,
+        tags: Vec<String>,
+    ) -> Resolver {
         let shared = Arc::new(Shared {
+            changes: cache.subscribe(),
+            decoded: Mutex::new(Decoded::new(&resolve)),
+            departures,
+            fallback: Mutex::new((Arc::default(), Decoded::new(&resolve))),
             resolve,
             tags,
-            changes: cache.subscribe(),
-            decoded,
         });
         Resolver { cache, shared }
     }
@@ -158,7 +163,13 @@ impl Resolver {
     pub fn with_tags(&self, tags: impl IntoIterator<Item = impl Into<String>>) -> Resolver {
         let mut all = self.shared.tags.clone();
         all.extend(tags.into_iter().map(Into::into));
-        Resolver::new(self.cache.clone(), self.shared.resolve.clone(), all)
+        let departures = self.shared.departures.clone();
+        Resolver::new(
+            self.cache.clone(),
+            departures,
+            self.shared.resolve.clone(),
+            all,
+        )
     }
 
     /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids. An address with
@@ -226,10 +237,13 @@ impl Resolver {
     /// [`Pick::Weighted`] those of weight 0, and then those outside the preferred zone. A step that would leave nothing
     /// is skipped.
     ///
+    /// For ten seconds after the resolver has reconnected, a service without endpoints falls back
+    /// to those that it had before, because the same outage may have let their leases expire.
+    ///
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn pick(&self, pick: Pick) -> Result<Option<Endpoint>> {
-        self.with_decoded(|it| Some(it.pick(pick)?.endpoint.clone()))
+        self.with_candidates(|it| Some(it.pick(pick)?.endpoint.clone()))
     }
 
     /// Like [`Resolver::pick`], with the metadata exactly as it was registered.
@@ -237,13 +251,13 @@ impl Resolver {
     /// # Errors
     /// See [`Resolver::endpoints`].
     pub fn raw_pick(&self, pick: Pick) -> Result<Option<RawEndpoint>> {
-        self.with_decoded(|it| Some(it.pick(pick)?.raw_endpoint()))
+        self.with_candidates(|it| Some(it.pick(pick)?.raw_endpoint()))
     }
 
     /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
     /// registry does not change. It has no effect for an unknown address or on a closed resolver.
     pub fn report_failure(&self, address: &str) {
-        let _ = self.with_decoded(|it| it.picker.avoid(address, Instant::now()));
+        let _ = self.with_candidates(|it| it.picker.avoid(address, Instant::now()));
     }
 
     /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no effect. Never waits.
@@ -256,6 +270,26 @@ impl Resolver {
         &self.cache
     }
 
+    /// Calls `read` with the current endpoints, or with the fallback if there are none.
+    fn with_candidates<T>(&self, read: impl Fn(&mut Decoded) -> T) -> Result<T> {
+        let current = || self.with_decoded(|it| (!it.chosen.is_empty()).then(|| read(it)));
+        if let Some(result) = current()? {
+            return Ok(result);
+        }
+        let keys = self.shared.departures.keys();
+        // An endpoint that has returned since the first read is no longer among those keys.
+        if let Some(result) = current()? {
+            return Ok(result);
+        }
+
+        let (known, fallback) = &mut *self.shared.fallback.lock();
+        if !Arc::ptr_eq(known, &keys) {
+            self.shared.replace(fallback, &keys);
+            *known = keys;
+        }
+        Ok(read(fallback))
+    }
+
     /// Calls `read` with the cache's current endpoints.
     fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
         // This fails while the keys are not loaded, which must not look like a service without endpoints.
@@ -264,19 +298,14 @@ impl Resolver {
         let shared = &*self.shared;
         let mut decoded = shared.decoded.lock();
         while let Some(notice) = shared.changes.take()? {
-            let mut set = |kv: &KeyValue| decoded.set(&kv.key, shared.decode(kv), &shared.tags);
             match notice {
                 // A deletion has no value, and therefore no registration.
                 CacheNotice::Changes { events, .. } => {
-                    events.iter().for_each(|event| set(&event.kv))
-                }
-                CacheNotice::State(state) => {
-                    state.kvs.iter().for_each(set);
-                    let is_gone = |key: &&Bytes| state.get(key).is_none();
-                    for key in Vec::from_iter(decoded.entries.keys().filter(is_gone).cloned()) {
-                        decoded.set(&key, None, &shared.tags);
+                    for event in events {
+                        decoded.set(&event.kv.key, shared.decode(&event.kv), &shared.tags);
                     }
                 }
+                CacheNotice::State(state) => shared.replace(&mut decoded, &state),
             }
         }
         Ok(read(&mut decoded))
@@ -284,6 +313,17 @@ impl Resolver {
 }
 
 impl Shared {
+    /// Gives `decoded` exactly these keys. The addresses that stay keep their reported failures.
+    fn replace(&self, decoded: &mut Decoded, state: &CacheView) {
+        for kv in &state.kvs {
+            decoded.set(&kv.key, self.decode(kv), &self.tags);
+        }
+        let is_gone = |key: &&Bytes| state.get(key).is_none();
+        for key in Vec::from_iter(decoded.entries.keys().filter(is_gone).cloned()) {
+            decoded.set(&key, None, &self.tags);
+        }
+    }
+
     /// The registration in `kv` with its revision, if it is healthy and belongs to the service.
     fn decode(&self, kv: &KeyValue) -> Option<(RegistryEntry, i64)> {
         let entry = RegistryEntry::decode(&kv.key, &kv.value)?;
@@ -293,6 +333,17 @@ impl Shared {
 }
 
 impl Decoded {
+    fn new(resolve: &Resolve) -> Decoded {
+        Decoded {
+            entries: BTreeMap::new(),
+            addresses: HashMap::new(),
+            chosen: BTreeMap::new(),
+            picker: Picker::new(resolve.zone.clone(), resolve.avoid_for),
+            endpoints: None,
+            raw: None,
+        }
+    }
+
     fn pick(&mut self, pick: Pick) -> Option<&RegistryEntry> {
         Some(self.chosen.get(self.picker.pick(pick, Instant::now())?)?)
     }

@@ -155,7 +155,11 @@ impl Shared {
         let (head, mut body) = request.into_parts();
         let mut attempts = 0;
         loop {
-            let known = self.close_departed().map_err(unresolved)?;
+            let max_attempts = match self.close_departed().map_err(unresolved)? {
+                // After an outage, `pick` may fall back to endpoints that are not listed.
+                0 => MAX_ATTEMPTS,
+                known => known.min(MAX_ATTEMPTS),
+            };
             let Some(endpoint) = self.resolver.pick(self.pick).map_err(unresolved)? else {
                 let prefix = String::from_utf8_lossy(&self.resolver.cache().keys().key);
                 return Err(Status::unavailable(match self.resolver.error() {
@@ -169,7 +173,7 @@ impl Shared {
             };
             attempts += 1;
             match failed.unsent {
-                Some(unsent) if attempts < known.min(MAX_ATTEMPTS) => body = unsent,
+                Some(unsent) if attempts < max_attempts => body = unsent,
                 _ => return Err(failed.status),
             }
         }
