@@ -13,9 +13,14 @@ use tracing_subscriber::util::SubscriberInitExt;
 /// # Errors
 /// The logging thread could not be started.
 pub fn start(own: &str) -> io::Result<()> {
+    start_all(&[own])
+}
+
+/// Like [`start`], for a command that consists of several crates.
+pub fn start_all(own: &[&str]) -> io::Result<()> {
     let levels = Targets::new()
         .with_default(Level::WARN)
-        .with_target(own, Level::INFO);
+        .with_targets(own.iter().map(|&name| (name, Level::INFO)));
     let lines = tracing_subscriber::fmt::layer()
         .with_writer(io::stderr)
         .with_ansi(false)

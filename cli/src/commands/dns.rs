@@ -56,7 +56,7 @@ impl Dns {
         options.upstreams = (!self.no_lookups).then_some(self.upstream);
         let mut signals = StopSignals::listen()?;
         let nameserver = Nameserver::bind(options).await?;
-        service_log::start("keystead_nameserver")?;
+        service_log::start_all(&["keystead_catalog", "keystead_nameserver"])?;
         tokio::select! {
             ended = nameserver.run(&context.client) => Ok(ended?),
             () = signals.next() => Ok(()),

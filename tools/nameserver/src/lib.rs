@@ -1,14 +1,7 @@
 //! Serves DNS queries and Prometheus HTTP service discovery from the service registry. It is a client of the cluster,
 //! and the command `keystead dns` runs it.
 //!
-//! ```text
-//!   cluster ──watch──► registry::follow ──► Registrations ──changed services──► Catalog ◄── dns: UDP, TCP
-//!                                           every key                             ▲     ◄── http: targets, health
-//!   other name servers ──► registry::lookups ──addresses of host names────────────┘
-//! ```
-//!
-//! No request waits for the cluster or for another name server: all are served from the catalog, which keeps its
-//! content while they are down.
+//! [`keystead_catalog`] keeps the catalog in `registry` current, and `dns` and `http` read it.
 
 mod dns;
 mod domain;

@@ -57,12 +57,12 @@ impl Metrics {
             (
                 "keystead_dns_staleness_seconds",
                 "Seconds during which changes may have been missed; 0 while the cluster is connected.",
-                catalog.freshness.staleness().as_secs_f64(),
+                catalog.status.freshness.staleness().as_secs_f64(),
             ),
             (
                 "keystead_dns_revision",
                 "The registry revision that responses are based on; 0 until the registry has been read.",
-                catalog.revision as f64,
+                catalog.status.revision as f64,
             ),
             (
                 "keystead_dns_services",

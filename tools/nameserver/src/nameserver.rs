@@ -7,6 +7,7 @@ use std::num::NonZeroU16;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_catalog::{CatalogUpdater, Lookups};
 use keystead_client::Client;
 use parking_lot::RwLock;
 use tokio::net::{TcpListener, UdpSocket};
@@ -16,7 +17,7 @@ use crate::domain::Domain;
 use crate::error::{Error, MAX_TTL_SECS};
 use crate::http;
 use crate::metrics::Metrics;
-use crate::registry::{Catalog, CatalogUpdater, Lookups, MisplacedServices};
+use crate::registry::{Catalog, MisplacedServices};
 
 /// How many ports the system may choose. One that is free for TCP is rarely taken for UDP.
 const PORT_ATTEMPTS: usize = 8;
@@ -120,7 +121,8 @@ impl Nameserver {
         let (address, domain) = (self.address, &self.domain);
         let prefix = String::from_utf8_lossy(&self.prefix);
         tracing::info!(%address, %domain, ?prefix, "serving DNS");
-        let catalog = Arc::new(RwLock::new(Catalog::new(self.upstreams.is_some())));
+        let catalog = Catalog::new(domain.clone(), self.upstreams.is_some());
+        let catalog = Arc::new(RwLock::new(catalog));
         let metrics = Arc::new(Metrics::default());
         let (misplaced, missing) = MisplacedServices::new(prefix.into_owned(), domain.clone());
         let responder = Arc::new(Responder {
@@ -134,7 +136,7 @@ impl Nameserver {
             metrics: metrics.clone(),
             missing,
         });
-        let updater = CatalogUpdater::new(self.prefix, self.domain, catalog.clone());
+        let updater = CatalogUpdater::new(self.prefix, catalog.clone());
         let lookups = Lookups::new(self.upstreams.unwrap_or_default(), catalog.clone());
         let http = async {
             let Some((listener, address)) = self.http else {

@@ -8,12 +8,13 @@ use hickory_server::proto::op::{Edns, Metadata, OpCode, ResponseCode};
 use hickory_server::proto::rr::rdata::opt::EdnsOption;
 use hickory_server::proto::rr::{DNSClass, Name, RecordType};
 use hickory_server::server::{Request, ResponseInfo};
+use keystead_catalog::Freshness;
 use tokio::sync::mpsc;
 
 use super::response::{Response, address_room_bytes, record_limit, udp_limit_bytes};
 use super::zone::{Answer, Question, Zone};
 use crate::metrics::Metrics;
-use crate::registry::{Catalog, Freshness, SharedCatalog};
+use crate::registry::{Catalog, SharedCatalog};
 
 /// The EDNS option for extended errors, and its codes (RFC 8914).
 const EXTENDED_ERROR: u16 = 15;
@@ -34,7 +35,7 @@ impl Responder {
     pub(super) fn respond(&self, request: &Request) -> Response {
         let (answer, freshness) = {
             let catalog = self.catalog.read();
-            (self.answer(&catalog, request), catalog.freshness)
+            (self.answer(&catalog, request), catalog.status.freshness)
         };
         let mut metadata = Metadata::response_from_request(&request.metadata);
         metadata.response_code = answer.code;

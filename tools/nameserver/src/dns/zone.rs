@@ -88,7 +88,7 @@ impl Zone {
         match self.domain.subject(question.name) {
             Subject::Foreign => Answer::error(ResponseCode::Refused),
             // NXDOMAIN would tell clients that their service is gone.
-            _ if catalog.freshness.is_loading() => Answer::error(ResponseCode::ServFail),
+            _ if catalog.status.freshness.is_loading() => Answer::error(ResponseCode::ServFail),
             subject => {
                 let mut answer = Answer::default();
                 self.add(catalog, question, &subject, &mut answer);
@@ -236,7 +236,7 @@ impl Zone {
             self.server.clone(),
             mailbox.expect("a domain leaves room for longer names"),
             // Serial numbers wrap around.
-            catalog.revision as u32,
+            catalog.status.revision as u32,
             REFRESH_SECS,
             RETRY_SECS,
             EXPIRE_SECS,

@@ -10,10 +10,11 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, stream};
 use http_body_util::StreamBody;
 use hyper::body::Frame;
+use keystead_catalog::Instance;
 use serde_json::{Map, Value, json};
 use tokio::task::yield_now;
 
-use crate::registry::{Catalog, Instance, Service};
+use crate::registry::{Catalog, Service};
 
 /// The targets in one piece of the body. They take about half a millisecond.
 const CHUNK_TARGETS: usize = 128;

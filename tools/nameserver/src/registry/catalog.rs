@@ -4,70 +4,34 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
+use keystead_catalog::{Hosts, Instance, Problem, RegisteredService, Status};
 use parking_lot::RwLock;
 
-use super::hosts::Hosts;
-use super::instance::Instance;
 use super::records::Records;
 use super::service::Service;
-use crate::domain::split_path;
+use crate::domain::{Domain, split_path};
 
 pub(crate) type SharedCatalog = Arc<RwLock<Catalog>>;
 
 /// All services at one revision.
 pub(crate) struct Catalog {
-    pub freshness: Freshness,
-    /// The revision of the last change or of the last complete read.
-    pub revision: i64,
+    pub status: Status,
     /// The host names outside the domain. It stays empty unless `looks_up_hosts`.
     pub hosts: Hosts,
     looks_up_hosts: bool,
+    domain: Domain,
     services: BTreeMap<Arc<str>, Arc<Service>>,
     /// The services that lead to each path. More than one is a collision.
     paths: BTreeMap<String, Vec<Arc<Service>>>,
     problems: BTreeMap<Arc<str>, BTreeSet<Problem>>,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Freshness {
-    /// The registry has not been read since the start at this time.
-    Loading(Instant),
-    /// The watch is connected.
-    Current,
-    /// The catalog was last known to be complete at this time.
-    Stale(Instant),
-}
-
-/// A service or an endpoint that is missing from DNS.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Problem {
-    pub service: Arc<str>,
-    /// `None` if the whole service is missing, or one of its tags.
-    pub address: Option<String>,
-    pub reason: String,
-}
-
-impl Freshness {
-    pub(crate) fn is_loading(self) -> bool {
-        matches!(self, Freshness::Loading(_))
-    }
-
-    /// For how long changes may have been missed.
-    pub(crate) fn staleness(self) -> Duration {
-        match self {
-            Freshness::Loading(since) | Freshness::Stale(since) => since.elapsed(),
-            Freshness::Current => Duration::ZERO,
-        }
-    }
-}
-
 impl Catalog {
-    pub(crate) fn new(looks_up_hosts: bool) -> Catalog {
+    pub(crate) fn new(domain: Domain, looks_up_hosts: bool) -> Catalog {
         Catalog {
-            freshness: Freshness::Loading(Instant::now()),
-            revision: 0,
+            status: Status::default(),
+            domain,
             hosts: Hosts::default(),
             looks_up_hosts,
             services: BTreeMap::new(),
@@ -122,10 +86,10 @@ impl Catalog {
         self.problems.values().flatten().cloned().chain(of_hosts)
     }
 
-    /// Replaces a service, or removes it if it has no instances. Returns the problems that are new.
-    pub(super) fn update(&mut self, service: Service) -> Vec<Problem> {
-        let service = Arc::new(service);
-        let exists = !service.instances.is_empty();
+    /// Replaces a service, or removes it if it is empty. Returns the problems that are new.
+    fn update(&mut self, service: RegisteredService) -> Vec<Problem> {
+        let exists = !service.is_empty();
+        let service = Arc::new(Service::new(service, &self.domain));
         let before = if exists {
             self.services.insert(service.name.clone(), service.clone())
         } else {
@@ -221,18 +185,43 @@ impl Catalog {
     }
 }
 
+impl keystead_catalog::Catalog for Catalog {
+    fn status(&mut self) -> &mut Status {
+        &mut self.status
+    }
+
+    fn hosts(&mut self) -> &mut Hosts {
+        &mut self.hosts
+    }
+
+    fn replace(&mut self, changed: Vec<RegisteredService>) {
+        for problem in changed.into_iter().flat_map(|it| self.update(it)) {
+            let (service, reason) = (&*problem.service, problem.reason.as_str());
+            match problem.address.as_deref() {
+                Some(address) => {
+                    tracing::warn!(service, address, reason, "DNS cannot serve an endpoint");
+                }
+                None => tracing::warn!(service, reason, "DNS cannot serve a service"),
+            }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use keystead_client::Endpoint;
 
     use super::*;
 
+    fn catalog() -> Catalog {
+        Catalog::new("keystead".parse().expect("a domain"), true)
+    }
+
     /// Gives a service these addresses. Returns the services that have a new problem.
     fn set(catalog: &mut Catalog, name: &str, addresses: &[&str]) -> Vec<String> {
         let instance = |address: &&str| Arc::new(Instance::new(&Endpoint::new(*address), true, 1));
-        let domain = "keystead".parse().expect("a domain");
         let instances = addresses.iter().map(instance).collect();
-        let new = catalog.update(Service::new(name.into(), instances, &domain));
+        let new = catalog.update(RegisteredService::new(name.into(), instances));
         new.iter().map(|it| it.service.to_string()).collect()
     }
 
@@ -242,7 +231,7 @@ mod tests {
 
     #[test]
     fn colliding_services_are_never_mixed() {
-        let catalog = &mut Catalog::new(true);
+        let catalog = &mut catalog();
         assert!(set(catalog, "api.v2", &["a:1"]).is_empty());
         assert_eq!(served(catalog, "v2.api."), Some("api.v2"));
         assert_eq!(set(catalog, "v2/API", &["b:1"]), ["api.v2", "v2/API"]);
@@ -258,7 +247,7 @@ mod tests {
 
     #[test]
     fn a_problem_is_new_once_and_leaves_with_its_cause() {
-        let catalog = &mut Catalog::new(true);
+        let catalog = &mut catalog();
         assert_eq!(set(catalog, "my api", &[":1"]), ["my api", "my api"]);
         assert!(set(catalog, "my api", &[":1", "a:1"]).is_empty());
         set(catalog, "my api", &["a:1"]);
@@ -269,7 +258,7 @@ mod tests {
 
     #[test]
     fn a_parent_exists_while_a_service_lies_below_it() {
-        let catalog = &mut Catalog::new(true);
+        let catalog = &mut catalog();
         set(catalog, "shop-eu/api", &["a:1"]);
         set(catalog, "shop/eu/api", &["a:1"]);
         assert!(catalog.has_path("shop.") && catalog.has_path("shop.eu."));

@@ -2,9 +2,8 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
+use keystead_catalog::Instance;
 use keystead_client::Host;
-
-use super::instance::Instance;
 
 /// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered weights back.
 const SRV_WEIGHT_UNIT: f64 = 256.0;

@@ -1,12 +1,11 @@
 //! A service at one revision, with the data of its records prepared. It never changes: a new one replaces it.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use keystead_catalog::{Instance, RegisteredService};
 use keystead_client::host_name::{BadName, check_label};
 
-use super::instance::Instance;
 use super::records::Records;
 use crate::domain::Domain;
 
@@ -28,20 +27,16 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Of the registrations of one address, a healthy one counts before a failing one, and then the latest.
-    pub(super) fn new(name: Arc<str>, mut instances: Vec<Arc<Instance>>, domain: &Domain) -> Self {
-        let rank = |it: &Instance| Reverse((it.is_healthy, it.revision));
-        instances.sort_unstable_by(|a, b| (&a.address, rank(a)).cmp(&(&b.address, rank(b))));
-        instances.dedup_by(|a, b| a.address == b.address);
-        let host_names = instances.iter().filter_map(|it| it.host_name());
+    pub(super) fn new(service: RegisteredService, domain: &Domain) -> Self {
+        let host_names = service.known().filter_map(Instance::host_name);
         let foreign_hosts = host_names.filter(|it| !domain.contains(it));
         Service {
-            path: domain.path_of(&name),
-            name,
-            records: Records::new(instances.iter().map(Arc::as_ref)),
-            tagged: tagged(&instances),
+            path: domain.path_of(&service.name),
+            records: Records::new(service.known()),
+            tagged: tagged(&service),
             foreign_hosts: foreign_hosts.map(Arc::from).collect(),
-            instances: instances.into(),
+            name: service.name,
+            instances: service.instances,
         }
     }
 
@@ -52,9 +47,9 @@ impl Service {
     }
 }
 
-fn tagged(instances: &[Arc<Instance>]) -> BTreeMap<String, Records> {
+fn tagged(service: &RegisteredService) -> BTreeMap<String, Records> {
     let mut by_tag = BTreeMap::<String, Vec<&Instance>>::new();
-    for instance in instances {
+    for instance in service.known() {
         for tag in instance.tags.iter().filter(|it| check_label(it).is_ok()) {
             let group = by_tag.entry(tag.to_ascii_lowercase()).or_default();
             group.push(instance);
@@ -84,7 +79,10 @@ mod tests {
             Arc::new(Instance::new(&endpoint, is_healthy, revision))
         });
         let domain = "keystead".parse().expect("a domain");
-        Service::new("api".into(), instances.collect(), &domain)
+        Service::new(
+            RegisteredService::new("api".into(), instances.collect()),
+            &domain,
+        )
     }
 
     fn weights(service: &Service) -> Vec<u16> {

@@ -7,14 +7,13 @@ use std::sync::Arc;
 
 use keystead_client::{KeyValue, RegistryEntry};
 
-use super::instance::Instance;
-use super::service::Service;
-use crate::domain::Domain;
+use crate::instance::Instance;
+use crate::service::RegisteredService;
 
 type Key = Arc<[u8]>;
 
 /// The keys below a prefix that hold endpoints.
-pub(super) struct Registrations {
+pub(crate) struct Registrations {
     prefix: Vec<u8>,
     services: HashMap<Arc<str>, BTreeMap<Key, Arc<Instance>>>,
     /// The service of each key. A deletion has no value, and the key alone does not tell where its address begins.
@@ -23,7 +22,7 @@ pub(super) struct Registrations {
 }
 
 impl Registrations {
-    pub(super) fn new(prefix: Vec<u8>) -> Registrations {
+    pub(crate) fn new(prefix: Vec<u8>) -> Registrations {
         Registrations {
             prefix,
             services: HashMap::new(),
@@ -33,7 +32,7 @@ impl Registrations {
     }
 
     /// A value that is not an endpoint only removes what the key held before.
-    pub(super) fn put(&mut self, kv: &KeyValue) {
+    pub(crate) fn put(&mut self, kv: &KeyValue) {
         self.delete(&kv.key);
         let Some(entry) = RegistryEntry::decode(&kv.key, &kv.value) else {
             return;
@@ -57,7 +56,7 @@ impl Registrations {
         self.changed.insert(name);
     }
 
-    pub(super) fn delete(&mut self, key: &[u8]) {
+    pub(crate) fn delete(&mut self, key: &[u8]) {
         let Some(name) = self.owners.remove(key) else {
             return;
         };
@@ -70,19 +69,19 @@ impl Registrations {
         self.changed.insert(name);
     }
 
-    pub(super) fn clear(&mut self) {
+    pub(crate) fn clear(&mut self) {
         self.owners.clear();
         let names = self.services.drain().map(|(name, _)| name);
         self.changed.extend(names);
     }
 
     /// The services that changed since the last call. One that is gone has no instances.
-    pub(super) fn take_changed(&mut self, domain: &Domain) -> Vec<Service> {
+    pub(crate) fn take_changed(&mut self) -> Vec<RegisteredService> {
         let changed = mem::take(&mut self.changed).into_iter();
         let service = |name: Arc<str>| {
             let instances = self.services.get(&name).into_iter();
             let instances = instances.flat_map(BTreeMap::values).cloned().collect();
-            Service::new(name, instances, domain)
+            RegisteredService::new(name, instances)
         };
         changed.map(service).collect()
     }

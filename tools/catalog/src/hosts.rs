@@ -17,12 +17,12 @@ const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
 /// The names are without their final dot.
 #[derive(Default)]
-pub(crate) struct Hosts {
+pub struct Hosts {
     entries: HashMap<Arc<str>, Entry>,
     /// The next lookup of each name, unless one is running.
     schedule: BTreeSet<(Instant, Arc<str>)>,
     /// Notified when a name is added.
-    pub(super) added: Arc<Notify>,
+    pub(crate) added: Arc<Notify>,
 }
 
 struct Entry {
@@ -37,12 +37,12 @@ struct Entry {
 
 impl Hosts {
     /// The addresses of a host, which are empty until its first lookup has ended. `None` if it is not looked up.
-    pub(crate) fn addresses(&self, name: &str) -> Option<&[IpAddr]> {
+    pub fn addresses(&self, name: &str) -> Option<&[IpAddr]> {
         Some(&self.entry(name)?.addresses)
     }
 
     /// Why a host has no addresses.
-    pub(super) fn problem(&self, name: &str) -> Option<&str> {
+    pub fn problem(&self, name: &str) -> Option<&str> {
         let entry = self.entry(name).filter(|it| it.addresses.is_empty())?;
         entry.failure.as_deref()
     }
@@ -52,7 +52,7 @@ impl Hosts {
     }
 
     /// One more service has this name.
-    pub(super) fn add(&mut self, name: &Arc<str>) {
+    pub fn add(&mut self, name: &Arc<str>) {
         let entry = self.entries.entry(name.clone()).or_insert_with(|| {
             let due = Instant::now();
             self.schedule.insert((due, name.clone()));
@@ -68,7 +68,7 @@ impl Hosts {
     }
 
     /// One service less has this name.
-    pub(super) fn remove(&mut self, name: &Arc<str>) {
+    pub fn remove(&mut self, name: &Arc<str>) {
         let Some(entry) = self.entries.get_mut(name) else {
             return;
         };
@@ -79,18 +79,18 @@ impl Hosts {
         }
     }
 
-    pub(super) fn next_due(&self) -> Option<Instant> {
+    pub(crate) fn next_due(&self) -> Option<Instant> {
         self.schedule.first().map(|(due, _)| *due)
     }
 
     /// A name whose lookup is due. The caller must [record](Hosts::record) the result.
-    pub(super) fn take_due(&mut self, now: Instant) -> Option<Arc<str>> {
+    pub(crate) fn take_due(&mut self, now: Instant) -> Option<Arc<str>> {
         self.next_due().filter(|&due| due <= now)?;
         self.schedule.pop_first().map(|(_, name)| name)
     }
 
     /// Stores the result of a lookup, and schedules the next one. Returns the failure if the last lookup had none.
-    pub(super) fn record(
+    pub(crate) fn record(
         &mut self,
         name: &Arc<str>,
         found: Result<Addresses, String>,

@@ -9,9 +9,10 @@ use std::time::{Duration, Instant};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use keystead_lookup::{Addresses, Dns};
+use parking_lot::RwLock;
 use tokio::time::sleep_until;
 
-use super::catalog::SharedCatalog;
+use crate::catalog::Catalog;
 
 /// The lookups that run at once. Each has two queries, and hickory sends at most 32 to one server.
 const MAX_LOOKUPS: usize = 16;
@@ -19,15 +20,16 @@ const MAX_LOOKUPS: usize = 16;
 const SETTINGS_LIFETIME: Duration = Duration::from_secs(10);
 
 /// The only writer of the hosts' addresses.
-pub(crate) struct Lookups {
+pub struct Lookups<C> {
     /// Empty for those of the machine.
     upstreams: Vec<SocketAddr>,
-    catalog: SharedCatalog,
+    catalog: Arc<RwLock<C>>,
     resolver: Option<(Arc<Dns>, Instant)>,
 }
 
-impl Lookups {
-    pub(crate) fn new(upstreams: Vec<SocketAddr>, catalog: SharedCatalog) -> Lookups {
+impl<C: Catalog> Lookups<C> {
+    /// Asks `upstreams`, or the machine's name servers if there are none.
+    pub fn new(upstreams: Vec<SocketAddr>, catalog: Arc<RwLock<C>>) -> Self {
         Lookups {
             upstreams,
             catalog,
@@ -35,8 +37,9 @@ impl Lookups {
         }
     }
 
-    pub(crate) async fn run(mut self) -> Infallible {
-        let added = self.catalog.read().hosts.added.clone();
+    /// Runs until the future is dropped.
+    pub async fn run(mut self) -> Infallible {
+        let added = self.catalog.write().hosts().added.clone();
         let mut running = FuturesUnordered::new();
         loop {
             while running.len() < MAX_LOOKUPS
@@ -44,7 +47,7 @@ impl Lookups {
             {
                 running.push(look_up(self.resolver(), name));
             }
-            let due = self.catalog.read().hosts.next_due();
+            let due = self.catalog.write().hosts().next_due();
             let due = due.filter(|_| running.len() < MAX_LOOKUPS);
             tokio::select! {
                 Some((name, found)) = running.next() => self.record(&name, found),
@@ -55,7 +58,7 @@ impl Lookups {
     }
 
     fn take_due(&self) -> Option<Arc<str>> {
-        self.catalog.write().hosts.take_due(Instant::now())
+        self.catalog.write().hosts().take_due(Instant::now())
     }
 
     fn resolver(&mut self) -> Result<Arc<Dns>, String> {
@@ -71,7 +74,8 @@ impl Lookups {
 
     fn record(&self, name: &Arc<str>, found: Result<Addresses, String>) {
         let now = Instant::now();
-        let failure = self.catalog.write().hosts.record(name, found, now);
+        let failure = self.catalog.write().hosts().record(name, found, now);
+        self.catalog.write().looked_up(name);
         if let Some(reason) = failure {
             tracing::warn!(host = &**name, reason, "cannot look up a host name");
         }

@@ -2,15 +2,17 @@
 //! of the registry is complete.
 
 use std::mem;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use keystead_client::{Client, Error, EventKind, KeyRange, Kind, Notice, Watch};
+use parking_lot::RwLock;
 use tokio::task::yield_now;
 use tokio::time::sleep;
 
-use super::catalog::{Freshness, SharedCatalog};
-use super::registrations::Registrations;
-use crate::domain::Domain;
+use crate::catalog::Catalog;
+use crate::registrations::Registrations;
+use crate::status::Freshness;
 
 /// How many changes are applied before queries get their turn. They take about a millisecond.
 const BATCH_CHANGES: usize = 256;
@@ -18,22 +20,21 @@ const BATCH_CHANGES: usize = 256;
 const REFUSAL_PAUSE: Duration = Duration::from_secs(2);
 
 /// The only writer of the catalog's services.
-pub(crate) struct CatalogUpdater {
+pub struct CatalogUpdater<C> {
     keys: KeyRange,
-    domain: Domain,
     registrations: Registrations,
-    catalog: SharedCatalog,
+    catalog: Arc<RwLock<C>>,
     /// The revision of `registrations`; `None` in the middle of a revision or of a read.
     revision: Option<i64>,
     /// The kind of the last error that was logged for this interruption.
     reported: Option<Kind>,
 }
 
-impl CatalogUpdater {
-    pub(crate) fn new(prefix: Vec<u8>, domain: Domain, catalog: SharedCatalog) -> CatalogUpdater {
+impl<C: Catalog> CatalogUpdater<C> {
+    /// Follows the services below `prefix`.
+    pub fn new(prefix: Vec<u8>, catalog: Arc<RwLock<C>>) -> Self {
         CatalogUpdater {
             keys: KeyRange::prefix(prefix.clone()),
-            domain,
             registrations: Registrations::new(prefix),
             catalog,
             revision: None,
@@ -45,13 +46,13 @@ impl CatalogUpdater {
     ///
     /// # Errors
     /// The cluster refused the first read. A later refusal only makes the catalog stale, like an outage.
-    pub(crate) async fn run(mut self, client: &Client) -> Result<(), Error> {
+    pub async fn run(mut self, client: &Client) -> Result<(), Error> {
         loop {
             self.revision = None;
             match self.watch(client).await {
                 Ok(()) => return Ok(()),
                 Err(error) if error.kind == Kind::Closed => return Ok(()),
-                Err(error) if self.catalog.read().freshness.is_loading() => return Err(error),
+                Err(error) if self.freshness().is_loading() => return Err(error),
                 Err(error) => self.interrupted(&error, Duration::ZERO),
             }
             sleep(REFUSAL_PAUSE).await;
@@ -119,30 +120,28 @@ impl CatalogUpdater {
         let Some(revision) = self.revision else {
             return;
         };
-        let changed = self.registrations.take_changed(&self.domain).into_iter();
+        let changed = self.registrations.take_changed();
         let mut catalog = self.catalog.write();
-        let problems: Vec<_> = changed.flat_map(|it| catalog.update(it)).collect();
-        catalog.revision = revision;
-        if catalog.freshness.is_loading() {
-            catalog.freshness = Freshness::Current;
-            let services = catalog.services().len();
+        let status = catalog.status();
+        status.revision = revision;
+        if status.freshness.is_loading() {
+            status.freshness = Freshness::Current;
+            let services = changed.iter().filter(|it| !it.is_empty()).count();
             tracing::info!(services, revision, "read the registry");
         }
-        drop(catalog);
-        for problem in problems {
-            let (service, reason) = (&*problem.service, problem.reason.as_str());
-            match problem.address.as_deref() {
-                Some(address) => {
-                    tracing::warn!(service, address, reason, "DNS cannot serve an endpoint");
-                }
-                None => tracing::warn!(service, reason, "DNS cannot serve a service"),
-            }
-        }
+        catalog.replace(changed);
+    }
+
+    fn freshness(&self) -> Freshness {
+        self.catalog.write().status().freshness
     }
 
     fn connected(&mut self) {
         self.reported = None;
-        let before = mem::replace(&mut self.catalog.write().freshness, Freshness::Current);
+        let before = mem::replace(
+            &mut self.catalog.write().status().freshness,
+            Freshness::Current,
+        );
         if before != Freshness::Current {
             let stale_secs = before.staleness().as_secs();
             tracing::info!(stale_secs, "responses are up to date again");
@@ -151,15 +150,15 @@ impl CatalogUpdater {
 
     /// The catalog was last known to be complete `staleness` ago.
     fn interrupted(&mut self, error: &Error, staleness: Duration) {
-        let freshness = self.catalog.read().freshness;
+        let freshness = self.freshness();
         if freshness == Freshness::Current {
-            self.catalog.write().freshness = Freshness::Stale(Instant::now() - staleness);
+            self.catalog.write().status().freshness = Freshness::Stale(Instant::now() - staleness);
         }
         if self.reported.replace(error.kind) == Some(error.kind) {
             return;
         }
         if freshness.is_loading() {
-            tracing::warn!(%error, "cannot read the registry yet; queries get SERVFAIL");
+            tracing::warn!(%error, "cannot read the registry yet; no service is served");
         } else {
             tracing::warn!(%error, "cannot watch the registry; responses are stale");
         }

@@ -1,15 +1,21 @@
-//! What the nameserver keeps of one key of the registry. It shares no memory with the message that brought the key.
+//! What a catalog keeps of one key of the registry. It shares no memory with the message that brought the key.
 
 use keystead_client::{BadAddress, Endpoint, Host, Location};
 
 /// One registration of an endpoint.
 #[derive(Debug)]
-pub(crate) struct Instance {
+pub struct Instance {
+    /// The address as it was registered.
     pub address: Box<str>,
+    /// Its host and port.
     pub location: Result<Location, BadAddress>,
+    /// Whether it is neither failing nor in maintenance.
     pub is_healthy: bool,
+    /// Whether an operator has taken it out of rotation.
     pub is_in_maintenance: bool,
+    /// See [`Endpoint::weight`].
     pub weight: f64,
+    /// See [`Endpoint::tags`].
     pub tags: Box<[Box<str>]>,
     /// The metadata as JSON text, which takes a tenth of the memory of its parsed form. Empty unless it is an object.
     pub metadata: Box<str>,
@@ -18,7 +24,8 @@ pub(crate) struct Instance {
 }
 
 impl Instance {
-    pub(super) fn new(endpoint: &Endpoint, is_healthy: bool, revision: i64) -> Instance {
+    /// An instance that is not in maintenance.
+    pub fn new(endpoint: &Endpoint, is_healthy: bool, revision: i64) -> Instance {
         let object = Some(&endpoint.metadata).filter(|it| it.is_object());
         Instance {
             address: endpoint.address.as_str().into(),
@@ -33,7 +40,7 @@ impl Instance {
     }
 
     /// The host without a final dot, if it is a name.
-    pub(super) fn host_name(&self) -> Option<&str> {
+    pub fn host_name(&self) -> Option<&str> {
         match &self.location.as_ref().ok()?.host {
             Host::Name(name) => Some(name.trim_end_matches('.')),
             Host::Ip(_) => None,
