@@ -1,9 +1,13 @@
 //! The nameserver while its cluster is down, refuses it, or has forgotten the changes that it missed.
 
-use keystead_client::{Access, Client, Compact, ConnectOptions, Credentials, KeyRange, Permission};
+use std::time::Duration;
+
+use keystead_client::{
+    Access, Client, Compact, ConnectOptions, Credentials, KeyRange, Permission, Put,
+};
 use keystead_tests::{Process, eventually, keystead};
 use rustix::process::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::dig::Dig;
 use super::process::{Nameserver, get};
@@ -168,6 +172,40 @@ async fn a_refusal_ends_the_start_but_later_only_makes_the_answers_stale() {
         let revision = add(&root, "new", "10.0.0.2:80", Value::Null).await;
         nameserver.reaches(revision).await;
         nameserver.becomes("current").await;
+    })
+    .await;
+}
+
+#[tokio::test]
+#[ignore = "needs dig"]
+async fn an_endpoint_that_lost_its_lease_during_an_outage_is_served_for_a_while() {
+    let Some(dig) = Dig::installed() else { return };
+    on_each(async |server| {
+        let granted = client(server).grant(Duration::from_secs(3600)).await;
+        let lease = granted.expect("a lease").lease;
+        let put = Put {
+            lease,
+            ..Put::new("services/api/10.0.0.1:80", r#"{"Addr":"10.0.0.1:80"}"#)
+        };
+        client(server).put_with(put).await.expect("a write");
+        let nameserver = Nameserver::ready(server, &[]).await;
+        server.kill();
+        nameserver.becomes("stale").await;
+        nameserver.process.signal(Signal::STOP);
+        server.restart().await;
+        let revision = delete(&client(server), "api/10.0.0.1:80").await;
+        nameserver.process.signal(Signal::CONT);
+        nameserver.reaches(revision).await;
+
+        let output = dig.output(&nameserver, "api.keystead").await;
+        assert!(output.contains("10.0.0.1"), "{output}");
+        assert_eq!(nameserver.json("/targets").await, json!([]));
+        eventually("the end of the fallback", async || {
+            (nameserver.metric("services").await == 0.0).then_some(())
+        })
+        .await;
+        let output = dig.output(&nameserver, "api.keystead").await;
+        assert!(output.contains("NXDOMAIN"), "{output}");
     })
     .await;
 }

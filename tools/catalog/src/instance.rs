@@ -13,6 +13,8 @@ pub struct Instance {
     pub is_healthy: bool,
     /// Whether an operator has taken it out of rotation.
     pub is_in_maintenance: bool,
+    /// Whether its key can expire.
+    pub has_lease: bool,
     /// See [`Endpoint::weight`].
     pub weight: f64,
     /// See [`Endpoint::tags`].
@@ -24,7 +26,7 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// An instance that is not in maintenance.
+    /// An instance without maintenance and lease.
     pub fn new(endpoint: &Endpoint, is_healthy: bool, revision: i64) -> Instance {
         let object = Some(&endpoint.metadata).filter(|it| it.is_object());
         Instance {
@@ -32,6 +34,7 @@ impl Instance {
             location: endpoint.location(),
             is_healthy,
             is_in_maintenance: false,
+            has_lease: false,
             weight: endpoint.weight(),
             tags: endpoint.tags().map(Box::from).collect(),
             metadata: object.map_or_else(Box::default, |it| it.to_string().as_str().into()),

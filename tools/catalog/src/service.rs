@@ -12,6 +12,8 @@ pub struct RegisteredService {
     pub name: Arc<str>,
     /// One registration of each address, in the order of the addresses.
     pub instances: Box<[Arc<Instance>]>,
+    /// Unregistered addresses that may only have lost their lease during this server's outage.
+    fallback: Vec<Arc<Instance>>,
 }
 
 impl RegisteredService {
@@ -24,7 +26,16 @@ impl RegisteredService {
         RegisteredService {
             name,
             instances: instances.into(),
+            fallback: Vec::new(),
         }
+    }
+
+    pub(crate) fn with_fallback<'a>(
+        mut self,
+        all: impl Iterator<Item = &'a Arc<Instance>>,
+    ) -> Self {
+        self.fallback = all.filter(|it| !self.is_registered(it)).cloned().collect();
+        self
     }
 
     /// Whether nothing is left of the service.
@@ -34,6 +45,25 @@ impl RegisteredService {
 
     /// Every endpoint that is served or may be served later.
     pub fn known(&self) -> impl Iterator<Item = &Instance> {
-        self.instances.iter().map(Arc::as_ref)
+        self.instances.iter().chain(&self.fallback).map(Arc::as_ref)
+    }
+
+    /// Narrows some [known](Self::known) endpoints to those that callers should use: the healthy
+    /// ones, or else those of the [fallback](keystead_client::Fallback).
+    pub fn usable<'a>(
+        &self,
+        selected: impl IntoIterator<Item = &'a Instance>,
+    ) -> Vec<&'a Instance> {
+        let mut usable = Vec::from_iter(selected.into_iter().filter(|it| it.is_healthy));
+        if !self.fallback.is_empty() && usable.iter().any(|it| self.is_registered(it)) {
+            usable.retain(|it| self.is_registered(it));
+        }
+        usable
+    }
+
+    fn is_registered(&self, instance: &Instance) -> bool {
+        self.instances
+            .binary_search_by_key(&&instance.address, |it| &it.address)
+            .is_ok()
     }
 }

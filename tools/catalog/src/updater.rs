@@ -5,10 +5,10 @@ use std::mem;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use keystead_client::{Client, Error, EventKind, KeyRange, Kind, Notice, Watch};
+use keystead_client::{Client, Error, EventKind, KeyRange, Kind, Notice, Watch, Watcher};
 use parking_lot::RwLock;
 use tokio::task::yield_now;
-use tokio::time::sleep;
+use tokio::time::{self, sleep, timeout_at};
 
 use crate::catalog::Catalog;
 use crate::registrations::Registrations;
@@ -65,7 +65,7 @@ impl<C: Catalog> CatalogUpdater<C> {
             ..Watch::new(self.keys.clone())
         };
         let watcher = client.watch(watch).await?;
-        while let Some(notices) = watcher.next_batch(BATCH_CHANGES).await? {
+        while let Some(notices) = self.next_batch(&watcher).await? {
             let mut interruption = None;
             for notice in notices {
                 interruption = self.apply(notice);
@@ -79,6 +79,17 @@ impl<C: Catalog> CatalogUpdater<C> {
             yield_now().await;
         }
         Ok(())
+    }
+
+    /// Ends the fallbacks that expire while it waits.
+    async fn next_batch(&mut self, watcher: &Watcher) -> Result<Option<Vec<Notice>>, Error> {
+        while let Some(expiry) = self.revision.and(self.registrations.fallback.next_expiry()) {
+            match timeout_at(expiry, watcher.next_batch(BATCH_CHANGES)).await {
+                Ok(batch) => return batch,
+                Err(_) => self.publish(),
+            }
+        }
+        watcher.next_batch(BATCH_CHANGES).await
     }
 
     /// Returns the error if the notice reports an interruption.
@@ -110,7 +121,11 @@ impl<C: Catalog> CatalogUpdater<C> {
                 }
                 self.revision = last.then_some(revision);
             }
-            Notice::Disconnected { error } => return Some(error),
+            Notice::Disconnected { error } => {
+                // The same batch may continue with the expiries.
+                self.set_connected(false);
+                return Some(error);
+            }
             _ => {}
         }
         None
@@ -136,8 +151,20 @@ impl<C: Catalog> CatalogUpdater<C> {
         self.catalog.write().status().freshness
     }
 
+    fn set_connected(&mut self, is_connected: bool) {
+        if !self.freshness().is_loading() {
+            self.registrations
+                .fallback
+                .set_connected(is_connected, time::Instant::now());
+        }
+    }
+
     fn connected(&mut self) {
-        self.reported = None;
+        if self.reported.take().is_some() {
+            // An outage before the first read counts too: leases may be about to expire.
+            self.set_connected(false);
+        }
+        self.set_connected(true);
         let before = mem::replace(
             &mut self.catalog.write().status().freshness,
             Freshness::Current,
@@ -150,6 +177,7 @@ impl<C: Catalog> CatalogUpdater<C> {
 
     /// The catalog was last known to be complete `staleness` ago.
     fn interrupted(&mut self, error: &Error, staleness: Duration) {
+        self.set_connected(false);
         let freshness = self.freshness();
         if freshness == Freshness::Current {
             self.catalog.write().status().freshness = Freshness::Stale(Instant::now() - staleness);

@@ -8,7 +8,7 @@ use keystead_client::Host;
 /// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered weights back.
 const SRV_WEIGHT_UNIT: f64 = 256.0;
 
-/// The hosts and ports of healthy endpoints, each once.
+/// The hosts and ports of usable endpoints, each once.
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     pub ipv4: Vec<Ipv4Addr>,
@@ -26,8 +26,8 @@ pub(crate) struct Target {
 }
 
 impl Records {
-    pub(super) fn new<'a>(instances: impl Iterator<Item = &'a Instance>) -> Records {
-        let places = instances.filter(|it| it.is_healthy).filter_map(|it| {
+    pub(super) fn new(usable: &[&Instance]) -> Records {
+        let places = usable.iter().filter_map(|it| {
             let location = it.location.as_ref().ok()?;
             Some((&location.host, location.port, it.weight))
         });

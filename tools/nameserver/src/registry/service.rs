@@ -9,7 +9,7 @@ use keystead_client::host_name::{BadName, check_label};
 use super::records::Records;
 use crate::domain::Domain;
 
-/// A service. Only its healthy endpoints have records.
+/// A service. Only its usable endpoints have records.
 #[derive(Debug)]
 pub(crate) struct Service {
     /// The name without the registry's prefix.
@@ -32,7 +32,7 @@ impl Service {
         let foreign_hosts = host_names.filter(|it| !domain.contains(it));
         Service {
             path: domain.path_of(&service.name),
-            records: Records::new(service.known()),
+            records: Records::new(&service.usable(service.known())),
             tagged: tagged(&service),
             foreign_hosts: foreign_hosts.map(Arc::from).collect(),
             name: service.name,
@@ -57,7 +57,7 @@ fn tagged(service: &RegisteredService) -> BTreeMap<String, Records> {
     }
     let groups = by_tag.into_iter();
     groups
-        .map(|(tag, group)| (tag, Records::new(group.into_iter())))
+        .map(|(tag, group)| (tag, Records::new(&service.usable(group))))
         .collect()
 }
 
