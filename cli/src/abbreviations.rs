@@ -6,7 +6,7 @@ use clap::Command;
 use clap::error::{ContextKind, ContextValue};
 
 /// All commands, in the order in which users got them. New commands go into a new row.
-const GENERATIONS: [&str; 6] = [
+const GENERATIONS: [&str; 7] = [
     "alarm auth check compaction completion defrag del downgrade elect endpoint get hashkv help lease lock make-mirror \
      member move-leader once put role serve snapshot txn user version watch",
     "dns register resolve services ui",
@@ -14,6 +14,7 @@ const GENERATIONS: [&str; 6] = [
     "cert export history import init maintenance manual status template top undo",
     "recover",
     "queue",
+    "xds",
 ];
 
 /// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.

@@ -10,7 +10,7 @@ const GROUPS: &[(&str, &str)] = &[
     ("Start a cluster",            "serve init cert"),
     ("Read and write keys",        "get put del txn watch export import"),
     ("Coordinate applications",    "lock once queue elect lease"),
-    ("Discover services",          "register resolve services maintenance dns template"),
+    ("Discover services",          "register resolve services maintenance dns xds template"),
     ("Monitor and troubleshoot",   "status top history undo ui"),
     ("Operate the cluster",        "member endpoint move-leader alarm compaction defrag hashkv downgrade check"),
     ("Back up and migrate data",   "backup snapshot recover standby make-mirror"),

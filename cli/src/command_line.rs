@@ -53,6 +53,7 @@ use crate::commands::ui::Ui;
 use crate::commands::undo::Undo;
 use crate::commands::user::User;
 use crate::commands::watch::Watch;
+use crate::commands::xds::Xds;
 use crate::context::Context;
 use crate::global_options::GlobalOptions;
 use crate::option_order::command_first;
@@ -100,6 +101,7 @@ enum Command {
     #[command(subcommand)]
     Maintenance(Maintenance),
     Dns(Dns),
+    Xds(Xds),
     Init(Init),
     #[command(subcommand)]
     Cert(Cert),
@@ -263,6 +265,7 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         Command::Services(services) => services.run(context).await,
         Command::Maintenance(maintenance) => maintenance.run(context).await,
         Command::Dns(dns) => dns.run(context).await,
+        Command::Xds(xds) => xds.run(context).await,
         Command::Template(template) => template.run(context).await,
         Command::Member(member) => member.run(context).await,
         Command::Endpoint(endpoint) => endpoint.run(context).await,

@@ -1,4 +1,4 @@
-"""Lists the metrics of the reference deployment, a standby, the backup agent and the DNS server."""
+"""Lists the metrics of the reference deployment, a standby, the backup agent, and the DNS and xDS servers."""
 
 import re
 import ssl
@@ -44,6 +44,7 @@ class Exporters:
         for tool in (
             ["backup", "run", f"{primary.directory}/backup"],
             ["dns", "--no-lookups", f"--listen=127.0.0.1:{testbed.free_port()}"],
+            ["xds", f"--listen=127.0.0.1:{testbed.free_port()}"],
         ):
             address = f"127.0.0.1:{testbed.free_port()}"
             stack.enter_context(_running([binary, *tool, f"--profile={primary.admin}", f"--http={address}"]))

@@ -64,7 +64,7 @@ impl Dns {
     }
 }
 
-fn upstream(text: &str) -> Result<SocketAddr, AddrParseError> {
+pub(super) fn upstream(text: &str) -> Result<SocketAddr, AddrParseError> {
     let with_usual_port = text.parse::<IpAddr>().map(|ip| SocketAddr::new(ip, 53));
     with_usual_port.or_else(|_| text.parse())
 }

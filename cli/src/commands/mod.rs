@@ -46,6 +46,7 @@ pub mod ui;
 pub mod undo;
 pub mod user;
 pub mod watch;
+pub mod xds;
 
 use std::time::Duration;
 

@@ -50,7 +50,7 @@ const COMMANDS: &[(Prints, &str)] = &[
     (Log, "register services/new a:1"), (Json, "register --file services.yaml --validate"), (Log, "dns --listen 127.0.0.1:0"),
     (Json, "queue q@"), (Json, "services"), (Json, "resolve services/@"), (Json, "resolve services/@ --all"),
     (Json, "maintenance start --host 10.0.0.1 --reason @"), (Json, "maintenance list"), (Json, "maintenance end --host 10.0.0.1"),
-    (Json, "status"), (Json, "top --once"), (Failure, "top disconnect"), (JsonStream, "ui"),
+    (Json, "status"), (Json, "top --once"), (Failure, "top disconnect"), (JsonStream, "ui"), (JsonStream, "xds --listen 127.0.0.1:0"),
     (EtcdctlJson, "endpoint health"), (EtcdctlJson, "endpoint status"), (EtcdctlJson, "endpoint hashkv"),
     (EtcdctlJson, "member list"), (EtcdctlJson, "member add new --learner --peer-urls http://127.0.0.1:1"),
     (EtcdctlJson, "member update LEARNER --peer-urls http://127.0.0.1:2"), (Failure, "member promote LEARNER"),

@@ -41,6 +41,12 @@ impl Hosts {
         Some(&self.entry(name)?.addresses)
     }
 
+    /// Whether the first lookup of a host has yet to end.
+    pub fn is_pending(&self, name: &str) -> bool {
+        self.entry(name)
+            .is_some_and(|it| it.addresses.is_empty() && it.failure.is_none())
+    }
+
     /// Why a host has no addresses.
     pub fn problem(&self, name: &str) -> Option<&str> {
         let entry = self.entry(name).filter(|it| it.addresses.is_empty())?;

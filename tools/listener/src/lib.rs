@@ -1,4 +1,4 @@
-//! Accepts TCP connections and serves HTTP/1.1 on them, for the nameserver, the backup and `keystead ui`. The member has a
+//! Accepts TCP connections and serves HTTP/1.1 on them, for `keystead dns`, `xds`, `backup` and `ui`. The member has a
 //! listener of its own, which serves gRPC on the same port and counts every byte in its memory budget.
 
 use std::collections::VecDeque;

@@ -43,40 +43,15 @@ impl Metrics {
             "TCP connections that were closed to make way for new ones.",
             self.evictions.get(),
         );
-        let endpoints = [("failing", false), ("healthy", true)].map(|(health, is_healthy)| {
-            let instances = catalog.services().flat_map(|it| &it.instances);
-            let count = instances.filter(|it| it.is_healthy == is_healthy).count();
-            ([("health", health.to_owned())], count as f64)
-        });
-        families.gauges(
-            "keystead_dns_endpoints",
-            "Endpoints below the prefix.",
-            endpoints,
+        families.gauge(
+            "keystead_dns_problems",
+            "Services and endpoints that DNS cannot serve.",
+            catalog.problems().count() as f64,
         );
-        for (name, help, value) in [
-            (
-                "keystead_dns_staleness_seconds",
-                "Seconds during which changes may have been missed; 0 while the cluster is connected.",
-                catalog.status.freshness.staleness().as_secs_f64(),
-            ),
-            (
-                "keystead_dns_revision",
-                "The registry revision that responses are based on; 0 until the registry has been read.",
-                catalog.status.revision as f64,
-            ),
-            (
-                "keystead_dns_services",
-                "Services below the prefix.",
-                catalog.services().len() as f64,
-            ),
-            (
-                "keystead_dns_problems",
-                "Services and endpoints that DNS cannot serve.",
-                catalog.problems().count() as f64,
-            ),
-        ] {
-            families.gauge(name, help, value);
-        }
+        let services = catalog.services().map(|it| &*it.instances);
+        catalog
+            .status
+            .export(&mut families, "keystead_dns", services);
         families.text()
     }
 }

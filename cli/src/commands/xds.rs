@@ -1,0 +1,82 @@
+//! `xds`: runs an xDS server for the service registry until it is stopped.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use clap::Args;
+use keystead_supervisor::StopSignals;
+use keystead_xds::{Error, Options, Tls, XdsServer};
+
+use super::dns::upstream;
+use crate::command_error::{CommandError, Exit, Result};
+use crate::context::Context;
+use crate::service_log;
+
+/// Serves the service registry to gRPC clients and Envoy over xDS
+#[derive(Args)]
+#[command(after_help = "\
+It prints the bootstrap configuration for gRPC clients, which then dial xds:///services/api.
+
+Example: keystead xds > xds.json & export GRPC_XDS_BOOTSTRAP=$PWD/xds.json")]
+pub struct Xds {
+    /// The IP address and port for xDS
+    #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8602")]
+    listen: SocketAddr,
+    /// Serve the services under this prefix. Their xDS names include the prefix
+    #[arg(long, default_value = "services/")]
+    prefix: String,
+    /// Serve xDS over TLS with this certificate
+    #[arg(long, value_name = "FILE", requires = "key_file")]
+    cert_file: Option<PathBuf>,
+    /// The private key of that certificate
+    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    key_file: Option<PathBuf>,
+    /// Require xDS clients to have a certificate from one of these CAs
+    #[arg(long, value_name = "FILE", requires = "cert_file")]
+    trusted_ca_file: Option<PathBuf>,
+    /// The name servers that resolve endpoints registered by host name [default: those of this machine]
+    #[arg(long, value_name = "IP[:PORT]", value_parser = upstream, value_delimiter = ',')]
+    upstream: Vec<SocketAddr>,
+    /// The IP address and port for /metrics, /health and /problems
+    #[arg(long, value_name = "ADDRESS")]
+    http: Option<SocketAddr>,
+}
+
+impl Xds {
+    pub async fn run(self, context: Context) -> Result<()> {
+        let identity = self.cert_file.zip(self.key_file);
+        let options = Options {
+            prefix: self.prefix,
+            listen: self.listen,
+            tls: identity.map(|(certificate, key)| Tls {
+                certificate,
+                key,
+                trusted_ca: self.trusted_ca_file,
+            }),
+            http: self.http,
+            upstreams: self.upstream,
+        };
+        keystead_platform::raise_open_file_limit();
+        let mut signals = StopSignals::listen()?;
+        let server = XdsServer::bind(options).await?;
+        let bootstrap = server.bootstrap();
+        context
+            .printer
+            .text_or_json(&bootstrap.to_string(), &bootstrap)?;
+        service_log::start_all(&["keystead_catalog", "keystead_xds"])?;
+        tokio::select! {
+            ended = server.run(&context.client) => Ok(ended?),
+            () = signals.next() => Ok(()),
+        }
+    }
+}
+
+impl From<Error> for CommandError {
+    fn from(error: Error) -> CommandError {
+        match error {
+            Error::Registry(refusal) => CommandError::from(refusal)
+                .map_message(|cause| format!("cannot read the registry: {cause}")),
+            _ => CommandError::new(Exit::Error, error.to_string()),
+        }
+    }
+}

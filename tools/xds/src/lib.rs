@@ -1,0 +1,27 @@
+//! Serves the service registry over xDS, the discovery protocol of gRPC and Envoy. It is a client
+//! of the cluster, and the command `keystead xds` runs it.
+//!
+//! A gRPC client that dials `xds:///NAME` opens one stream, and subscribes to three `resources` of
+//! that name in turn: a *listener*, which routes every call to a *cluster*, whose endpoints are in
+//! an *assignment*. Only the `assignment` depends on the registry.
+//!
+//! ```text
+//!   keystead_catalog ──changed services──► index ──assignments──► session ◄──► transport ◄──► client
+//! ```
+//!
+//! Only the aggregated, state-of-the-world variant of xDS v3 is served.
+
+mod assignment;
+mod error;
+mod index;
+mod messages;
+mod monitoring;
+mod quota;
+mod resources;
+mod selection;
+mod server;
+mod session;
+mod transport;
+
+pub use error::Error;
+pub use server::{Options, Tls, XdsServer};

@@ -1,0 +1,167 @@
+//! An xDS server: its options, its sockets, and the one future that runs all its parts.
+
+use std::future::pending;
+use std::io;
+use std::net::SocketAddr;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use keystead_catalog::{CatalogUpdater, Lookups, http};
+use keystead_client::Client;
+use keystead_tls::{Acceptor, Handshakes, KeyPair, Settings};
+use parking_lot::RwLock;
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use crate::error::Error;
+use crate::index::Index;
+use crate::session::Shared;
+use crate::{monitoring, transport};
+
+/// A server whose sockets are bound. It does not respond until `run` is called.
+pub struct XdsServer {
+    options: Options,
+    listener: TcpListener,
+    address: SocketAddr,
+    handshakes: Option<Handshakes>,
+    http: Option<(TcpListener, SocketAddr)>,
+}
+
+/// What a server serves, and where.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// The services below this prefix are served. A missing final slash is added.
+    pub prefix: String,
+    /// The address for xDS. With port 0 the system chooses one.
+    pub listen: SocketAddr,
+    /// `None` serves xDS without encryption.
+    pub tls: Option<Tls>,
+    /// The address for the metrics and the health.
+    pub http: Option<SocketAddr>,
+    /// The name servers to ask for the host names of endpoints; empty for those of the machine.
+    pub upstreams: Vec<SocketAddr>,
+}
+
+/// PEM files, which are read again when they change.
+#[derive(Clone, Debug)]
+pub struct Tls {
+    /// The server's certificate.
+    pub certificate: PathBuf,
+    /// Its private key.
+    pub key: PathBuf,
+    /// If it is set, clients need a certificate from one of these CAs.
+    pub trusted_ca: Option<PathBuf>,
+}
+
+impl XdsServer {
+    /// Opens the sockets.
+    ///
+    /// # Errors
+    /// [`Error::Tls`], [`Error::Listen`]. No socket stays open.
+    pub async fn bind(mut options: Options) -> Result<XdsServer, Error> {
+        if !options.prefix.is_empty() && !options.prefix.ends_with('/') {
+            options.prefix.push('/');
+        }
+        let handshakes = options.tls.clone().map(handshakes);
+        let handshakes = handshakes.transpose().map_err(Error::Tls)?;
+        let (listener, address) = listen("xDS", options.listen).await?;
+        let http = match options.http {
+            Some(address) => Some(listen("HTTP", address).await?),
+            None => None,
+        };
+        Ok(XdsServer {
+            options,
+            listener,
+            address,
+            handshakes,
+            http,
+        })
+    }
+
+    /// The bootstrap configuration for gRPC clients. Its TLS files are named as in a profile.
+    pub fn bootstrap(&self) -> Value {
+        let credentials = match self.options.tls.as_ref().map(|it| &it.trusted_ca) {
+            None => json!({"type": "insecure"}),
+            Some(None) => json!({"type": "tls", "config": {"ca_certificate_file": "ca.crt"}}),
+            Some(Some(_)) => json!({"type": "tls", "config": {
+                "ca_certificate_file": "ca.crt",
+                "certificate_file": "client.crt",
+                "private_key_file": "client.key",
+            }}),
+        };
+        let address = if self.address.ip().is_unspecified() {
+            let system = rustix::system::uname();
+            format!(
+                "{}:{}",
+                system.nodename().to_string_lossy(),
+                self.address.port()
+            )
+        } else {
+            self.address.to_string()
+        };
+        json!({
+            "xds_servers": [{
+                "server_uri": address,
+                "channel_creds": [credentials],
+                "server_features": ["xds_v3"],
+            }],
+            "node": {"id": "client"},
+        })
+    }
+
+    /// Watches the registry and serves it, until the future is dropped or the client is closed. The
+    /// cluster need not be reachable.
+    ///
+    /// # Errors
+    /// [`Error::Registry`].
+    pub async fn run(self, client: &Client) -> Result<(), Error> {
+        let (address, prefix) = (self.address, self.options.prefix);
+        tracing::info!(%address, prefix, "serving xDS");
+        let index = Arc::new(RwLock::new(Index::new(prefix.clone())));
+        let updater = CatalogUpdater::new(prefix.into_bytes(), index.clone());
+        let lookups = Lookups::new(self.options.upstreams, index.clone());
+        let shared = Arc::new(Shared {
+            index,
+            ..Shared::default()
+        });
+
+        let xds = transport::serve(self.listener, self.handshakes.as_ref(), &shared);
+        let http = async {
+            let Some((listener, address)) = self.http else {
+                return pending().await;
+            };
+            tracing::info!(%address, "serving HTTP");
+            http::serve(listener, &shared.evictions, |uri| {
+                monitoring::respond(uri, &shared)
+            })
+            .await
+        };
+        tokio::select! {
+            ended = updater.run(client) => ended.map_err(Error::Registry),
+            never = lookups.run() => match never {},
+            never = xds => match never {},
+            never = http => match never {},
+        }
+    }
+}
+
+fn handshakes(tls: Tls) -> io::Result<Handshakes> {
+    let (certificate, key) = (tls.certificate, tls.key);
+    let mut settings = Settings::new(KeyPair { certificate, key });
+    settings.trusted_ca = tls.trusted_ca;
+    Handshakes::start(Acceptor::new(settings, &["h2"])?, "xds-tls", 1)
+}
+
+/// A listener and the address that it got.
+async fn listen(
+    protocol: &'static str,
+    address: SocketAddr,
+) -> Result<(TcpListener, SocketAddr), Error> {
+    let listener = TcpListener::bind(address).await;
+    let bound = listener.and_then(|listener| listener.local_addr().map(|at| (listener, at)));
+    bound.map_err(|cause| Error::Listen {
+        protocol,
+        address,
+        cause,
+    })
+}
