@@ -148,6 +148,12 @@ impl RelayedWatch {
         Ok(response)
     }
 
+    /// Returns when the server has sent GOAWAY. A stopping member waits for this stream, so a caller
+    /// that would keep it for long must then drop it.
+    pub fn sent_away(&self) -> impl Future<Output = Error> + use<> {
+        self.responses.retired()
+    }
+
     /// When a part of a response last arrived, or `start` if that is later.
     pub fn silent_since(&self, start: Instant) -> Instant {
         self.responses.silent_since(start)

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -27,6 +28,8 @@ pub(super) struct Activity {
     /// Running calls with a single response.
     calls: AtomicU32,
     ended: AtomicBool,
+    is_retired: AtomicBool,
+    retired: Notify,
     driver: OnceLock<AbortHandle>,
 }
 
@@ -100,6 +103,22 @@ impl Activity {
 
     pub(super) fn has_ended(&self) -> bool {
         self.ended.load(Ordering::Acquire)
+    }
+
+    pub(super) fn retire(&self) {
+        self.is_retired.store(true, Ordering::Release);
+        self.retired.notify_waiters();
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.is_retired.load(Ordering::Acquire)
+    }
+
+    pub(super) async fn retired(&self) {
+        let retired = self.retired.notified();
+        if !self.is_retired() {
+            retired.await;
+        }
     }
 
     /// Counts a running call or stream until the returned guard is dropped.

@@ -89,8 +89,18 @@ impl Connection {
         self.established.elapsed()
     }
 
+    /// Whether it takes new calls.
     pub(super) fn is_open(&self) -> bool {
-        !self.activity.has_ended()
+        !self.activity.has_ended() && !self.is_retired()
+    }
+
+    /// Whether its streams should move to another connection, as after a GOAWAY.
+    pub(super) fn is_retired(&self) -> bool {
+        self.activity.is_retired()
+    }
+
+    pub(super) async fn retired(&self) {
+        self.activity.retired().await;
     }
 
     /// Closes the connection, which fails its calls and streams.

@@ -138,6 +138,7 @@ async fn handshake(
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_frame_size(FRAME_BYTES)
+        .max_header_list_size(keystead_proto::MOVES_STREAMS)
         .enable_push(false)
         .max_concurrent_reset_streams(RESET_STREAMS)
         .max_local_error_reset_streams(None)

@@ -29,6 +29,7 @@
 //! | situation | rule | in `balancer/` |
 //! |---|---|---|
 //! | An endpoint fails. | Try the others in random order, known standbys last. Pause only after a full round. | `policy` |
+//! | A GOAWAY arrives. | Dial once, preferably another endpoint. Keepalives and watches move when it has connected. | `moving` |
 //! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
 //! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart. | `dials` |
 //! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
@@ -95,8 +96,8 @@ pub(crate) use address::Address;
 use attempts::Attempt;
 use auth::Auth;
 pub use balancer::Pacer;
-pub(crate) use balancer::attempt_budget;
 use balancer::{Balancer, Configured, DrivenBy};
+pub(crate) use balancer::{Replacement, attempt_budget};
 use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;

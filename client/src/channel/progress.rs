@@ -59,22 +59,26 @@ impl Progress {
     }
 }
 
-/// Follows the boundaries of HTTP/2 frames in the received bytes, because h2 reports only whole frames.
+/// Follows the HTTP/2 frames in the received bytes, because h2 reports only whole frames, and a
+/// GOAWAY only to new calls.
 #[derive(Default)]
 pub(super) struct FrameBoundaries {
     /// How much of the current frame has arrived.
     received: usize,
     payload_bytes: usize,
+    pub has_seen_goaway: bool,
 }
 
 impl FrameBoundaries {
-    /// A frame's header begins with the length of its payload.
+    /// A frame's header begins with the length of its payload, which its type follows.
     const LENGTH_BYTES: usize = 3;
     const HEADER_BYTES: usize = 9;
+    const GOAWAY: u8 = 7;
 
     /// Takes the next bytes. Returns whether they end inside a frame.
     pub(super) fn advance(&mut self, mut bytes: &[u8]) -> bool {
         while let Some(&first) = bytes.first() {
+            self.has_seen_goaway |= self.received == Self::LENGTH_BYTES && first == Self::GOAWAY;
             let taken = if self.received < Self::LENGTH_BYTES {
                 self.payload_bytes = self.payload_bytes << 8 | usize::from(first);
                 1
@@ -83,7 +87,7 @@ impl FrameBoundaries {
             };
             (self.received, bytes) = (self.received + taken, &bytes[taken..]);
             if self.missing() == 0 {
-                *self = Self::default();
+                (self.received, self.payload_bytes) = (0, 0);
             }
         }
         self.received > 0
@@ -99,11 +103,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frame_boundaries_are_found_however_the_bytes_are_split() {
+    fn frame_boundaries_and_goaway_are_found_however_the_bytes_are_split() {
+        const GOAWAY: u8 = FrameBoundaries::GOAWAY;
         let (mut bytes, mut ends) = (Vec::new(), Vec::new());
         for length in [0_u32, 8, 300, 0, 70_000, 1] {
             bytes.extend(&length.to_be_bytes()[1..]);
-            bytes.resize(bytes.len() + 6 + length as usize, 0xff);
+            bytes.push(if length == 1 { GOAWAY } else { 0 });
+            bytes.resize(bytes.len() + 5 + length as usize, GOAWAY);
             ends.push(bytes.len());
         }
         for size in [1, 2, 9, 26, 4096, bytes.len()] {
@@ -111,6 +117,7 @@ mod tests {
             for part in bytes.chunks(size) {
                 offset += part.len();
                 assert_eq!(frames.advance(part), !ends.contains(&offset));
+                assert_eq!(frames.has_seen_goaway, offset > ends[4] + 3);
             }
         }
     }

@@ -83,6 +83,9 @@ impl AsyncRead for BufferedSocket {
         if buffer.filled().len() > before {
             let ends_inside_frame = self.frames.advance(&buffer.filled()[before..]);
             self.activity.record_read(ends_inside_frame);
+            if self.frames.has_seen_goaway {
+                self.activity.retire();
+            }
         }
         Poll::Ready(Ok(()))
     }

@@ -35,7 +35,8 @@ impl Channel {
         }
 
         let is_quiet = served.is_none_or(|it| it.elapsed() >= MAX_QUIET);
-        if (is_quiet || self.balancer.is_in_doubt()) && !self.is_closed() {
+        let is_due = is_quiet || self.balancer.is_in_doubt();
+        if is_due && !self.balancer.is_moving() && !self.is_closed() {
             let channel = Channel {
                 is_for_waiting_thread: false,
                 ..self.clone()

@@ -11,7 +11,7 @@ use prost::Message;
 use tokio::time::Instant;
 
 use super::auth::{Auth, Token};
-use super::balancer::{Balancer, Fault};
+use super::balancer::{Balancer, Fault, Replacement};
 use super::classification::Classification;
 use super::connection::{RawStream, Responses, StreamSlot};
 use super::failure::Failure;
@@ -114,6 +114,29 @@ impl<A> Receiver<A> {
     /// Whether new calls still use the stream's connection.
     pub(crate) fn shares_connection(&self) -> bool {
         self.origin.balancer.uses(&self.origin.slot.connection)
+    }
+
+    /// A stopping member waits for watch and keepalive streams, so their owners must move them when
+    /// this is ready.
+    pub(crate) fn replacement(&self) -> Replacement {
+        Replacement {
+            balancer: self.origin.balancer.clone(),
+            old: self.origin.slot.connection.clone(),
+        }
+    }
+
+    /// Whether the stream's connection is being replaced.
+    pub(crate) fn is_retired(&self) -> bool {
+        self.origin.slot.connection.is_retired()
+    }
+
+    /// Returns an error for the stream once its connection is retired.
+    pub(crate) fn retired(&self) -> impl Future<Output = Error> + use<A> {
+        let connection = self.origin.slot.connection.clone();
+        async move {
+            connection.retired().await;
+            Error::new(Failure::GoneAway, Effect::Read, connection.name())
+        }
     }
 
     /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it without notice.

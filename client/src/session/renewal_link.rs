@@ -7,6 +7,8 @@
 //!
 //! A hedge costs a busy member a handshake, which makes more renewals late. So "late" adapts to the
 //! last response time.
+//!
+//! After a GOAWAY, the renewals stay on their stream until one on a new connection has responded.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -15,17 +17,20 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
-use crate::channel::{Boxed, Channel, Pacer, Receiver, Sender, attempt_budget, rpc};
+use crate::channel::{Boxed, Channel, Pacer, Receiver, Replacement, Sender, attempt_budget, rpc};
 use crate::error::{Error, Result};
 use crate::options::CallOptions;
 
 /// The most late streams that stay open, each with its connection. The oldest are kept, because a
 /// slow cluster responds to those first.
 const MAX_LATE_STREAMS: usize = 3;
+
+/// No lease has this id, so its renewal only shows whether a stream works.
+const NO_LEASE: i64 = 0;
 
 /// The keepalive stream of a group of leases, and its late predecessors.
 pub(super) struct Link {
@@ -40,7 +45,8 @@ enum Current {
     /// With the end of the pause before the next stream.
     Closed(Option<Instant>),
     Opening(Boxed<'static, Result<Stream>>),
-    Open(Box<Stream>),
+    /// With its successor, which is ready only after a GOAWAY.
+    Open(Box<Stream>, Boxed<'static, Stream>),
 }
 
 struct Stream {
@@ -90,13 +96,7 @@ impl Link {
             if let Some(end) = pause_end {
                 sleep_until(end).await;
             }
-            let (sender, receiver) = channel.open(&rpc::LEASE_KEEP_ALIVE, &options).await?;
-            Ok(Stream {
-                sender,
-                receiver,
-                pending: HashMap::new(),
-                response_time: Duration::ZERO,
-            })
+            Stream::open(&channel, &options).await
         }));
     }
 
@@ -114,7 +114,7 @@ impl Link {
     /// balancer how long the lease can wait.
     pub(super) fn renew(&mut self, lease: &LeaseValidity, now: BootInstant) {
         let (id, remaining) = (lease.lease(), lease.remaining_at(now));
-        let Current::Open(stream) = &mut self.current else {
+        let Current::Open(stream, _) = &mut self.current else {
             return self.channel.need_within(remaining);
         };
         if stream.pending.contains_key(&id) {
@@ -132,7 +132,7 @@ impl Link {
 
     /// When an unconfirmed renewal makes the stream late.
     pub(super) fn late_from(&self) -> Option<BootInstant> {
-        let Current::Open(stream) = &self.current else {
+        let Current::Open(stream, _) = &self.current else {
             return None;
         };
         stream.pending.values().map(|it| it.late_from).min()
@@ -141,7 +141,7 @@ impl Link {
     /// Sets a late stream aside and ejects its endpoint.
     pub(super) fn replace_late_stream(&mut self, now: BootInstant) {
         if self.late_from().is_some_and(|from| from <= now)
-            && let Current::Open(stream) =
+            && let Current::Open(stream, _) =
                 std::mem::replace(&mut self.current, Current::Closed(None))
         {
             stream.receiver.eject_endpoint();
@@ -163,13 +163,13 @@ impl Link {
         let event = match &mut self.current {
             Current::Closed(_) => return Poll::Pending,
             Current::Opening(opening) => match ready!(opening.as_mut().poll(context)) {
-                Ok(stream) => {
-                    self.current = Current::Open(Box::new(stream));
-                    Event::Opened
-                }
+                Ok(stream) => self.adopt(stream),
                 Err(error) => Event::Ended(Some(error)),
             },
-            Current::Open(stream) => {
+            Current::Open(stream, successor) => {
+                if let Poll::Ready(successor) = successor.as_mut().poll(context) {
+                    return Poll::Ready(self.adopt(successor));
+                }
                 let event = ready!(stream.poll(context));
                 if matches!(event, Event::Response(..)) && stream.pending.is_empty() {
                     self.late.clear();
@@ -187,9 +187,9 @@ impl Link {
         for index in (0..self.late.len()).rev() {
             if self.late[index].pending.is_empty() {
                 self.late[index].receiver.reinstate_endpoint();
-                self.current = Current::Open(Box::new(self.late.swap_remove(index)));
+                let stream = self.late.swap_remove(index);
                 self.late.clear();
-                return Poll::Ready(Event::Opened);
+                return Poll::Ready(self.adopt(stream));
             }
             match self.late[index].poll(context) {
                 Poll::Pending => {}
@@ -199,9 +199,48 @@ impl Link {
         }
         Poll::Pending
     }
+
+    fn adopt(&mut self, stream: Stream) -> Event {
+        let replacement = stream.receiver.replacement();
+        let successor = Stream::successor(self.channel.clone(), self.options, replacement);
+        self.current = Current::Open(Box::new(stream), Box::pin(successor));
+        Event::Opened
+    }
 }
 
 impl Stream {
+    async fn open(channel: &Channel, options: &CallOptions) -> Result<Stream> {
+        let (sender, receiver) = channel.open(&rpc::LEASE_KEEP_ALIVE, options).await?;
+        Ok(Stream {
+            sender,
+            receiver,
+            pending: HashMap::new(),
+            response_time: Duration::ZERO,
+        })
+    }
+
+    /// Opens streams on the replacement until one responds. A member that refuses is ejected.
+    async fn successor(channel: Channel, options: CallOptions, replacement: Replacement) -> Stream {
+        let mut pacer = channel.pacer();
+        loop {
+            replacement.ready().await;
+            let tested = timeout(options.deadline, async {
+                let mut stream = Stream::open(&channel, &options).await.ok()?;
+                let sent = Instant::now();
+                stream.sender.send(&LeaseKeepAliveRequest { id: NO_LEASE });
+                stream.receiver.next().await.ok()??;
+                stream.response_time = sent.elapsed();
+                Some(stream)
+            });
+            if let Ok(Some(stream)) = tested.await {
+                return stream;
+            }
+            if let Some(end) = pacer.failed() {
+                sleep_until(end).await;
+            }
+        }
+    }
+
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<Event> {
         loop {
             let response = match ready!(pin!(self.receiver.next()).poll(context)) {

@@ -54,6 +54,8 @@ pub(crate) struct Settings {
 
 struct FeedState {
     phase: Phase,
+    /// The watch is pending only because it changes its connection.
+    is_moving: bool,
     notices: VecDeque<Notice>,
     bytes: usize,
     /// Everything up to this revision is in `notices` or was taken. `None` until a server has
@@ -128,6 +130,7 @@ impl Feed {
         };
         let state = FeedState {
             phase,
+            is_moving: false,
             notices: VecDeque::new(),
             bytes: 0,
             cursor: (start != 0).then_some(start.saturating_sub(1)),
@@ -213,6 +216,7 @@ impl Feed {
         }
 
         state.phase = Phase::Active;
+        state.is_moving = false;
         state.started = true;
         state.refusals = None;
         state.failure = None;
@@ -298,6 +302,7 @@ impl Feed {
     pub(super) fn off_stream(&self, error: Option<&Error>) {
         let mut state = self.state.lock();
         if let Some(error) = error {
+            state.is_moving = false;
             state.failure = Some(error.clone());
         }
         if !matches!(state.phase, Phase::Pending | Phase::Active) {
@@ -309,6 +314,12 @@ impl Feed {
         }
         drop(state);
         self.changed.notify_waiters();
+    }
+
+    /// The watch is about to leave a working stream for another one.
+    pub(super) fn begin_move(&self) {
+        let mut state = self.state.lock();
+        state.is_moving |= matches!(state.phase, Phase::Active);
     }
 
     /// The next revision is no longer available.
@@ -497,7 +508,10 @@ impl Feed {
             revision,
             staleness: current.elapsed(),
             buffered_bytes: state.bytes,
-            connected: matches!(state.phase, Phase::Active),
+            connected: matches!(
+                (&state.phase, state.is_moving),
+                (Phase::Active, _) | (Phase::Pending, true)
+            ),
         }
     }
 

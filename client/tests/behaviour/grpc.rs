@@ -2,12 +2,13 @@
 
 #![allow(dead_code, reason = "each of the two test programs uses a part")]
 
-use std::future::poll_fn;
+use std::future::{pending, poll_fn};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::pin::pin;
 
 use bytes::{BufMut, Bytes, BytesMut};
-use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use futures::{FutureExt as _, StreamExt as _};
 use h2::server::{Builder, SendResponse};
 use h2::{Reason, RecvStream, SendStream};
 use http::{HeaderMap, HeaderValue, Response};
@@ -67,6 +68,17 @@ pub async fn serve<F: Future>(
     max_streams: u32,
     handle: impl Fn(Rpc) -> F,
 ) -> Option<()> {
+    serve_until(socket, max_streams, pending(), handle).await
+}
+
+/// Like [`serve`], with a graceful GOAWAY when `go_away` is ready.
+pub async fn serve_until<F: Future>(
+    socket: impl AsyncRead + AsyncWrite + Unpin,
+    max_streams: u32,
+    go_away: impl Future<Output = ()>,
+    handle: impl Fn(Rpc) -> F,
+) -> Option<()> {
+    let mut go_away = pin!(go_away.fuse());
     let handshake = Builder::new()
         .max_concurrent_streams(max_streams)
         .handshake(socket);
@@ -87,6 +99,7 @@ pub async fn serve<F: Future>(
                 }));
             }
             Some(_) = calls.next() => {}
+            () = &mut go_away => connection.graceful_shutdown(),
         }
     }
 }

@@ -66,6 +66,7 @@ async fn relay(
                     unanswered += 1;
                 }
             },
+            error = stream.sent_away() => return Err(error.into()),
             response = stream.response() => {
                 let Some(response) = response? else { return Ok(()) };
                 unanswered = 0;

@@ -84,13 +84,15 @@ impl Balancer {
         let began = Instant::now();
         // A pause counts from a failure. A hedge has already waited.
         let pause_from = loop {
-            match dials
-                .run_until(deadline.min(Instant::now() + HEDGE_DELAY))
-                .await
-            {
+            let mut next_check = Instant::now() + HEDGE_DELAY;
+            if Instant::now() < deadline {
+                next_check = next_check.min(deadline);
+            }
+            match dials.run_until(next_check).await {
                 Some(Ended::Connected) => return true,
                 Some(Ended::Failed(failed)) if failed == address => break Instant::now(),
                 Some(Ended::Failed(_)) => {}
+                None if dials.was_accepted_by(&address) && self.is_patient(deadline) => {}
                 None if Instant::now() >= deadline => {
                     // A dial reports only its first timeout.
                     if !is_due {
@@ -181,6 +183,11 @@ impl Balancer {
 
         let limit = self.configured.dial_timeout;
         let mut dialled = timeout_at(candidate.deadline, &mut dial).await;
+        let is_patient =
+            || is_accepted.load(Ordering::Relaxed) && self.is_patient(candidate.deadline);
+        while dialled.is_err() && is_patient() {
+            dialled = timeout(HEDGE_DELAY, &mut dial).await;
+        }
         if dialled.is_err() {
             fail(io::Error::new(
                 io::ErrorKind::TimedOut,

@@ -6,6 +6,7 @@
 //!
 //! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials, `dials.rs` limits the
 //! running dials, and `pool.rs` shares the connections. `status.rs` knows whether the cluster is available.
+//! `moving.rs` replaces a connection that still works.
 //!
 //! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
 //! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
@@ -14,6 +15,7 @@
 mod connecting;
 mod dials;
 mod lookups;
+mod moving;
 mod outage;
 mod pacer;
 mod policy;
@@ -32,6 +34,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use self::lookups::Lookups;
+pub(crate) use self::moving::Replacement;
 use self::outage::{Setback, Streak, Success};
 pub use self::pacer::Pacer;
 pub(super) use self::policy::HEDGE_DELAY;
@@ -133,6 +136,8 @@ struct BalancerState {
     /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
     needs_other_cluster: bool,
     demands: Vec<Weak<Demand>>,
+    /// Each stream that waits for a [`Replacement`] holds a clone.
+    moves: Arc<()>,
     streak: Option<Streak>,
     /// The time of the first connection, or the end of the latest outage.
     connected_since: Option<SystemTime>,
@@ -304,6 +309,7 @@ impl Balancer {
         let mut state = self.state.lock();
         if let Some(driven_by) = self.background()
             && state.unreplaced.as_ptr() == Arc::as_ptr(connection)
+            && connection.is_open()
         {
             state.add(connection.clone(), driven_by);
             drop(state);
@@ -419,7 +425,7 @@ impl Balancer {
 }
 
 impl BalancerState {
-    /// Removes the connections that have ended.
+    /// Removes the connections that have ended or are retired.
     ///
     /// # Errors
     /// [`Failure::Closed`]: the client was closed.
@@ -465,7 +471,8 @@ impl BalancerState {
             })
     }
 
-    /// The next dial goes to the same endpoint, unless that closes its connections as soon as they are made.
+    /// The next dial goes to the same endpoint, unless that has sent GOAWAY, or closes its
+    /// connections as soon as they are made.
     fn drop_connection(&mut self, connection: &Arc<Connection>) {
         if !self.pool.contains(connection) {
             return;
@@ -473,9 +480,13 @@ impl BalancerState {
         if self.pool.is_second(connection) {
             return self.pool.retain(|it| !Arc::ptr_eq(it, connection));
         }
-        if connection.has_responded() && connection.age() >= STABLE_AGE {
+        if connection.has_responded() && connection.is_retired() {
+            self.policy.sent_away(connection.address(), Instant::now());
+        } else if connection.has_responded() && connection.age() >= STABLE_AGE {
             self.policy.worked(connection.address());
-        } else if !connection.has_responded() && connection.age() < HEDGE_DELAY {
+        } else if !connection.has_responded()
+            && (connection.is_retired() || connection.age() < HEDGE_DELAY)
+        {
             self.policy.failed(connection.address(), Instant::now());
         }
         self.has_lost_connection = true;
@@ -489,6 +500,10 @@ impl BalancerState {
         if !self.pool.contains(connection) {
             self.refusing
                 .take_if(|(_, it)| !responds && Arc::ptr_eq(it, connection));
+            // The server has stopped only now, so the dials that it refused before do not count.
+            if fault == Fault::Failed && connection.is_retired() && connection.age() >= STABLE_AGE {
+                self.policy.reset_backoff();
+            }
             return false;
         }
         let address = connection.address();

@@ -17,6 +17,10 @@ use crate::channel::address::Address;
 /// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305 recommends this delay.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
+/// How long a GOAWAY does not lead to an endpoint that has left a dial unanswered. Proxies send
+/// one every few seconds under load, and each would stall the calls for a dial timeout.
+const SILENCE_MEMORY: Duration = Duration::from_secs(60);
+
 /// How long to wait for one attempt when `remaining` is left for all of them. A lease with the default TTL gets about a
 /// dozen attempts, and the early ones are long enough for a busy server.
 pub(crate) fn attempt_budget(remaining: Duration) -> Duration {
@@ -54,6 +58,8 @@ struct Endpoint {
     has_refused: bool,
     /// It has refused a call that only a primary serves.
     not_primary: bool,
+    /// When a dial last failed without a refusal, unless one has succeeded since.
+    silent_at: Option<Instant>,
 }
 
 impl Endpoint {
@@ -65,6 +71,7 @@ impl Endpoint {
             unreachable: None,
             has_refused: false,
             not_primary: false,
+            silent_at: None,
         }
     }
 }
@@ -198,6 +205,7 @@ impl Policy {
     /// A dial has succeeded, even if the policy had already moved on.
     pub(super) fn connected(&mut self, address: &Address) {
         (self.current, self.paused_until) = (Some(address.clone()), None);
+        self.update(address, |it| it.silent_at = None);
         self.prefers_ipv4 = is_ipv4(address).or(self.prefers_ipv4);
         for endpoint in &mut self.endpoints {
             (endpoint.unreachable, endpoint.has_refused) = (None, false);
@@ -211,6 +219,27 @@ impl Policy {
             (endpoint.tried, endpoint.last_failure) = (false, None);
             endpoint.not_primary &= endpoint.address != *address;
         }
+    }
+
+    /// The endpoint has worked, and sent GOAWAY. The others come first, except for standbys and
+    /// silent ones.
+    pub(super) fn sent_away(&mut self, address: &Address, now: Instant) {
+        if self.current.take_if(|it| it == address).is_none() {
+            return;
+        }
+        self.worked(address);
+        self.failures += 2;
+        for it in &mut self.endpoints {
+            if it.address == *address {
+                it.last_failure = Some(self.failures - 1);
+            } else if it.not_primary || it.silent_at.is_some_and(|at| now < at + SILENCE_MEMORY) {
+                it.last_failure = Some(self.failures);
+            }
+        }
+    }
+
+    pub(super) fn reset_backoff(&mut self) {
+        (self.rounds, self.paused_until) = (0, None);
     }
 
     /// Tries this endpoint after the others from now on.
@@ -235,6 +264,9 @@ impl Policy {
     /// Like [`Policy::failed`], and the other address family comes next.
     pub(super) fn dial_failed(&mut self, address: &Address, since: Instant) {
         self.prefers_ipv4 = is_ipv4(address).map(|it| !it).or(self.prefers_ipv4);
+        self.update(address, |it| {
+            it.silent_at = (!it.has_refused).then_some(since)
+        });
         self.failed(address, since);
     }
 
@@ -365,6 +397,15 @@ mod tests {
         });
         let others = [1, 2].map(|number| address(number).to_string());
         assert_eq!(HashSet::from_iter(chosen), HashSet::from(others));
+    }
+
+    #[test]
+    fn a_goaway_leads_to_the_others_then_back_and_last_to_a_silent_endpoint() {
+        let (mut policy, now) = (policy(3), Instant::now());
+        policy.dial_failed(&address(2), now);
+        policy.connected(&address(0));
+        policy.sent_away(&address(0), now);
+        assert_eq!(fail_round(&mut policy, now).0, [1, 0, 2].map(address));
     }
 
     fn dual_stack() -> [SocketAddr; 4] {

@@ -2,10 +2,10 @@
 //! store, so it models who serves a call, and not replication.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tonic::Code;
 
 use super::costs::Costs;
@@ -86,6 +86,10 @@ pub(super) struct State {
     pub lookup_time: Option<Duration>,
     /// Names also have IPv6 addresses, whose packets are dropped.
     pub has_broken_ipv6: bool,
+    /// How long a new connection waits for its handshake.
+    pub handshake_delay: Duration,
+    /// The connections, each with its member. A notification sends GOAWAY.
+    pub connections: Vec<(Option<usize>, Weak<Notify>)>,
     pub dials: usize,
     /// The dials that were not refused.
     pub accepted: usize,
@@ -124,6 +128,16 @@ impl Deployment {
         });
     }
 
+    /// The open connections of `member`, or of the proxy.
+    pub(super) fn connections(&self, member: Option<usize>) -> Vec<Weak<Notify>> {
+        let state = self.state.borrow();
+        let open = state
+            .connections
+            .iter()
+            .filter(|(of, it)| *of == member && it.strong_count() > 0);
+        open.map(|(_, it)| it.clone()).collect()
+    }
+
     pub(super) fn elect(&self, member: usize) {
         self.change(|state| state.leader = Some(member));
         self.shared.write(Store::extend_leases);
@@ -160,6 +174,8 @@ impl State {
             lost_logins: 0,
             lookup_time: Some(Duration::ZERO),
             has_broken_ipv6: false,
+            handshake_delay: Duration::ZERO,
+            connections: Vec::new(),
             dials: 0,
             accepted: 0,
         }

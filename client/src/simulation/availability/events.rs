@@ -2,18 +2,21 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, timeout};
 
 use super::deployment::{Deployment, Health, Proxy, SITE_SIZE, Topology};
 use crate::simulation::{millis, secs};
 
 /// The longest election timeout with the default flags.
 const ELECTION: Duration = Duration::from_secs(2);
+/// The longest drain of a member from `keystead init`.
+const DRAIN_LIMIT: Duration = Duration::from_secs(30);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Event {
+    /// Each member drains before it stops.
     RollingRestart,
-    /// Each member is away for longer than a TTL.
+    /// Each member stops at once, as earlier releases do, and is away for longer than a TTL.
     RollingUpgrade,
     LostFollower(Health),
     LostLeader(Health),
@@ -48,8 +51,8 @@ impl Event {
 
     pub(super) async fn happen(self, deployment: &Deployment) {
         match self {
-            Event::RollingRestart => restart_each(deployment, millis(1000)).await,
-            Event::RollingUpgrade => restart_each(deployment, secs(11)).await,
+            Event::RollingRestart => restart_each(deployment, DRAIN_LIMIT, millis(1000)).await,
+            Event::RollingUpgrade => restart_each(deployment, Duration::ZERO, secs(11)).await,
             Event::LostFollower(health) => {
                 deployment.set_health(1, health);
                 unlist_late(deployment, 1).await;
@@ -91,14 +94,31 @@ impl Event {
     }
 }
 
-async fn restart_each(deployment: &Deployment, downtime: Duration) {
+async fn restart_each(deployment: &Deployment, drain_limit: Duration, downtime: Duration) {
     for member in 0..SITE_SIZE {
         // A leader that stops transfers its leadership first.
         deployment.elect((member + 1) % SITE_SIZE);
+        if !drain_limit.is_zero() {
+            let _ = timeout(drain_limit, drain(deployment, Some(member))).await;
+        }
         deployment.set_health(member, Health::Down);
         sleep(downtime).await;
         deployment.set_health(member, Health::Up);
         sleep(secs(2)).await;
+    }
+}
+
+/// Sends GOAWAY to one connection after the other, until none is left. The member stays listed and
+/// accepts new ones.
+pub(super) async fn drain(deployment: &Deployment, member: Option<usize>) {
+    while !deployment.connections(member).is_empty() {
+        for connection in deployment.connections(member) {
+            connection.upgrade().inspect(|it| it.notify_one());
+            let sent = Instant::now();
+            while connection.strong_count() > 0 && sent.elapsed() < secs(1) {
+                sleep(Duration::from_millis(50)).await;
+            }
+        }
     }
 }
 

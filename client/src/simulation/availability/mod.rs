@@ -7,6 +7,7 @@
 mod costs;
 mod deployment;
 mod events;
+mod moves;
 mod network;
 mod overload;
 

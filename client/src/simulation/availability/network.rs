@@ -10,7 +10,7 @@ use keystead_proto::etcdserverpb::AuthenticateResponse;
 use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
 };
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Code;
@@ -146,7 +146,8 @@ impl Deployment {
         upstream: Forwarding,
     ) -> Option<()> {
         let handshakes = if self.login == Login::None { 1 } else { 2 };
-        sleep(self.round_trip * handshakes + self.round_trip / 2).await;
+        let delay = self.state.borrow().handshake_delay;
+        sleep(delay + self.round_trip * handshakes + self.round_trip / 2).await;
         if self.login != Login::None {
             let _turn = self.costs.handshakes[member.unwrap_or(2 * SITE_SIZE)]
                 .lock()
@@ -160,7 +161,15 @@ impl Deployment {
             }
         }
         let max_streams = self.state.borrow().max_streams;
-        grpc::serve(socket, max_streams, |rpc| self.route(member, rpc)).await
+        let go_away = Arc::new(Notify::new());
+        self.state.send_if_modified(|state| {
+            state.connections.push((member, Arc::downgrade(&go_away)));
+            false
+        });
+        grpc::serve_until(socket, max_streams, go_away.notified(), |rpc| {
+            self.route(member, rpc)
+        })
+        .await
     }
 
     async fn route(&self, member: Option<usize>, mut rpc: Rpc) -> Option<()> {

@@ -131,6 +131,11 @@ impl WatchStream {
             return Ok(due);
         }
 
+        // The read below would wait for the new connection, and so say nothing about this one.
+        if stream.responses.is_retired() {
+            return Ok(now + timeouts.silence);
+        }
+
         // A missing response is normal when a watch begins above the store's revision, as every
         // watch of an idle store does after it has resumed. A read of the store's revision tells
         // that case from a hung stream.

@@ -28,6 +28,9 @@ use crate::watch::notice::ResetCause;
 const MAX_UNANSWERED_CREATIONS: usize = 128;
 /// How often a cache may read the whole state again.
 const RELOAD_INTERVAL: Duration = Duration::from_millis(100);
+/// How long failures are not reported after a move. The new member may need a new token, or may
+/// refuse the stream while the next one serves it.
+const MOVE_GRACE: Duration = Duration::from_secs(2);
 /// The watch id in responses that concern the whole stream.
 const NO_WATCH: i64 = -1;
 
@@ -42,6 +45,8 @@ pub(super) struct WatchStream {
     pacer: Pacer,
     /// Why there is no stream at the moment.
     failure: Option<Error>,
+    /// The end of [`MOVE_GRACE`], until a watch has been created after a move.
+    grace_end: Option<Instant>,
     pub(super) delay: Delay,
     /// The cluster id that all members must report; 0 until a member has responded.
     pub(super) cluster: u64,
@@ -94,6 +99,8 @@ pub(super) enum End {
     /// The watches need a new stream immediately: the watch of a dedicated stream must be created
     /// again, or a watch was denied with an old token.
     Recreate,
+    /// The connection is retired, and its replacement is open.
+    Moved,
 }
 
 impl WatchStream {
@@ -105,6 +112,7 @@ impl WatchStream {
             queue: VecDeque::new(),
             not_before: None,
             failure: None,
+            grace_end: None,
             delay: Delay::None,
             cluster: 0,
             term: 0,
@@ -200,6 +208,8 @@ impl WatchStream {
             tokio::select! {
                 opened = &mut open => break opened,
                 () = handle.changed.notified() => self.examine_changes(None),
+                () = sleep_until(self.grace_end.unwrap_or_else(Instant::now)),
+                    if self.grace_end.is_some() => break Err(handle.channel.timeout_error()),
             }
             if self.slots.is_empty() || handle.registry.lock().closed {
                 return None;
@@ -222,6 +232,8 @@ impl WatchStream {
     async fn serve(&mut self, stream: &mut OpenStream) -> End {
         let handle = self.handle.clone();
         let mut timer = pin!(sleep_until(Instant::now()));
+        let replacement = stream.responses.replacement();
+        let mut replaced = pin!(replacement.ready());
         loop {
             if let Some(end) = self.create(stream) {
                 return end;
@@ -249,6 +261,7 @@ impl WatchStream {
                         return End::Idle;
                     }
                 }
+                () = &mut replaced => return End::Moved,
                 in_order = &mut stream.version, if stream.progress_in_order.is_none() => {
                     stream.progress_in_order = Some(in_order);
                 }
@@ -294,6 +307,12 @@ impl WatchStream {
             }
             End::OtherCluster(cluster) => self.met_other_cluster(&stream, cluster),
             End::Recreate => self.detach_all(None),
+            End::Moved => {
+                self.slots.values().for_each(|slot| slot.feed.begin_move());
+                self.detach_all(None);
+                self.lag_expected = false;
+                self.grace_end.get_or_insert(Instant::now() + MOVE_GRACE);
+            }
         }
     }
 
@@ -303,15 +322,20 @@ impl WatchStream {
             self.end_all(&error);
             return;
         }
-        self.detach_all(Some(&error));
         // The cluster may be restored before the next stream opens.
         self.lag_expected = false;
+        self.not_before = self.pacer.failed();
+        self.grace_end.take_if(|end| *end <= Instant::now());
+        if self.grace_end.is_some() {
+            return self.detach_all(None);
+        }
+
+        self.detach_all(Some(&error));
         if self.failure.is_none() {
             self.report(WatchEvent::Disconnected, &error.message);
         }
         self.delay.continues(&error);
         self.failure = Some(error);
-        self.not_before = self.pacer.failed();
     }
 
     fn report(&self, event: WatchEvent, reason: &str) {
@@ -522,7 +546,7 @@ impl WatchStream {
             return Some(End::Behind);
         }
 
-        slot.denied = false;
+        (slot.denied, self.grace_end) = (false, None);
         let has_history = (1..=header.revision).contains(&slot.start_revision);
         slot.history_end = if has_history { header.revision } else { 0 };
         slot.feed.created(header.revision);
