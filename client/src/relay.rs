@@ -74,6 +74,7 @@ impl Relay {
     /// No endpoint could be reached, or the client's password was refused.
     pub async fn watch(&self) -> Result<RelayedWatch> {
         self.channel.forbid_second_connections();
+        self.channel.disable_rebalancing();
         let (requests, responses) = self.channel.open(&rpc::WATCH, &self.options).await?;
         Ok(RelayedWatch {
             requests,
@@ -87,6 +88,7 @@ impl Relay {
     /// See [`Relay::watch`].
     pub async fn changes(&self, request: &ChangesRequest) -> Result<RelayedChanges> {
         self.channel.forbid_second_connections();
+        self.channel.disable_rebalancing();
         let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
         requests.send(request);
         requests.finish();

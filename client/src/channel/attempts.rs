@@ -103,6 +103,7 @@ impl Channel {
 
             let failure = match ended {
                 Ok(response) => {
+                    self.locate(&connection, head.path, &response);
                     self.balancer
                         .record_response(&connection, head.path, head.requires_leader);
                     return Ok(response);

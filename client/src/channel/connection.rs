@@ -99,6 +99,10 @@ impl Connection {
         self.activity.is_retired()
     }
 
+    pub(super) fn retire(&self) {
+        self.activity.retire();
+    }
+
     pub(super) async fn retired(&self) {
         self.activity.retired().await;
     }

@@ -39,11 +39,13 @@
 //! | A runtime makes many calls. | Dial a second connection for them, for which no call waits. | `second` |
 //! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
 //!
+//! Some minutes after a reconnection, `rebalance` returns the client to its first member.
+//!
 //! # Invariants
 //!
 //! - A call is retried only if it cannot have run, or is safe to repeat.
 //! - Only `classification` interprets a failure, and only `balancer` decides where and when to
-//!   dial.
+//!   dial for a call or a stream.
 //!
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore
 //! a boxed future, and only converting messages is generic.
@@ -68,6 +70,7 @@ mod keepalive;
 mod login;
 mod progress;
 mod race;
+mod rebalance;
 mod routes;
 pub(crate) mod rpc;
 mod seeds;
@@ -105,6 +108,7 @@ pub(crate) use frame::DEMOTED;
 use keepalive::{Keepalive, PingBackoff};
 pub(crate) use login::RENEWALS;
 use progress::Progress;
+use rebalance::Rebalancer;
 pub(crate) use rpc::{Effect, Rpc};
 use seeds::Seeds;
 use status_check::StatusCheck;
@@ -136,7 +140,7 @@ pub(crate) struct Channel {
     relayed_token: Option<HeaderValue>,
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
-    probes: Arc<Notify>,
+    rebalancer: Arc<Mutex<Rebalancer>>,
     status_check: StatusCheck,
     sink: Sink,
 }
@@ -208,7 +212,7 @@ impl Channel {
             auth: auth.map(Arc::new),
             relayed_token,
             member_sync: member_sync.map(Arc::new),
-            probes: Arc::default(),
+            rebalancer: Arc::default(),
             status_check: StatusCheck::default(),
             sink: options.telemetry.clone(),
         })
@@ -242,7 +246,7 @@ impl Channel {
     /// Notified just before a silent stream is probed, so that renewals can leave in the same
     /// write.
     pub(crate) fn probes(&self) -> &Notify {
-        &self.probes
+        &self.balancer.probes
     }
 
     /// The client's background tasks.
@@ -514,7 +518,7 @@ impl Channel {
             .unwrap_or_else(|_| Err(login.refusal().unwrap_or_else(|| self.timeout_failure())))?;
 
         let origin = Origin {
-            balancer: self.balancer.clone(),
+            channel: Box::new(self.clone()),
             slot,
             progress,
             path,

@@ -10,8 +10,9 @@ use h2::SendStream;
 use prost::Message;
 use tokio::time::Instant;
 
+use super::Channel;
 use super::auth::{Auth, Token};
-use super::balancer::{Balancer, Fault, Replacement};
+use super::balancer::{Fault, Replacement};
 use super::classification::Classification;
 use super::connection::{RawStream, Responses, StreamSlot};
 use super::failure::Failure;
@@ -57,21 +58,26 @@ impl<A: Message + Default> Receiver<A> {
     /// Why the stream ended. No messages follow. If the endpoint is at fault it has been ejected, so a new stream uses
     /// another one.
     pub(crate) async fn next(&mut self) -> Result<Option<A>> {
+        let Origin {
+            channel,
+            slot,
+            path,
+            requires_leader,
+            ..
+        } = &self.origin;
         let response = match self.responses.next().await {
             Ok(None) => return Ok(None),
-            Ok(Some(message)) => frame::decode(message),
+            Ok(Some(message)) => {
+                channel.locate(&slot.connection, path, &message);
+                frame::decode(message)
+            }
             Err(failure) => Err(failure),
         };
         match response {
             Ok(message) => {
-                let Origin {
-                    balancer,
-                    slot,
-                    path,
-                    requires_leader,
-                    ..
-                } = &self.origin;
-                balancer.record_response(&slot.connection, path, *requires_leader);
+                channel
+                    .balancer
+                    .record_response(&slot.connection, path, *requires_leader);
                 Ok(Some(message))
             }
             Err(failure) => Err(self.origin.error(failure, self.effect)),
@@ -113,14 +119,17 @@ impl<A> Receiver<A> {
 
     /// Whether new calls still use the stream's connection.
     pub(crate) fn shares_connection(&self) -> bool {
-        self.origin.balancer.uses(&self.origin.slot.connection)
+        self.origin
+            .channel
+            .balancer
+            .uses(&self.origin.slot.connection)
     }
 
     /// A stopping member waits for watch and keepalive streams, so their owners must move them when
     /// this is ready.
     pub(crate) fn replacement(&self) -> Replacement {
         Replacement {
-            balancer: self.origin.balancer.clone(),
+            balancer: self.origin.channel.balancer.clone(),
             old: self.origin.slot.connection.clone(),
         }
     }
@@ -149,7 +158,10 @@ impl<A> Receiver<A> {
 
     /// Undoes [`Receiver::eject_endpoint`] for a stream of a background task, which saves the member a handshake.
     pub(crate) fn reinstate_endpoint(&self) {
-        self.origin.balancer.reinstate(&self.origin.slot.connection);
+        self.origin
+            .channel
+            .balancer
+            .reinstate(&self.origin.slot.connection);
     }
 
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for it.
@@ -161,7 +173,7 @@ impl<A> Receiver<A> {
 
 /// The connection and the token of a stream.
 pub(super) struct Origin {
-    pub balancer: Arc<Balancer>,
+    pub channel: Box<Channel>,
     pub slot: StreamSlot,
     pub progress: Progress,
     pub path: &'static str,
@@ -172,7 +184,7 @@ pub(super) struct Origin {
 
 impl Origin {
     fn error(&self, failure: Failure, effect: Effect) -> Error {
-        let failure = self.balancer.routes.interpret(self.path, failure);
+        let failure = self.channel.balancer.routes.interpret(self.path, failure);
         if failure.is_refused_by_role() {
             self.eject(Fault::NotPrimary, &failure.message());
         } else if Classification::of(&failure, effect).endpoint_at_fault {
@@ -186,7 +198,9 @@ impl Origin {
     }
 
     fn eject(&self, fault: Fault, cause: &str) {
-        self.balancer.eject(&self.slot.connection, fault, cause);
+        self.channel
+            .balancer
+            .eject(&self.slot.connection, fault, cause);
     }
 
     fn refused(&self, failure: Failure, effect: Effect) -> Error {

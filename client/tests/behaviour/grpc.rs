@@ -85,22 +85,23 @@ pub async fn serve_until<F: Future>(
     let (mut connection, mut calls) = (handshake.await.ok()?, FuturesUnordered::new());
     loop {
         tokio::select! {
-            accepted = connection.accept() => {
-                let (request, respond) = accepted?.ok()?;
-                let (head, body) = request.into_parts();
-                calls.push(handle(Rpc {
-                    method: head.uri.path().rsplit('/').next()?.to_owned(),
-                    headers: head.headers,
-                    count_bytes: Box::new(drop),
-                    body,
-                    received: BytesMut::new(),
-                    respond,
-                    response: None,
-                }));
-            }
-            Some(_) = calls.next() => {}
-            () = &mut go_away => connection.graceful_shutdown(),
-        }
+                    accepted = connection.accept() => {
+                        let (request, respond) = accepted?.ok()?;
+                        let (head, body) = request.into_parts();
+                        calls.push(handle(Rpc {
+                            method: head.uri.path().rsplit('/').next()?.to_owned(),
+                            headers: head.headers,
+                            count_bytes: Box::new(drop),
+        suffix: Vec::new(),
+                            body,
+                            received: BytesMut::new(),
+                            respond,
+                            response: None,
+                        }));
+                    }
+                    Some(_) = calls.next() => {}
+                    () = &mut go_away => connection.graceful_shutdown(),
+                }
     }
 }
 
@@ -111,6 +112,8 @@ pub struct Rpc {
     pub headers: HeaderMap,
     /// Gets the sizes of the data in both directions.
     pub count_bytes: Box<dyn Fn(usize) + Send>,
+    /// Encoded fields that are appended to each response, and so override its own.
+    pub suffix: Vec<u8>,
     body: RecvStream,
     received: BytesMut,
     respond: SendResponse<Bytes>,
@@ -136,7 +139,13 @@ impl Rpc {
     }
 
     /// Sends [`framed`] messages.
-    pub fn send(&mut self, frames: Bytes) -> Option<()> {
+    pub fn send(&mut self, mut frames: Bytes) -> Option<()> {
+        if !self.suffix.is_empty() {
+            let length = (frames.len() - 5 + self.suffix.len()) as u32;
+            frames = [&[0][..], &length.to_be_bytes(), &frames[5..], &self.suffix]
+                .concat()
+                .into();
+        }
         (self.count_bytes)(frames.len());
         self.response()?.send_data(frames, false).ok()
     }

@@ -92,6 +92,7 @@ pub(super) struct Balancer {
     has_streak: AtomicBool,
     was_served: AtomicBool,
     pub(super) counters: Arc<Counters>,
+    pub(super) probes: Notify,
     pub(super) routes: Routes,
     pub(super) tasks: Tasks,
 }
@@ -168,6 +169,7 @@ impl Balancer {
             tasks,
             dialler,
             configured,
+            probes: Notify::new(),
             routes: Routes::default(),
         }
     }

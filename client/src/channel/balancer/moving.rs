@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::policy::HEDGE_DELAY;
 use super::{Balancer, BalancerState, DrivenBy};
+use crate::channel::address::Address;
 use crate::channel::connection::Connection;
 
 /// How long the dial of a move may exceed the dial timeout. A member that drains for 30 s then has
@@ -43,6 +44,53 @@ impl Replacement {
 }
 
 impl Balancer {
+    /// Dials `wanted` without any effect on the client's state. If that is no longer an endpoint,
+    /// any other than `avoided` will do.
+    pub(in crate::channel) async fn dial_aside(
+        &self,
+        wanted: &Address,
+        avoided: &Address,
+    ) -> Option<Connection> {
+        let mut address = {
+            let mut state = self.state.lock();
+            state.prune().ok()?;
+            let others = state
+                .policy
+                .addresses()
+                .filter(|it| !it.is_same_endpoint(avoided));
+            match state.policy.contains(wanted) {
+                true => wanted.clone(),
+                false => fastrand::choice(Vec::from_iter(others))?.clone(),
+            }
+        };
+        if let Some(host) = address.host_name() {
+            let lookup = self
+                .lookups
+                .clone()
+                .host(host, self.configured.dial_timeout);
+            let found = self.tasks.spawn_to_completion(lookup).await.ok()?.ok()?;
+            if found.is_fallback {
+                return None;
+            }
+            if address.resolved.is_none_or(|it| !found.value.contains(&it)) {
+                address = address.at(fastrand::choice(found.value)?);
+            }
+        }
+        self.dialler.dial(&address, || ()).await.ok()
+    }
+
+    /// Retires the current connections in favour of one from [`Balancer::dial_aside`].
+    pub(in crate::channel) fn move_to(&self, connection: Connection) {
+        let mut state = self.state.lock();
+        std::mem::take(&mut state.pool)
+            .iter()
+            .for_each(|it| it.retire());
+        state.policy.worked(connection.address());
+        state.add(Arc::new(connection), DrivenBy::current_runtime());
+        drop(state);
+        self.changed.notify_waiters();
+    }
+
     /// Whether streams wait for a new connection while their old one serves them.
     pub(in crate::channel) fn is_moving(&self) -> bool {
         Arc::strong_count(&self.state.lock().moves) > 1

@@ -1,11 +1,13 @@
-//! Checks that a client changes its member without any interruption when it is asked to.
+//! Checks that a client changes its member without any interruption when it is asked to, and that
+//! clients spread out again afterwards.
 
 use std::time::Duration;
 
+use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::deployment::{Deployment, Health, Login, SITE_SIZE, Topology};
-use super::events::drain;
+use super::events::{Event, drain};
 use super::{Application, WAN, network};
 use crate::simulation::{in_virtual_time, secs};
 use crate::{Client, KeyRange, Notice, Watch};
@@ -134,4 +136,84 @@ fn a_server_that_refuses_connections_after_its_goaway_renews_leases_until_it_res
         sleep(Duration::from_millis(500)).await;
         assert!(guard.held() && member_in_use(&deployment).is_some());
     });
+}
+
+/// Longer than all attempts to return to a member.
+const REBALANCING: Duration = Duration::from_secs(41 * 60);
+
+#[test]
+fn clients_spread_out_again_after_a_rolling_restart() {
+    const CLIENTS: usize = 30;
+    for (topology, tolerance) in [
+        (Topology::MemberList, 0),
+        (Topology::ChangingName, 0),
+        (Topology::OneAddress, CLIENTS / 5),
+    ] {
+        in_virtual_time(async {
+            let deployment = network::deploy(topology, Login::Password, Duration::ZERO);
+            let clients = Vec::from_iter((0..CLIENTS).map(|_| deployment.client()));
+            let locks = clients.iter().enumerate().map(async |(number, client)| {
+                client
+                    .lock(format!("locks/{number}"))
+                    .lock()
+                    .await
+                    .expect("it is free")
+            });
+            let guards = join_all(locks).await;
+            let before = spread(&deployment);
+
+            Event::RollingRestart.happen(&deployment).await;
+            let restarted = spread(&deployment);
+            assert!(restarted[2] < before[2] && guards.iter().all(|it| it.held()));
+
+            // Their renewals would take most of the test's time.
+            drop(guards);
+            sleep(REBALANCING).await;
+            let after = spread(&deployment);
+            println!("{topology:?}: {before:?}, then {restarted:?}, then {after:?}");
+            assert!((0..SITE_SIZE).all(|it| before[it].abs_diff(after[it]) <= tolerance));
+        });
+    }
+}
+
+#[test]
+fn the_return_to_the_first_member_interrupts_nothing() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::Password, WAN);
+        let event = async {
+            let before = spread(&deployment);
+            drain(&deployment, member_in_use(&deployment)).await;
+            deployment.change(|state| state.tokens.fill(Vec::new()));
+            sleep(secs(305)).await;
+            assert_eq!(spread(&deployment), before);
+        };
+        assert_eq!(unnoticed(&deployment, secs(1), event).await, 2);
+    });
+}
+
+#[test]
+fn a_client_stays_if_its_first_member_does_not_serve_or_is_its_only_one() {
+    for (health, next, attempts) in [
+        (Health::Down, 1, 8),
+        (Health::Silent, 1, 8),
+        (Health::Up, SITE_SIZE, 8),
+        (Health::Up, 0, 0),
+    ] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
+            let client = deployment.client();
+            for member in [0, next] {
+                drain(&deployment, Some(0)).await;
+                deployment.change(|state| {
+                    (state.listed, state.primary_site) = (vec![member], Some(member / SITE_SIZE))
+                });
+                client.put("k", "").await.expect("it is healthy");
+            }
+
+            deployment.change(|state| (state.listed, state.health[0]) = (vec![0], health));
+            sleep(2 * REBALANCING).await;
+            client.put("k", "").await.expect("it has not moved");
+            assert_eq!(dials(&deployment), 2 + attempts, "{health:?}, {next}");
+        });
+    }
 }

@@ -6,7 +6,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_proto::etcdserverpb::AuthenticateResponse;
+use keystead_proto::etcdserverpb::{AuthenticateResponse, LeaseRevokeResponse, ResponseHeader};
+use prost::Message as _;
 use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
 };
@@ -191,6 +192,12 @@ impl Deployment {
 
     async fn call(&self, member: usize, mut rpc: Rpc) -> Option<()> {
         const STALE_TOKEN: Refusal = (Code::Unauthenticated, "etcdserver: invalid auth token");
+        let header = Some(ResponseHeader {
+            cluster_id: 1,
+            member_id: member as u64 + 1,
+            ..ResponseHeader::default()
+        });
+        rpc.suffix = LeaseRevokeResponse { header }.encode_to_vec();
         if rpc.method == "Authenticate" {
             return self.log_in(member, rpc).await;
         }
