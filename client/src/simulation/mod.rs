@@ -22,7 +22,6 @@ mod sessions;
 mod stm;
 mod store;
 
-use std::env;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::Poll;
@@ -30,6 +29,7 @@ use std::time::Duration;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
+use keystead_harness::{is_long, seed};
 use tokio::time::{Instant, timeout};
 
 use crate::error::{Error, Kind};
@@ -43,15 +43,10 @@ const SETTLE: Duration = Duration::from_secs(60);
 
 /// Runs `workload` with each seed and both levels of faults. It gets the time at which the faults end.
 fn simulate(workload: impl AsyncFn(&Cluster, Instant)) {
-    let seeds = match env::var("KEYSTEAD_SEED").map(|it| it.parse().expect("a seed is a number")) {
-        Ok(seed) => seed..seed + 1,
-        Err(_) if env::var_os("KEYSTEAD_TEST_LONG").is_some() => 0..30,
-        Err(_) => 0..2,
-    };
+    let seeds = (seed()..).take(if is_long() { 30 } else { 2 });
     for (seed, faults) in seeds.flat_map(|seed| [(seed, Faults::Mild), (seed, Faults::Severe)]) {
         println!("seed {seed}, {faults:?} faults");
-        fastrand::seed(seed);
-        in_virtual_time(async {
+        with_seed(seed, async {
             let (cluster, end) = (Cluster::start(faults), Instant::now() + RUN);
             tokio::select! {
                 () = cluster.run(end) => {}
@@ -63,7 +58,6 @@ fn simulate(workload: impl AsyncFn(&Cluster, Instant)) {
 
 /// Runs `workload` on a cluster in which only leases expire.
 fn without_faults(workload: impl AsyncFnOnce(&Cluster)) {
-    fastrand::seed(0);
     in_virtual_time(async {
         let cluster = Cluster::start(Faults::Mild);
         tokio::select! {
@@ -74,6 +68,11 @@ fn without_faults(workload: impl AsyncFnOnce(&Cluster)) {
 }
 
 fn in_virtual_time(test: impl Future<Output = ()>) {
+    with_seed(seed(), test);
+}
+
+fn with_seed(seed: u64, test: impl Future<Output = ()>) {
+    fastrand::seed(seed);
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_time().start_paused(true).build();
     runtime.expect("a runtime").block_on(test);

@@ -12,11 +12,11 @@ mod cluster;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::env;
 use std::ops::Range;
 use std::time::{Duration, UNIX_EPOCH};
 
 use futures::future::join_all;
+use keystead_harness::{is_long, seed};
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::cron::Cron;
@@ -37,11 +37,7 @@ const UNSETTLED: Duration = Duration::from_secs(30);
 
 #[test]
 fn a_year_of_schedules_keeps_the_invariants() {
-    let seeds = match env::var("KEYSTEAD_SEED") {
-        Ok(seed) => vec![seed.parse().expect("a seed is a number")],
-        Err(_) if env::var_os("KEYSTEAD_TEST_LONG").is_some() => (0..100).collect(),
-        Err(_) => vec![0, 1],
-    };
+    let seeds = (seed()..).take(if is_long() { 100 } else { 2 });
     let mut totals = [(0, 0); 2];
     for seed in seeds {
         println!("seed {seed}");
@@ -372,7 +368,7 @@ async fn order_of_runs(cluster: &Cluster, ticks: [i64; 4]) -> Vec<i64> {
 
 #[test]
 fn ticks_that_wait_through_an_outage_run_in_order() {
-    for seed in 0..20 {
+    for seed in (seed()..).take(20) {
         fastrand::seed(seed);
         in_virtual_time(async {
             let outage = Instant::now() + secs(200)..Instant::now() + secs(500);

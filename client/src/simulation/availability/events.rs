@@ -28,7 +28,7 @@ pub(super) enum Event {
 }
 
 impl Event {
-    pub(super) const ALL: [Event; 10] = [
+    const ALL: [Event; 10] = [
         Event::RollingRestart,
         Event::RollingUpgrade,
         Event::LostFollower(Health::Down),
@@ -41,7 +41,13 @@ impl Event {
         Event::ProxyRestart,
     ];
 
-    pub(super) fn applies_to(self, topology: Topology) -> bool {
+    pub(super) fn all_for(topology: Topology) -> impl Iterator<Item = Event> {
+        Event::ALL
+            .into_iter()
+            .filter(move |it| it.applies_to(topology))
+    }
+
+    fn applies_to(self, topology: Topology) -> bool {
         match self {
             Event::Switchover => topology != Topology::MemberList,
             Event::ProxyRestart => matches!(topology, Topology::OneAddress | Topology::GrpcProxy),

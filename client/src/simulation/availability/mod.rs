@@ -14,12 +14,13 @@ mod overload;
 use std::time::Duration;
 
 use futures::future::join_all;
+use keystead_harness::{is_long, seed};
 use tokio::task::JoinHandle;
 use tokio::time::{sleep, timeout};
 
 use self::deployment::{Deployment, Health, Login, Topology};
 use self::events::Event;
-use super::{SETTLE, in_virtual_time, millis, secs};
+use super::{SETTLE, in_virtual_time, millis, secs, with_seed};
 use crate::{
     Cache, Client, Endpoint, KeyRange, Leadership, LockGuard, Notice, Range, Registration,
     Resolver, Result, Watch, Watcher,
@@ -92,15 +93,14 @@ async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
 }
 
 fn outlast_every_event(topology: Topology) {
-    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
-    fastrand::seed(0);
+    let mut seeds = seed()..;
     for login in [Login::None, Login::Certificate, Login::Password] {
         for round_trip in [Duration::ZERO, WAN] {
-            for event in Event::ALL.into_iter().filter(|it| it.applies_to(topology)) {
+            for (event, seed) in Event::all_for(topology).zip(&mut seeds) {
                 println!("{topology:?}, {login:?}, {round_trip:?}, {event:?}");
-                in_virtual_time(async {
+                with_seed(seed, async {
                     let deployment = network::deploy(topology, login, round_trip);
-                    outlast(&deployment, event, if is_long { 20 } else { 2 }).await;
+                    outlast(&deployment, event, if is_long() { 20 } else { 2 }).await;
                 });
             }
         }
@@ -134,7 +134,6 @@ fn clients_of_two_sites_outlast_every_event() {
 
 #[test]
 fn clients_outlast_a_rolling_upgrade_while_dns_is_slow_or_down() {
-    fastrand::seed(0);
     for topology in [Topology::MemberList, Topology::ChangingName] {
         for lookup_time in [Some(secs(5)), Some(secs(30)), None] {
             in_virtual_time(async {
@@ -156,7 +155,6 @@ fn clients_outlast_a_rolling_upgrade_while_dns_is_slow_or_down() {
 
 #[test]
 fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
-    fastrand::seed(0);
     for topology in [Topology::MemberList, Topology::ChangingName] {
         for (lookup_time, limit) in [(secs(0), secs(1)), (secs(5), secs(9))] {
             in_virtual_time(async {
@@ -173,7 +171,6 @@ fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
 
 #[test]
 fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
-    fastrand::seed(0);
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
         let lock = async |number| {
@@ -192,7 +189,6 @@ fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
 
 #[test]
 fn resolvers_leave_streams_for_keepalives_and_calls() {
-    fastrand::seed(0);
     for (max_streams, resolvers, connections) in [(100, 120, 2), (4, 10, 4), (1, 3, 6)] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::GrpcProxy, Login::None, WAN);
@@ -221,7 +217,6 @@ fn resolvers_leave_streams_for_keepalives_and_calls() {
 
 #[test]
 fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
-    fastrand::seed(0);
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::None, WAN);
         let lock = deployment.client().lock("x");
@@ -239,7 +234,6 @@ fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
 
 #[test]
 fn logins_that_a_proxy_gives_to_a_silent_member_cost_no_lock() {
-    fastrand::seed(0);
     in_virtual_time(async {
         let deployment = network::deploy(Topology::GrpcProxy, Login::Password, WAN);
         deployment.change(|state| state.listed = vec![1]);

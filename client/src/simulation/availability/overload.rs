@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
+use keystead_harness::is_long;
 use tokio::time::{Instant, sleep};
 
 use super::deployment::{Deployment, Health, Login, Topology};
@@ -93,10 +94,8 @@ fn a_busy_cluster_recovers_from_every_event() {
         (GrpcProxy, Login::Certificate),
         (TwoSites, Login::Certificate),
     ];
-    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
-    fastrand::seed(0);
-    for &(topology, login) in &all[..if is_long { all.len() } else { 1 }] {
-        for event in Event::ALL.into_iter().filter(|it| it.applies_to(topology)) {
+    for &(topology, login) in &all[..if is_long() { all.len() } else { 1 }] {
+        for event in Event::all_for(topology) {
             println!("{topology:?}, {login:?}, {event:?}");
             in_virtual_time(async {
                 let deployment = network::deploy(topology, login, WAN);
@@ -108,7 +107,6 @@ fn a_busy_cluster_recovers_from_every_event() {
 
 #[test]
 fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
-    fastrand::seed(0);
     for (health, packet_time, max_dials) in [
         (Health::Down, BUSY * 5 / 8, 2),
         (Health::Down, BUSY, 5),

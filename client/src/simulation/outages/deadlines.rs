@@ -39,7 +39,7 @@ fn every_method_of_the_bindings_has_a_row() {
 #[test]
 fn every_call_ends_in_time_in_every_outage() {
     let cases = [(1, true), (20, false), (1, false), (20, true)];
-    let is_long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
+    let is_long = keystead_harness::is_long();
     let mut wrong = Vec::new();
     for &(callers, is_warm) in &cases[..if is_long { 4 } else { 2 }] {
         for (method, outage) in METHODS

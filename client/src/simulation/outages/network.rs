@@ -66,7 +66,6 @@ pub(super) struct Settings {
 impl Network {
     /// Becomes the network of this thread.
     pub(super) fn start() -> Network {
-        fastrand::seed(0);
         let cluster = |()| {
             Arc::new(Shared {
                 store: watch::Sender::default(),

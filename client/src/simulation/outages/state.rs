@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::network::{ENDPOINT, Network, Outage};
-use crate::simulation::{in_virtual_time, secs};
+use crate::simulation::{in_virtual_time, secs, with_seed};
 use crate::{Client, ConnectOptions, ConnectionStatus, Endpoint, KeyRange, Watch};
 
 /// Polls like a readiness probe.
@@ -104,12 +104,12 @@ fn only_the_first_object_of_an_offline_start_waits() {
 
 #[test]
 fn one_round_in_any_order_shows_whether_the_last_member_can_serve() {
-    for (seed, outage) in (0..12).flat_map(|it| [(it, None), (it, Some(Outage::NoQuorum))]) {
-        in_virtual_time(async {
+    let seeds = (keystead_harness::seed()..).take(12);
+    for (seed, outage) in seeds.flat_map(|it| [(it, None), (it, Some(Outage::NoQuorum))]) {
+        with_seed(seed, async {
             let (network, began) = (Network::start(), Instant::now());
             network.settings.lock().other_endpoints = Outage::Silent;
             network.set(outage).await;
-            fastrand::seed(seed);
             let options = ConnectOptions::new([ENDPOINT, "a.invalid:1", "b.invalid:1"]);
             let client = Client::lazy(options).expect("it is valid");
             let cache = client.with_offline_start().cache(KeyRange::key("k")).await;

@@ -4,10 +4,11 @@ mod bucket;
 mod source;
 mod world;
 
+use std::fs;
 use std::time::Duration;
-use std::{env, fs};
 
 use age::secrecy::ExposeSecret;
+use keystead_harness::{is_long, seed};
 use tokio::time::sleep;
 
 use super::Options;
@@ -26,12 +27,9 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 async fn objects_and_requests_stay_bounded_for_two_retention_periods() {
     // Each day gives a full group of chunks, and one that is merged for its age.
     const WRITES: usize = MOST_CHUNKS + 44;
-    let seed =
-        env::var("KEYSTEAD_SEED").map_or(fastrand::u64(..), |it| it.parse().expect("a seed"));
-    println!("KEYSTEAD_SEED={seed}");
-    fastrand::seed(seed);
+    fastrand::seed(seed());
     // The long run has the default retention.
-    let days = env::var_os("KEYSTEAD_TEST_LONG").map_or(2, |_| 7);
+    let days = if is_long() { 7 } else { 2 };
     let options = Options {
         retention: DAY * days as u32,
         ..Options::default()
