@@ -28,6 +28,10 @@ const TICK: Duration = Duration::from_millis(250);
 /// A connection is pinged only after this much silence, so calls with quick responses cause no
 /// pings.
 const SILENCE: Duration = Duration::from_secs(1);
+/// A server that needs longer for a ping is busy. For [`BUSY_PERIOD`] it is pinged only after a
+/// whole interval of silence, because a ping for each slow response would keep it overloaded.
+const SLOW_PONG: Duration = Duration::from_millis(600);
+const BUSY_PERIOD: Duration = Duration::from_secs(60);
 /// A check that is this late means that the process itself was paused, so the silence does not
 /// count.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -266,6 +270,7 @@ struct Liveness {
     /// When the unanswered ping was sent.
     pinged: Option<Instant>,
     last_ping: Option<Instant>,
+    busy_until: Instant,
 }
 
 impl Liveness {
@@ -280,6 +285,7 @@ impl Liveness {
             quiet_for: None,
             pinged: None,
             last_ping: None,
+            busy_until: now,
         }
     }
 
@@ -303,8 +309,10 @@ impl Liveness {
         }
         self.last_check = now;
 
-        if observation.ponged {
-            self.pinged = None;
+        if let Some(pinged) = self.pinged.take_if(|_| observation.ponged)
+            && now - pinged > SLOW_PONG
+        {
+            self.busy_until = now + BUSY_PERIOD;
         }
         if let Some(pinged) = self.pinged {
             let unheard = now - pinged.max(self.silent_since);
@@ -332,7 +340,8 @@ impl Liveness {
                 return Next::Wait;
             }
         }
-        if due && silence >= SILENCE.min(keepalive.interval) {
+        let is_suspect = silence >= SILENCE && now >= self.busy_until;
+        if due && (is_suspect || silence >= keepalive.interval) {
             self.pinged = Some(now);
             self.last_ping = Some(now);
             return Next::Ping;
@@ -445,6 +454,27 @@ mod tests {
             }
         });
         assert_eq!(results, [(secs(31), Next::Ping), (secs(34), Next::GiveUp)]);
+    }
+
+    #[test]
+    fn after_a_slow_pong_only_a_whole_interval_of_silence_causes_a_ping() {
+        let (begin, secs) = (Instant::now(), Duration::from_secs);
+        // Data arrives every 3 s, until the server dies after 30 s.
+        let results = run(&mut Liveness::new(begin), begin, secs(39), |at| {
+            Observation {
+                reads: at.as_secs().min(30) / 3,
+                ponged: at == secs(3),
+                ..silent()
+            }
+        });
+        assert_eq!(
+            results,
+            [
+                (secs(1), Next::Ping),
+                (secs(36), Next::Ping),
+                (secs(39), Next::GiveUp)
+            ]
+        );
     }
 
     #[test]

@@ -31,7 +31,7 @@
 //! | An endpoint fails. | Try the others in random order, known standbys last. Pause only after a full round. | `policy` |
 //! | A GOAWAY arrives. | Dial once, preferably another endpoint. Keepalives and watches move when it has connected. | `moving` |
 //! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
-//! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart. | `dials` |
+//! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart or under load. Otherwise a lease's last 2.5 s override that. | `dials` |
 //! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
 //! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. Writes wait longer for that answer. | `lookups` |
 //! | Every endpoint keeps failing. | The cluster is unavailable. Only this state ends a wait early. | `outage` |

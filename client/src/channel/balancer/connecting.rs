@@ -6,6 +6,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
@@ -18,6 +19,11 @@ use super::pool::DrivenBy;
 use crate::channel::address::Address;
 use crate::channel::connection::Connection;
 use crate::telemetry::{self, ConnectionEvent};
+
+/// Enough for ten dials, of which a random load balancer almost surely gives one to a live member.
+const LAST_SECONDS: Duration = Duration::from_millis(2500);
+/// How long a late response counts as a sign of load: a few renewals.
+const BUSY_PERIOD: Duration = Duration::from_secs(10);
 
 /// An address to dial.
 struct Candidate {
@@ -71,10 +77,7 @@ impl Balancer {
         };
         let (address, deadline) = (candidate.address.clone(), candidate.deadline);
 
-        // A lease overrides the backoff, unless a restart explains the slowness.
-        let has_restarted = self.state.lock().policy.has_refused(&address);
-        let is_due = dials.is_due(&address, has_restarted)
-            || (!has_restarted && self.lease_budget().is_some());
+        let is_due = self.may_dial(dials, &address);
         if is_due {
             dials.start(address.clone(), |is_accepted| {
                 Box::pin(self.dial(candidate, driven_by, is_accepted))
@@ -108,6 +111,18 @@ impl Balancer {
         };
         self.state.lock().policy.dial_failed(&address, pause_from);
         false
+    }
+
+    /// A lease overrides the backoff only in its last seconds, and only if neither a restart nor
+    /// load explains the slowness.
+    fn may_dial(&self, dials: &Dials<'_>, address: &Address) -> bool {
+        let lease_waits = self.lease_budget().is_some();
+        let (state, now) = (self.state.lock(), Instant::now());
+        let is_busy = state.policy.has_refused(address)
+            || state.reinstated_at.is_some_and(|it| now < it + BUSY_PERIOD)
+            || dials.show_busy_cluster(state.policy.refusing());
+        let is_urgent = lease_waits && state.policy.remaining(now) <= Some(LAST_SECONDS);
+        dials.is_due(address, is_busy) || (is_urgent && !is_busy)
     }
 
     /// Waits for the end of a pause, and looks the next endpoint up. `None` if that gives no address in time.

@@ -3,6 +3,7 @@
 //! An address that accepts a connection and stays silent is a busy member, or a load balancer with a silent member. The
 //! first needs patience, and the second another dial. So the oldest dials keep their place, and new ones back off.
 
+use std::collections::HashSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,8 +18,10 @@ use crate::channel::race::first_of;
 
 /// One for each member of a large cluster, and one that is replaced.
 const MAX_DIALS: usize = 6;
-/// How many steps of the backoff are skipped after a restart, when all clients of the member are dialling.
-const RESTART_STEPS: u32 = 3;
+/// If so many endpoints are slow or down, the cause is load and not one silent member.
+const BUSY_ENDPOINTS: usize = 3;
+/// How many steps of the backoff are skipped while many clients are dialling, as after a restart.
+const BUSY_STEPS: u32 = 3;
 
 /// The dials for one connection.
 #[derive(Default)]
@@ -74,9 +77,19 @@ impl<'a> Dials<'a> {
             .any(|it| it.address == *address && it.is_accepted())
     }
 
+    pub(super) fn show_busy_cluster<'b>(&'b self, down: impl Iterator<Item = &'b Address>) -> bool {
+        let accepted = self.running.iter().filter(|it| it.is_accepted());
+        let endpoints: HashSet<_> = accepted
+            .map(|it| &it.address)
+            .chain(down)
+            .map(Address::name)
+            .collect();
+        endpoints.len() >= BUSY_ENDPOINTS
+    }
+
     /// Whether the backoff allows a dial. Those that nothing has accepted cost no work, and do not count.
-    pub(super) fn is_due(&self, address: &Address, has_restarted: bool) -> bool {
-        let pause = REDIALS.after(1 + self.redials + RESTART_STEPS * u32::from(has_restarted));
+    pub(super) fn is_due(&self, address: &Address, is_busy: bool) -> bool {
+        let pause = REDIALS.after(1 + self.redials + BUSY_STEPS * u32::from(is_busy));
         let is_recent = |it: &Dial<'_>| it.is_accepted() && it.began.elapsed() < pause;
         !self.was_accepted_by(address) || !self.running.iter().any(is_recent)
     }

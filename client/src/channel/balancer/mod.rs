@@ -132,6 +132,8 @@ struct BalancerState {
     /// The last ejection was for silence, so a slow attempt has probably reached that member again. After a restart,
     /// slowness rather means that all clients are reconnecting, and more attempts would add to that load.
     met_silence: bool,
+    /// When an ejected connection last proved to be only slow.
+    reinstated_at: Option<Instant>,
     /// The endpoints came from the member list.
     from_member_list: bool,
     /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
@@ -314,6 +316,7 @@ impl Balancer {
             && connection.is_open()
         {
             state.add(connection.clone(), driven_by);
+            state.reinstated_at = Some(Instant::now());
             drop(state);
             self.record_success(Success::Call);
             self.reinstated.notify_waiters();
@@ -517,7 +520,13 @@ impl BalancerState {
         if fault == Fault::NotPrimary {
             self.policy.mark_not_primary(address);
         }
-        self.policy.failed(address, Instant::now());
+        // The wait for a response counts towards the pause.
+        let waited = if fault == Fault::Silent {
+            connection.age()
+        } else {
+            Duration::ZERO
+        };
+        self.policy.failed(address, Instant::now() - waited);
         let driven_by = self.pool.driver_of_main(connection);
         let driven_by = driven_by.filter(|_| responds);
         self.refusing = driven_by.map(|it| (it, connection.clone()));

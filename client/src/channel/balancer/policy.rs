@@ -197,9 +197,13 @@ impl Policy {
     }
 
     pub(super) fn has_refused(&self, address: &Address) -> bool {
-        self.endpoints
-            .iter()
-            .any(|it| it.has_refused && it.address == *address)
+        self.refusing().any(|it| it == address)
+    }
+
+    /// The addresses that have refused a dial since the client last connected.
+    pub(super) fn refusing(&self) -> impl Iterator<Item = &Address> {
+        let refusing = self.endpoints.iter().filter(|it| it.has_refused);
+        refusing.map(|it| &it.address)
     }
 
     /// A dial has succeeded, even if the policy had already moved on.
@@ -318,7 +322,7 @@ impl Policy {
         self.remaining(now).map(attempt_budget)
     }
 
-    fn remaining(&self, now: Instant) -> Option<Duration> {
+    pub(super) fn remaining(&self, now: Instant) -> Option<Duration> {
         self.needed_by?.checked_duration_since(now)
     }
 

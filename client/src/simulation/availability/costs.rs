@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use super::deployment::SITE_SIZE;
+use super::SITE_SIZE;
 use crate::mutex::Mutex;
 
 /// The units of CPU for a TLS handshake and for a login. Reading a client's packet and responding to it takes one.

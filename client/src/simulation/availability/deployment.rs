@@ -8,14 +8,11 @@ use std::time::Duration;
 use tokio::sync::{Notify, watch};
 use tonic::Code;
 
+use super::SITE_SIZE;
 use super::costs::Costs;
-use crate::mutex::Mutex;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
 use crate::{Client, ConnectOptions, Credentials};
-
-/// The members of one site. The first site has the lowest numbers.
-pub(super) const SITE_SIZE: usize = 3;
 
 /// What the endpoints of a client lead to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +68,8 @@ pub(super) struct State {
     pub health: [Health; 2 * SITE_SIZE],
     /// The members that the load balancer, the proxy or DNS lists.
     pub listed: Vec<usize>,
-    /// The member that was picked last, for connections and for each method.
-    picked: Mutex<HashMap<String, usize>>,
+    /// How often the renewals or logins of each client, by its endpoint, went to a silent member.
+    pub silent_picks: HashMap<String, usize>,
     pub primary_site: Option<usize>,
     pub leader: Option<usize>,
     pub proxy: Proxy,
@@ -102,15 +99,24 @@ impl Deployment {
             Topology::TwoSites => 2 * SITE_SIZE,
             _ => 1,
         };
+        let id = fastrand::u32(..);
         let options = ConnectOptions {
             credentials: (self.login == Login::Password).then(|| Credentials::new("app", "secret")),
-            ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.invalid")))
+            ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.{id}.invalid")))
         };
         Client::lazy(options).expect("it is valid")
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
         self.state.send_modify(change);
+    }
+
+    /// Changes only statistics, for which nothing waits.
+    pub(super) fn record(&self, change: impl FnOnce(&mut State)) {
+        self.state.send_if_modified(|state| {
+            change(state);
+            false
+        });
     }
 
     pub(super) async fn until(&self, condition: impl FnMut(&State) -> bool) {
@@ -145,26 +151,15 @@ impl Deployment {
 }
 
 impl State {
-    /// Picks a listed member at random. As in round robin, it does not pick a silent one twice in a
-    /// row: no client outlasts an unlimited run of bad luck.
-    pub(super) fn pick(&self, purpose: &str) -> Option<usize> {
-        let mut picked = self.picked.lock();
-        let avoided = picked
-            .get(purpose)
-            .filter(|it| self.health[**it] == Health::Silent);
-        let member = *self
-            .listed
-            .iter()
-            .min_by_key(|it| (Some(*it) == avoided, fastrand::u32(..)))?;
-        picked.insert(purpose.to_owned(), member);
-        Some(member)
+    pub(super) fn pick(&self) -> Option<usize> {
+        fastrand::choice(&self.listed).copied()
     }
 
     pub(super) fn healthy() -> State {
         State {
             health: [Health::Up; 2 * SITE_SIZE],
             listed: Vec::from_iter(0..SITE_SIZE),
-            picked: Mutex::default(),
+            silent_picks: HashMap::new(),
             primary_site: Some(0),
             leader: Some(0),
             proxy: Proxy::Up,

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::deployment::{Deployment, Health, Proxy, SITE_SIZE, Topology};
+use super::SITE_SIZE;
+use super::deployment::{Deployment, Health, Proxy, Topology};
 use crate::simulation::{millis, secs};
 
 /// The longest election timeout with the default flags.

@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures::future::join_all;
 use tokio::time::{sleep, timeout};
 
-use super::deployment::{Deployment, Health, Login, SITE_SIZE, Topology};
+use super::deployment::{Deployment, Health, Login, Topology};
 use super::events::{Event, drain};
-use super::{Application, WAN, network};
+use super::{Application, SITE_SIZE, WAN, network};
 use crate::simulation::{in_virtual_time, secs};
 use crate::{Client, KeyRange, Notice, Watch};
 

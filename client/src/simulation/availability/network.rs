@@ -16,8 +16,9 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, sleep_until};
 use tonic::Code;
 
+use super::SITE_SIZE;
 use super::costs::{HANDSHAKE_UNITS, LOGIN_UNITS, Resource};
-use super::deployment::{Deployment, Health, Login, Proxy, SITE_SIZE, State, Topology};
+use super::deployment::{Deployment, Health, Login, Proxy, State, Topology};
 use crate::channel::Boxed;
 use crate::channel::in_memory::{self, Network};
 use crate::simulation::cluster::{Cluster, Faults};
@@ -79,10 +80,9 @@ impl Network for Deployment {
                 return std::future::pending().await;
             }
             let socket = self.accept(endpoint, address);
-            self.state.send_if_modified(|state| {
+            self.record(|state| {
                 state.dials += 1;
                 state.accepted += usize::from(socket.is_ok());
-                false
             });
             socket
         })
@@ -94,7 +94,7 @@ impl Deployment {
         let state = self.state.borrow();
         let member = match self.topology {
             Topology::MemberList | Topology::TwoSites => endpoint[..1].parse().ok(),
-            Topology::OneAddress => state.pick("connection"),
+            Topology::OneAddress => state.pick(),
             Topology::ChangingName => Some(address.port().into()),
             Topology::GrpcProxy => None,
         };
@@ -110,10 +110,10 @@ impl Deployment {
             self.costs.cpu(member),
             &self.costs.link,
         );
-        let this = self.clone();
+        let (this, endpoint) = (self.clone(), endpoint.to_owned());
         tokio::spawn(async move {
             tokio::select! {
-                _ = this.run_on(member, this.serve(member, server, upstream)) => {}
+                _ = this.run_on(member, this.serve(&endpoint, member, server, upstream)) => {}
                 () = this.until(|state| state.proxy == Proxy::Down) => {}
             }
         });
@@ -142,6 +142,7 @@ impl Deployment {
 
     async fn serve(
         &self,
+        endpoint: &str,
         member: Option<usize>,
         socket: DuplexStream,
         upstream: Forwarding,
@@ -163,22 +164,26 @@ impl Deployment {
         }
         let max_streams = self.state.borrow().max_streams;
         let go_away = Arc::new(Notify::new());
-        self.state.send_if_modified(|state| {
+        self.record(|state| {
             state.connections.push((member, Arc::downgrade(&go_away)));
-            false
         });
         grpc::serve_until(socket, max_streams, go_away.notified(), |rpc| {
-            self.route(member, rpc)
+            self.route(endpoint, member, rpc)
         })
         .await
     }
 
-    async fn route(&self, member: Option<usize>, mut rpc: Rpc) -> Option<()> {
+    async fn route(&self, endpoint: &str, member: Option<usize>, mut rpc: Rpc) -> Option<()> {
         if member.is_none() && self.state.borrow().proxy == Proxy::WithoutRoutes {
             return rpc.http_error(404);
         }
-        let member = member.or_else(|| self.state.borrow().pick(&rpc.method))?;
+        let member = member.or_else(|| self.state.borrow().pick())?;
         let method = rpc.method.clone();
+        if self.state.borrow().health[member] == Health::Silent
+            && ["LeaseKeepAlive", "Authenticate"].contains(&&*method)
+        {
+            self.record(|state| *state.silent_picks.entry(endpoint.to_owned()).or_default() += 1);
+        }
         let requires_leader = rpc.headers.contains_key("hasleader");
         let refusal = |state: &State| state.refusal(member, &method, requires_leader);
         if let Some(refusal) = refusal(&self.state.borrow()) {

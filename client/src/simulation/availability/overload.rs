@@ -1,10 +1,12 @@
 //! Checks that a load which the cluster carried before an event is carried again after it.
 //!
 //! Invariants, for clients with default settings:
-//! - With the CPU for one packet per client and second, of which a calm cluster uses about half,
-//!   registrations and caches recover after each event, with bounded dials and bytes.
+//! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded
+//!   dials and bytes. With a standby among the endpoints, that holds up to 50 %.
+//! - At 50 %, a rolling restart costs no session, and about one dial for each move.
 //! - Data arrives over a link of any speed, and is sent once.
 
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::future::join_all;
@@ -18,17 +20,20 @@ use crate::simulation::{SETTLE, in_virtual_time, millis, secs};
 use crate::{Endpoint, KeyRange, Kind, Notice, Scan, Watch};
 
 const CLIENTS: usize = 30;
-/// The CPU time of a packet: one per client and second.
-const BUSY: Duration = Duration::from_millis(1000 / CLIENTS as u64);
 const MAX_DIALS_PER_CLIENT: usize = 40;
+/// In a calm period, a few clients may still return to their first member.
+const MAX_CALM_DIALS: usize = CLIENTS / 10;
 const MAX_BYTES_PER_CLIENT: usize = 10_000;
 
-/// Returns the dials per client that reached a member.
-async fn recover(
-    deployment: &Deployment,
-    packet_time: Duration,
-    event: impl Future<Output = ()>,
-) -> usize {
+/// What an event has cost all clients together.
+struct Cost {
+    /// Those that reached a member.
+    dials: usize,
+    reconnections: usize,
+    lost_sessions: usize,
+}
+
+async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Output = ()>) -> Cost {
     let start = async |number| {
         sleep(millis(6000)).await;
         let client = deployment.client();
@@ -39,30 +44,46 @@ async fn recover(
         (
             registration.expect("it is healthy"),
             cache.expect("it is healthy"),
+            client.channel().counters().clone(),
         )
     };
     let applications = join_all((0..CLIENTS).map(start)).await;
 
+    // The CPU becomes so slow that the load of a calm period uses `percent` of it.
     let (costs, period) = (&deployment.costs, secs(12));
-    sleep(secs(2) + period).await;
-    costs
-        .cpus
-        .iter()
-        .for_each(|it| it.set_time_per_unit(packet_time));
+    sleep(secs(2)).await;
+    costs.cpus[0].take_count();
+    sleep(period).await;
+    let time = period * percent / 100 / costs.cpus[0].take_count();
+    costs.cpus.iter().for_each(|it| it.set_time_per_unit(time));
     costs.link.take_count();
     deployment.change(|state| state.accepted = 0);
 
     event.await;
     deployment.shared.write(|store| store.set("api/key", ""));
     let (ended, dials) = (Instant::now(), || deployment.state.borrow().accepted);
+    let counters = || applications.iter().map(|(.., counters)| counters);
+    let cost = || Cost {
+        dials: dials(),
+        reconnections: counters()
+            .map(|it| it.reconnections.load(Relaxed) as usize)
+            .sum(),
+        lost_sessions: counters()
+            .map(|it| it.lost_sessions.load(Relaxed) as usize)
+            .sum(),
+    };
     loop {
-        let before = dials();
+        let before = cost();
         sleep(period).await;
         let keys = deployment.shared.store.borrow().keys.len();
         let are_current = applications
             .iter()
-            .all(|(_, cache)| cache.is_empty().is_ok_and(|it| !it));
-        if keys == CLIENTS + 1 && are_current && dials() == before {
+            .all(|(_, cache, _)| cache.is_empty().is_ok_and(|it| !it));
+        let after = cost();
+        let is_calm = after.dials <= before.dials + MAX_CALM_DIALS
+            && after.reconnections == before.reconnections
+            && after.lost_sessions == before.lost_sessions;
+        if keys == CLIENTS + 1 && are_current && is_calm {
             break;
         }
         assert!(
@@ -81,7 +102,7 @@ async fn recover(
         ended.elapsed() - period
     );
     assert!(dials <= MAX_DIALS_PER_CLIENT && bytes <= MAX_BYTES_PER_CLIENT);
-    dials
+    cost()
 }
 
 #[test]
@@ -99,18 +120,31 @@ fn a_busy_cluster_recovers_from_every_event() {
             println!("{topology:?}, {login:?}, {event:?}");
             in_virtual_time(async {
                 let deployment = network::deploy(topology, login, WAN);
-                recover(&deployment, BUSY, event.happen(&deployment)).await;
+                // An idle standby connects first, which cancels the dials to a busy primary.
+                let percent = if topology == TwoSites { 50 } else { 80 };
+                recover(&deployment, percent, event.happen(&deployment)).await;
             });
         }
     }
 }
 
 #[test]
+fn a_rolling_restart_at_half_load_costs_no_session_and_one_dial_per_move() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::Certificate, WAN);
+        let cost = recover(&deployment, 50, Event::RollingRestart.happen(&deployment)).await;
+        println!("{} dials for {} moves", cost.dials, cost.reconnections);
+        assert_eq!(cost.lost_sessions, 0);
+        assert!(cost.dials * 10 <= cost.reconnections * 12);
+    });
+}
+
+#[test]
 fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
-    for (health, packet_time, max_dials) in [
-        (Health::Down, BUSY * 5 / 8, 2),
-        (Health::Down, BUSY, 5),
-        (Health::Silent, BUSY, 5),
+    for (health, percent, max_dials) in [
+        (Health::Down, 50, 2),
+        (Health::Down, 80, 5),
+        (Health::Silent, 80, 5),
     ] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
@@ -120,7 +154,7 @@ fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
                 sleep(secs(3)).await;
                 deployment.set_health(0, Health::Up);
             };
-            assert!(recover(&deployment, packet_time, event).await <= max_dials);
+            assert!(recover(&deployment, percent, event).await.dials / CLIENTS <= max_dials);
         });
     }
 }
