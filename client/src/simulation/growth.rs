@@ -104,7 +104,7 @@ fn start_counting(cluster: &Cluster) {
 
 /// Clients with a connection and a session.
 async fn clients(cluster: &Cluster, count: usize) -> Vec<Client> {
-    let clients = join_all((0..count).map(async |number| {
+    let clients = join_all((0..count).map(|number| async move {
         let client = Cluster::client(number % HOSTS);
         SessionSource::Shared(TTL)
             .handle(&client)
