@@ -12,7 +12,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::{LeaseRevokeResponse, LeaseTimeToLiveRequest};
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::attempts::Attempt;
 use super::classification::Classification;
@@ -26,6 +26,8 @@ const DELAY_MILLIS: Range<u64> = 60_000..300_000;
 const MAX_ATTEMPTS: usize = 8;
 /// A member that needs longer for a handshake and one call should not get more clients.
 const ATTEMPT_LIMIT: Duration = Duration::from_secs(5);
+/// A member that the client leaves sooner, such as a standby after the login, is not its home.
+const MIN_STAY: Duration = Duration::from_secs(1);
 
 /// Where a client belongs and where it is. Dropping it ends the attempts.
 #[derive(Default)]
@@ -43,6 +45,7 @@ struct Location {
     address: Address,
     cluster: u64,
     member: u64,
+    reached: Instant,
 }
 
 impl Rebalancer {
@@ -70,6 +73,7 @@ impl Location {
             address: connection.address().clone(),
             cluster: header.cluster_id,
             member: header.member_id,
+            reached: Instant::now(),
         })
     }
 }
@@ -87,9 +91,9 @@ impl Channel {
         // Behind one address, even a client that was never displaced may reach several members.
         let has_reconnected = self.counters().reconnections.load(Ordering::Relaxed) > 0;
         let mut rebalancer = self.rebalancer.lock();
-        rebalancer
-            .home
-            .take_if(|it| !has_reconnected || it.cluster != location.cluster);
+        rebalancer.home.take_if(|it| {
+            !has_reconnected || it.reached.elapsed() < MIN_STAY || it.cluster != location.cluster
+        });
         rebalancer.home.get_or_insert_with(|| location.clone());
         rebalancer.current = Some(location);
 

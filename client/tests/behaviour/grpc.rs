@@ -112,7 +112,7 @@ pub struct Rpc {
     pub headers: HeaderMap,
     /// Gets the sizes of the data in both directions.
     pub count_bytes: Box<dyn Fn(usize) + Send>,
-    /// Encoded fields that are appended to each response, and so override its own.
+    /// Encoded fields that are appended to the first response, and so override its own.
     pub suffix: Vec<u8>,
     body: RecvStream,
     received: BytesMut,
@@ -145,6 +145,7 @@ impl Rpc {
             frames = [&[0][..], &length.to_be_bytes(), &frames[5..], &self.suffix]
                 .concat()
                 .into();
+            self.suffix.clear();
         }
         (self.count_bytes)(frames.len());
         self.response()?.send_data(frames, false).ok()

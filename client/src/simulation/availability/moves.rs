@@ -160,6 +160,7 @@ fn clients_spread_out_again_after_a_rolling_restart() {
                     .expect("it is free")
             });
             let guards = join_all(locks).await;
+            sleep(secs(2)).await;
             let before = spread(&deployment);
 
             Event::RollingRestart.happen(&deployment).await;
@@ -208,6 +209,7 @@ fn a_client_stays_if_its_first_member_does_not_serve_or_is_its_only_one() {
                     (state.listed, state.primary_site) = (vec![member], Some(member / SITE_SIZE))
                 });
                 client.put("k", "").await.expect("it is healthy");
+                sleep(secs(2)).await;
             }
 
             deployment.change(|state| (state.listed, state.health[0]) = (vec![0], health));
