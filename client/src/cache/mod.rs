@@ -363,9 +363,7 @@ impl Inner {
                 // The store is behind the cache, so the cluster was restored. The watch will report that.
                 self.wait(restored).await?
             } else {
-                let there = |now: &Position| {
-                    restored(now) || now.revision >= store.revision || failpoint!(ReadBehindStore)
-                };
+                let there = |now: &Position| restored(now) || now.revision >= store.revision;
                 self.reach(there).await?
             };
             if !restored(&now) {

@@ -57,7 +57,7 @@ impl ReadIndex {
         let number = {
             let mut newest = self.newest.lock();
             if let Some((number, store)) = newest.store
-                && (number > started_before || failpoint!(ReuseOlderRevision))
+                && number > started_before
             {
                 return Ok(store);
             }

@@ -167,11 +167,6 @@ impl Guard {
         if let Some(loss) = self.state().loss() {
             return Err(lost(loss));
         }
-        if failpoint!(MergeOwnerCompare) {
-            let mut mixed = txn;
-            mixed.when.push(self.owner());
-            return self.entry.client.txn(mixed).await;
-        }
 
         // The user's transaction is nested, not merged with the guard's compare, so that a stale
         // holder runs neither branch.

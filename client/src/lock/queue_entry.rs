@@ -130,8 +130,7 @@ impl QueueEntry {
         let watches = self.client.queue_watches();
         let mut deletions = watches.follow(&self.client, &self.contenders);
         while deletions.next(front).await? {
-            if !front.contains(&self.key, self.create_revision) && !failpoint!(SkipOwnKeyAfterWait)
-            {
+            if !front.contains(&self.key, self.create_revision) {
                 return Err(removed_while_waiting());
             }
             if front.has_room(self.create_revision, self.permits) {
@@ -211,8 +210,7 @@ impl QueueEntry {
     /// or a refusal, the removal continues in the background.
     async fn release(self) -> Result<bool> {
         let delete = Op::Delete(Delete::new(KeyRange::key(self.key.clone())));
-        let ours = (!failpoint!(UnlockByKeyAlone)).then(|| self.owner());
-        let txn = Txn::when(ours).then([delete]);
+        let txn = Txn::when([self.owner()]).then([delete]);
 
         let mut failures = 0;
         let mut unknown = false;

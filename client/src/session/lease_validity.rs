@@ -177,11 +177,6 @@ impl LeaseValidity {
         now: BootInstant,
     ) {
         let mut renewal = self.renewal.lock();
-        let sent = if failpoint!(DeadlineFromReceipt) {
-            now
-        } else {
-            sent
-        };
         if sent >= renewal.sent {
             renewal.sent = sent;
             renewal.ttl = ttl;

@@ -223,9 +223,6 @@ impl Feed {
 
         // The header's revision is a resume point only for a watch that starts "now". A watch with
         // a start revision has not received the history up to it yet.
-        if failpoint!(ResumeFromCreated) {
-            state.cursor = None;
-        }
         let cursor = *state.cursor.get_or_insert(revision);
         if cursor <= revision {
             // This server has reached the revision that the caller asked to start from.

@@ -70,7 +70,7 @@ impl Reassembler {
             self.open_bytes += event.size_bytes();
             self.open.push(event);
         }
-        if !fragment || failpoint!(SplitRevision) {
+        if !fragment {
             self.close(&mut chunks);
         } else if self.open_bytes > self.limit_bytes {
             chunks.push(self.release(false));

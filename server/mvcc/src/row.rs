@@ -111,8 +111,7 @@ impl<'a> Header<'a> {
         let damaged = DamagedRow { revision };
         let (head, mut body) = value.split_first_chunk::<HEADER_BYTES>().ok_or(damaged)?;
         let [flags, crc @ ..] = *head;
-        let sound = checksum(revision, flags, body) == u32::from_be_bytes(crc)
-            || failpoint!(SkipRowChecksum);
+        let sound = checksum(revision, flags, body) == u32::from_be_bytes(crc);
         if !sound || flags & !(TOMBSTONE | HAS_PREVIOUS | HAS_STAMP) != 0 {
             return Err(damaged);
         }

@@ -52,9 +52,7 @@ impl DeletedUsers {
                 let is_deleted = match (deletion, credential.user()) {
                     (Err(RecvError::Closed), _) => return Refusal::Stopped,
                     (_, None) => false,
-                    (Ok(Deletion::Of(name)), Some(user)) if !failpoint!(MissReplacedUser) => {
-                        name == *user
-                    }
+                    (Ok(Deletion::Of(name)), Some(user)) => name == *user,
                     (_, Some(user)) => is_missing(user),
                 };
                 match credential.token() {

@@ -49,7 +49,6 @@ impl Stall {
             }
             if waiting.ticks >= MAX_STALLED_TICKS
                 && let Some(pool) = pools.iter().find(|pool| pool.is_short())
-                && !failpoint!(KeepStalledClient)
             {
                 pool.count_stall();
                 return Poll::Ready(());

@@ -48,7 +48,7 @@ impl<C: Clock> Clock for RunningClock<C> {
         let now = self.clock.now();
         let gap = now.saturating_sub(std::mem::replace(read, now));
         // A gap counts as one tick, so that leases still expire on a machine that is always late.
-        let was_frozen = gap > LONGEST_GAP && !failpoint!(CountFrozenTime);
+        let was_frozen = gap > LONGEST_GAP;
         *ran += if was_frozen { TICK } else { gap };
         *ran
     }

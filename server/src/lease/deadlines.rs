@@ -194,7 +194,7 @@ impl Deadlines {
         lease.deadline = lease.deadline.max(now.saturating_add(lease.ttl));
         let (ttl, mut renewed) = (lease.ttl, Renewed::Alive(lease.ttl));
         let has_checkpoint = lease.checkpoint.is_some() || lease.is_checkpoint_pending;
-        if has_checkpoint && !failpoint!(LeaveCheckpoint) {
+        if has_checkpoint {
             let (cleared, wait) = oneshot::channel();
             lease.waiting.push(cleared);
             self.to_clear.insert(id);

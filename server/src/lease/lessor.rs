@@ -245,7 +245,7 @@ impl Lessor {
     pub(super) fn take_expired(&self, limit: usize) -> (u64, Vec<i64>) {
         let mut deadlines = self.deadlines.lock();
         let term = self.active_term.load(Ordering::Acquire);
-        if term == 0 && !failpoint!(RevokeAsFollower) {
+        if term == 0 {
             return (term, Vec::new());
         }
         (term, deadlines.take_expired(self.clock.now(), limit))

@@ -17,7 +17,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use keystead_mvcc::{Meta, Read, Store, Table, Writer};
@@ -284,12 +283,6 @@ pub(crate) fn revoke(
     unstore(writer, lease_table, request.id);
     let mut txn = writer.begin();
     let mut keys = lease_table.keys_after(request.id, None);
-    if failpoint!(RemoveInOwnOrder) {
-        static TURNED: AtomicBool = AtomicBool::new(false);
-        if TURNED.fetch_xor(true, Ordering::Relaxed) {
-            keys.reverse();
-        }
-    }
     while let Some(last) = keys.last() {
         for key in &keys {
             txn.delete_range(key, b"", &mut |_, _| ());

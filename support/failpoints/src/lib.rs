@@ -40,52 +40,20 @@ declare! {
     SeparateAppliedId,
     /// The log is purged up to the applied entry, although the store has not flushed it yet.
     PurgeTooFar,
-    /// A row is served although its checksum is wrong.
-    SkipRowChecksum,
-    /// The copy of a store is removed after a failed switch, although `CURRENT` may name it.
-    RemoveNamedCopy,
-    /// A stalled export keeps the store's freed pages from being reused without a bound.
-    KeepStalledRead,
     /// A watcher that has just caught up misses the next revision.
     LoseCatchUpEvent,
     /// A progress notification names a revision whose events were not sent to all watchers of the stream.
     ProgressTooEarly,
-    /// A client that has stalled keeps its memory while other calls wait for it.
-    KeepStalledClient,
-    /// A compaction removes the tombstone at exactly its revision.
-    DropCompactionTombstone,
-    /// The hash of a compaction includes rows that an earlier compaction without a hash has removed.
-    HashRemovedRows,
-    /// A follower revokes leases by its own clock.
-    RevokeAsFollower,
     /// A new leader uses its old deadlines, which lack the renewals that other leaders responded to.
     KeepOldDeadlines,
-    /// A renewal does not clear an older checkpoint of the lease, from which the next leader would start.
-    LeaveCheckpoint,
     /// A vote is reported as saved before it is synced.
     SkipVoteSync,
-    /// The store flushes applied entries that the log has not synced yet.
-    FlushUnsynced,
-    /// A snapshot is installed although its log id is not the promised one.
-    TakeAnySnapshot,
-    /// Requests that a leader created for one term are also proposed in a later one.
-    RevokeInAnyTerm,
-    /// A write returns the previous value to a user without read permission.
-    IgnorePrevKvRight,
-    /// The streams of a deleted user continue if a new user has taken the name.
-    MissReplacedUser,
-    /// Revoking a lease deletes its keys in an order that differs between members.
-    RemoveInOwnOrder,
     /// A watch that starts at a revision also delivers the revision before.
     RepeatOnResume,
-    /// A response to an append acknowledges everything that was sent to the follower.
-    AcknowledgeSent,
     /// A leader retains its log without limit for a follower that is connected.
     RetainLogForFollower,
     /// A read joins a read-index round that is already running and may have begun before a write that the read must see.
     ReuseReadIndex,
-    /// A member confirms any leader, even if its vote is for another one.
-    ConfirmAnyLeader,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
     /// A connection between members is closed if one message takes long, although its bytes are arriving.
@@ -122,20 +90,6 @@ declare! {
     AcceptLoneRestore,
     /// An empty member in the start mode `auto` takes a peer that does not respond for an empty one.
     BootstrapWithoutPeers,
-    /// The time in which a member was frozen counts for its leases.
-    CountFrozenTime,
-    /// The client resumes every watch from the revision in the creation message.
-    ResumeFromCreated,
-    /// The client delivers the first fragments of a revision before the rest has arrived.
-    SplitRevision,
-    /// The client counts a lease's TTL from when the response to a renewal arrived, not from when the renewal was sent.
-    DeadlineFromReceipt,
-    /// A guarded transaction adds the ownership compare to the user's own compares.
-    MergeOwnerCompare,
-    /// Unlocking deletes the lock's key without checking its create revision.
-    UnlockByKeyAlone,
-    /// A client that waited for a lock takes it without checking that its own key still exists.
-    SkipOwnKeyAfterWait,
     /// A holder is not told that an operator takes its lock away.
     IgnoreRelease,
     /// A guard that is dropped, or an acquisition that is cancelled, keeps its key.
@@ -190,12 +144,6 @@ declare! {
     SlotInOneBranch,
     /// A `once` transaction of unknown outcome is repeated with another slot.
     RetryInNewSlot,
-    /// A linearizable read from a cache does not wait until the cache has reached the store's revision.
-    ReadBehindStore,
-    /// A cache read uses a store revision that was requested before the read began.
-    ReuseOlderRevision,
-    /// A registration writes its healthy key although it has read a mark of maintenance.
-    IgnoreMaintenance,
     /// A job remembers only the tick of its last run.
     RunTickTwice,
     /// A skipped tick is not recorded in the job's status.
@@ -212,20 +160,14 @@ declare! {
     IgnoreDaylightSaving,
     /// A forked child drops a value that its parent created.
     DropInChild,
-    /// A template takes keys that it could not read for keys that do not exist.
-    RenderUnread,
     /// A source agrees to the promotion of a second standby.
     SwitchOverTwice,
     /// A standby does not store that its source has lost data.
     ForgetLostSource,
-    /// A standby stores the revisions of its source without their authors.
-    DropSourceAuthor,
     /// A forced promotion during a load keeps the part that was loaded.
     PromoteHalfLoaded,
     /// A recorder reports no lag although objects that a restore needs have vanished.
     TrustVanishedBackup,
-    /// A member that requires authentication serves once the user root exists, although authentication is still off.
-    ServeBeforeAuth,
 }
 
 #[cfg(not(all(feature = "enabled", debug_assertions)))]

@@ -11,10 +11,6 @@
 //! unchanged while the cluster is unavailable. `output` runs the steps in this order, and `language` is what a template
 //! can use.
 
-// Known bugs, which only builds for tests contain: see tests/failpoints.
-#[macro_use]
-extern crate keystead_failpoints;
-
 mod access;
 mod changes;
 mod destination;

@@ -51,10 +51,7 @@ impl Snapshot {
             tokio::select! {
                 text = &mut rendering => return text.unwrap_or_else(|it| resume_unwind(it.into_panic())),
                 Some((range, reply)) = requests.recv() => {
-                    let kvs = match self.read(client, range).await {
-                        Err(_) if failpoint!(RenderUnread) => Arc::default(),
-                        read => read?,
-                    };
+                    let kvs = self.read(client, range).await?;
                     // The template's thread waits for it.
                     let _ = reply.send(kvs);
                 }

@@ -35,7 +35,7 @@ impl MarkWatch {
     pub(in crate::registry) fn failure(&self) -> Option<CheckFailure> {
         let mut seen = self.slots.iter().filter_map(|slot| slot.seen.as_ref());
         let mark = seen.find_map(|kv| MaintenanceMark::decode(&kv.key, &kv.value))?;
-        (!failpoint!(IgnoreMaintenance)).then(|| mark.failure())
+        Some(mark.failure())
     }
 
     pub(in crate::registry) fn follows(&self) -> Follows {

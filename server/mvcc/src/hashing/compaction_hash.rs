@@ -69,7 +69,7 @@ pub(crate) struct HashedRows {
 impl HashedRows {
     /// Call it for the rows that the compaction at `compacted` removes, because that compaction may have no hash.
     pub(crate) fn forget(&mut self, removed: &[Revision], compacted: i64) {
-        if compacted != self.compacted && !failpoint!(HashRemovedRows) {
+        if compacted != self.compacted {
             for &row in removed {
                 self.blocks.mark_stale(row);
             }

@@ -95,7 +95,7 @@ fn switch_by(
     // A rename that fails for lack of space has no effect. After any other error, the change must be undone.
     let is_untouched = matches!(error, StorageError::Full) && dir.join(POINTER_TMP).exists();
     let mut undo = || write_temporary(dir, old).and_then(&mut rename);
-    if is_untouched || failpoint!(RemoveNamedCopy) || undo().is_ok() {
+    if is_untouched || undo().is_ok() {
         return Err(abandon(error));
     }
     new.keep();

@@ -190,8 +190,7 @@ impl Flusher {
                 left = left.saturating_sub(read_cost(payload));
                 pacer.pause();
                 found.next = revision.next();
-                let removes_itself = header.tombstone
-                    && (revision.main < target || failpoint!(DropCompactionTombstone));
+                let removes_itself = header.tombstone && revision.main < target;
                 if header.previous.is_some() || removes_itself {
                     let kv = KeyValueRef::decode(payload).map_err(|_| DamagedRow { revision })?;
                     found.keys.push(kv.key.to_vec());

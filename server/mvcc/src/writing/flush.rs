@@ -143,7 +143,6 @@ impl Flusher {
             let kept_bytes = age.written_bytes.min(self.free_in_file());
             file_bytes > age.file_bytes
                 && (kept_bytes > room_bytes / 2 || kept_bytes.min(age.idle_bytes) > allowed_bytes)
-                && !failpoint!(KeepStalledRead)
         })
     }
 

@@ -288,7 +288,7 @@ impl RaftStateMachine<TypeConfig> for Machine {
 
         // Checked before the installation, which replaces the old store for good.
         let promised = AppliedState::new(meta.last_log_id, meta.last_membership.clone());
-        if applied_state != promised && !failpoint!(TakeAnySnapshot) {
+        if applied_state != promised {
             let mismatch = format!(
                 "the snapshot is at {applied_state:?}, but its metadata specifies {promised:?}"
             );

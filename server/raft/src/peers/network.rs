@@ -304,8 +304,7 @@ impl<S> Pipeline<S> {
         let bytes = entries
             .map(|entry| encoding::payload_bytes(&entry.payload))
             .sum();
-        let last = request.entries.last().map(|entry| entry.log_id);
-        self.window.sent(last.or(request.prev_log_id), bytes);
+        self.window.sent(bytes);
 
         let session = match self.session.take() {
             Some(session) => session,
@@ -324,8 +323,6 @@ impl<S> Pipeline<S> {
             return Err(invalid_response(&excess));
         }
 
-        let result = translate::parse_append_response(&appended)
-            .map_err(|error| invalid_response(&error))?;
-        Ok(result.map(|matched| self.window.acknowledged(matched)))
+        translate::parse_append_response(&appended).map_err(|error| invalid_response(&error))
     }
 }

@@ -1,9 +1,6 @@
-//! The appends that were sent to one follower and are still in flight, and the log id that each
-//! response acknowledges. A plain value without I/O.
+//! The appends that were sent to one follower and are still in flight. A plain value without I/O.
 
 use std::collections::VecDeque;
-
-use crate::types::type_config::LogId;
 
 /// Appends of one session that may be unanswered. Together with the byte limit, this bounds the
 /// memory that a slow follower costs on both sides.
@@ -13,8 +10,8 @@ const WINDOW_BYTES: usize = 8 << 20;
 /// The unanswered appends of one session.
 #[derive(Default)]
 pub(super) struct Window {
-    /// The last log id and the size of each, oldest first.
-    sent: VecDeque<(Option<LogId>, usize)>,
+    /// The size of each, oldest first.
+    sent: VecDeque<usize>,
     bytes: usize,
     responded: u64,
 }
@@ -30,9 +27,9 @@ impl Window {
         self.sent.len() < WINDOW_APPENDS && self.bytes < WINDOW_BYTES
     }
 
-    /// Records an append. Once the follower has processed it, its log matches up to `last`.
-    pub(super) fn sent(&mut self, last: Option<LogId>, bytes: usize) {
-        self.sent.push_back((last, bytes));
+    /// Records an append.
+    pub(super) fn sent(&mut self, bytes: usize) {
+        self.sent.push_back(bytes);
         self.bytes += bytes;
     }
 
@@ -40,7 +37,7 @@ impl Window {
     /// were sent.
     pub(super) fn record_responses(&mut self, count: u64) -> bool {
         while self.responded < count {
-            let Some((_, bytes)) = self.sent.pop_front() else {
+            let Some(bytes) = self.sent.pop_front() else {
                 return false;
             };
             self.bytes -= bytes;
@@ -48,34 +45,20 @@ impl Window {
         }
         true
     }
-
-    /// Returns the log id that openraft may treat as acknowledged: `matched` from the last
-    /// response, and nothing in flight.
-    pub(super) fn acknowledged(&self, matched: Option<LogId>) -> Option<LogId> {
-        match self.sent.back() {
-            Some((last, _)) if failpoint!(AcknowledgeSent) => *last,
-            _ => matched,
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn id(index: u64) -> Option<LogId> {
-        Some(LogId::new_term_index(1, index))
-    }
-
     #[test]
     fn a_response_acknowledges_only_the_appends_that_it_covers() {
         let mut window = Window::default();
-        window.sent(id(5), 10);
-        window.sent(id(6), 10);
+        window.sent(10);
+        window.sent(10);
         assert!(window.record_responses(1));
-        assert_eq!(window.acknowledged(id(5)), id(5));
+        assert!(!window.is_empty());
         assert!(window.record_responses(2));
-        assert_eq!(window.acknowledged(id(6)), id(6));
         assert!(window.is_empty());
         assert!(!window.record_responses(3), "there is no third");
     }
@@ -83,14 +66,14 @@ mod tests {
     #[test]
     fn a_window_is_limited_by_count_and_by_bytes() {
         let mut window = Window::default();
-        for index in 0..WINDOW_APPENDS as u64 {
+        for _ in 0..WINDOW_APPENDS {
             assert!(window.has_room());
-            window.sent(id(index), 1);
+            window.sent(1);
         }
         assert!(!window.has_room());
         assert!(window.record_responses(1));
         assert!(window.has_room());
-        window.sent(id(100), WINDOW_BYTES);
+        window.sent(WINDOW_BYTES);
         assert!(window.record_responses(WINDOW_APPENDS as u64));
         assert!(!window.has_room());
     }

@@ -227,7 +227,7 @@ impl ProposalQueue {
         }
         let meant =
             |term_bound: Option<u64>| term_bound.is_none_or(|term_bound| term_bound == term);
-        let batches = self.take_batches(least, |it| meant(it) || failpoint!(RevokeInAnyTerm))?;
+        let batches = self.take_batches(least, meant)?;
         self.in_flight.store(true, Ordering::SeqCst);
         let mut draft = EntryDraft::since(oldest(&batches));
         let requests = batches.iter().map(|batch| batch.requests.len());

@@ -256,7 +256,7 @@ impl PeerServer {
     /// Compares with the vote on disk, because this member gives its vote to a candidate only once it is there.
     fn confirm_vote(&self, vote: peer::Vote) -> Result<peer_response::Body, (Reason, String)> {
         let vote = translate::parse_vote(Some(vote)).map_err(unknown)?;
-        match self.context.log.saved_vote() == Some(vote) || failpoint!(ConfirmAnyLeader) {
+        match self.context.log.saved_vote() == Some(vote) {
             true => Ok(peer_response::Body::VoteConfirmed(Empty {})),
             false => Err((
                 Reason::NotLeader,

@@ -30,7 +30,6 @@ pub(crate) async fn turn_on(member: &LocalMember) -> Result<(), Refusal> {
             break;
         }
         match member.propose(*kind, payload.clone().into()).await {
-            Err(Refusal::UserExists) if failpoint!(ServeBeforeAuth) => break,
             Ok(_) | Err(Refusal::UserExists | Refusal::RoleExists) => {}
             // An earlier step was lost. The next round repeats it.
             Err(Refusal::UserNotFound | Refusal::RootUserMissing | Refusal::RootRoleMissing) => {}

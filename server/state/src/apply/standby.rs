@@ -47,7 +47,7 @@ impl State {
         }
         let loaded = self.writer.stamp().clone();
         for mut command in follow.commands {
-            if command.stamp.is_empty() || failpoint!(DropSourceAuthor) {
+            if command.stamp.is_empty() {
                 command.stamp = loaded.clone();
             }
             let unanswered = &mut ResponseBudget::new(0);

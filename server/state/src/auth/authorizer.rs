@@ -80,7 +80,7 @@ impl Authorizer<'_> {
 
     /// `prev_kv` needs read permission.
     fn read_prev(&self, prev_kv: bool, key: &[u8], end: &[u8]) -> Result<(), Refusal> {
-        if !prev_kv || failpoint!(IgnorePrevKvRight) {
+        if !prev_kv {
             return Ok(());
         }
         self.read(key, end)

@@ -347,11 +347,7 @@ impl Task {
         let applied = self.host.applied();
         // A member can apply an entry before its own log has synced it. After a crash, the store
         // must not be ahead of the log.
-        let bound = if failpoint!(FlushUnsynced) {
-            applied
-        } else {
-            applied.min(self.host.synced())
-        };
+        let bound = applied.min(self.host.synced());
         self.unsynced_compaction.take_if(|entry| *entry <= bound);
 
         if self.wal.lacks_space() {
