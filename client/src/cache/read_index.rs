@@ -74,6 +74,7 @@ impl ReadIndex {
         if reflector.contents().position().revision < store.revision {
             reflector.watcher().request_dedicated_progress();
         }
+        debug_assert_eq!(self.newest.lock().started, number, "two reads overlap");
         self.newest.lock().store = Some((number, store));
         Ok(store)
     }

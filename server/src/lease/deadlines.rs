@@ -222,9 +222,18 @@ impl Deadlines {
             && at <= now
         {
             self.checkpoint_schedule.pop_first();
+            debug_assert!(
+                self.contains(id),
+                "a removed lease has a checkpoint scheduled"
+            );
             let Some(lease) = self.leases.get_mut(&id) else {
                 continue;
             };
+            debug_assert_eq!(
+                lease.next_checkpoint_at,
+                Some(at),
+                "a checkpoint is scheduled twice"
+            );
             lease.next_checkpoint_at = None;
             let remaining = lease.deadline.saturating_sub(now);
             if remaining.is_zero() {
@@ -338,6 +347,10 @@ impl Deadlines {
             else {
                 continue;
             };
+            debug_assert!(
+                !lease.is_revoking,
+                "a lease is queued while it is being revoked"
+            );
             if lease.deadline <= now {
                 lease.is_revoking = true;
                 expired.push(id);

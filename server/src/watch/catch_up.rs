@@ -263,6 +263,8 @@ impl<H: History> Core<H> {
     fn move_cursor(&mut self, slot: u32, cursor: i64) {
         let watcher = &mut self.watchers[slot as usize];
         let behind = &mut self.streams[watcher.stream as usize].behind;
+        debug_assert!(watcher.behind, "catch-up moves a live watcher");
+        debug_assert!(cursor >= watcher.cursor, "a cursor goes back");
         behind.remove(&(watcher.cursor, slot));
         watcher.cursor = cursor;
         let is_behind = cursor <= self.published;

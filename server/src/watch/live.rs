@@ -90,6 +90,10 @@ impl<H: History> Core<H> {
         self.matches = matches;
         self.events.end();
         if let Some(last) = rows.last() {
+            debug_assert!(
+                last.revision.main > self.published,
+                "a revision is dispatched twice"
+            );
             self.published = last.revision.main;
         }
         self.waits.respond();
@@ -98,6 +102,7 @@ impl<H: History> Core<H> {
     /// Moves the published revision to `missed` without events. Live watchers read them from
     /// history.
     fn skip(&mut self, missed: i64) {
+        debug_assert!(missed > self.published, "the published revision goes back");
         let next = self.published + 1;
         let late = |watcher: &Watcher| !watcher.behind && watcher.cursor <= missed;
         let slots: Vec<u32> = self
@@ -126,6 +131,10 @@ impl<H: History> Core<H> {
 
     fn leave_behind(&mut self, slot: u32, cursor: i64) {
         let watcher = &mut self.watchers[slot as usize];
+        debug_assert!(
+            !watcher.behind,
+            "only catch-up moves a watcher that is behind"
+        );
         watcher.cursor = cursor;
         self.metrics.note_behind(watcher.behind, true);
         watcher.behind = true;
@@ -143,7 +152,11 @@ impl<H: History> Core<H> {
 
         let stream = &mut self.streams[watcher.stream as usize];
         stream.watchers.remove(&watcher.id);
-        stream.behind.remove(&(watcher.cursor, slot));
+        let was_listed = stream.behind.remove(&(watcher.cursor, slot));
+        debug_assert_eq!(
+            was_listed, watcher.behind,
+            "a stream lists the watchers that are behind"
+        );
         stream.future.remove(&(watcher.start, slot));
         watcher
     }

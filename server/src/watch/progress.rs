@@ -45,6 +45,10 @@ impl<H: History> Core<H> {
     }
 
     fn send_progress(&mut self, stream: u32, revision: i64) {
+        debug_assert!(
+            revision <= self.published,
+            "progress passes the published revision"
+        );
         let state = &self.streams[stream as usize];
         let last_start = state.future.last().map_or(0, |(start, _)| *start);
         if !state.watchers.is_empty() && last_start <= revision {

@@ -273,9 +273,17 @@ impl Flusher {
     /// Publishes the durable revision and removes the flushed entries from the queue.
     fn publish(&self, entries: usize) {
         let mut state = self.shared.state.write();
+        debug_assert!(
+            self.durable.revision <= state.published,
+            "an unpublished revision is durable"
+        );
         state.durable = self.durable.revision;
         let done: Vec<_> = state.queue.drain(..entries).collect();
         state.queued_bytes -= done.iter().map(|entry| entry.cost() as u64).sum::<u64>();
+        debug_assert!(
+            !state.queue.is_empty() || state.queued_bytes == 0,
+            "an empty queue counts bytes"
+        );
         drop(state);
         drop(done);
     }

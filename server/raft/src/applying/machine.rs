@@ -93,6 +93,12 @@ impl Machine {
     }
 
     async fn apply_entry(&mut self, entry: Entry) -> io::Result<Vec<Outcome>> {
+        debug_assert!(
+            self.applied_state
+                .last
+                .is_none_or(|last| last.index < entry.log_id.index),
+            "an entry is applied twice or out of order"
+        );
         let (mut origins, mut records) = (Vec::new(), Vec::new());
         let mut format = self.context.reader.format();
         let requests = match entry.payload {

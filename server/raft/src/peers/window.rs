@@ -43,6 +43,10 @@ impl Window {
             self.bytes -= bytes;
             self.responded += 1;
         }
+        debug_assert!(
+            !self.is_empty() || self.bytes == 0,
+            "an empty window counts bytes"
+        );
         true
     }
 }

@@ -117,6 +117,10 @@ impl ProposalQueue {
     fn change<T>(&self, change: impl FnOnce(&mut Queued) -> T) -> T {
         let mut waiting = self.waiting.lock();
         let result = change(&mut waiting);
+        debug_assert!(
+            !waiting.batches.is_empty() || waiting.size_from(Priority::Bulk).requests == 0,
+            "an empty queue counts requests"
+        );
         for (size, full) in waiting.sizes.iter().zip(&self.full) {
             let is_full = size.requests >= WAITING_REQUESTS || size.bytes >= WAITING_BYTES;
             if full.load(Ordering::Relaxed) != is_full {

@@ -140,6 +140,7 @@ impl ReadRounds {
                     next.push((Instant::now(), request));
                 }
 
+                debug_assert!(in_round.is_empty(), "reads have outlived their round");
                 // Later reads must not join this round: its position may miss a write that was
                 // acknowledged before they began.
                 in_round = std::mem::take(&mut next);

@@ -235,9 +235,17 @@ impl State {
         changes: &mut Changes,
         response_budget: &mut ResponseBudget,
     ) -> Result<Outcome, Fatal> {
+        let revision = self.writer.revision();
         match self.reply(command, log, position, changes, response_budget) {
             Ok(reply) => Ok(Ok(reply)),
-            Err(ApplyError::Refused(refusal)) => Ok(Err(refusal)),
+            Err(ApplyError::Refused(refusal)) => {
+                debug_assert_eq!(
+                    self.writer.revision(),
+                    revision,
+                    "a refused record has written"
+                );
+                Ok(Err(refusal))
+            }
             Err(ApplyError::Fatal(fatal)) => Err(fatal),
         }
     }

@@ -75,13 +75,9 @@ pub(crate) fn txn(
     let mut path = Vec::with_capacity(1);
     choose(txn, request, &mut path)?;
     verify(txn, lease_table, request, &mut Path(path.iter()))?;
-    let mut response = execute(
-        txn,
-        lease_table,
-        request,
-        &mut Path(path.iter()),
-        response_budget,
-    )?;
+    let mut path = Path(path.iter());
+    let mut response = execute(txn, lease_table, request, &mut path, response_budget)?;
+    debug_assert_eq!(path.0.len(), 0, "a chosen branch has not run");
     response.header = Some(header(txn.current()));
     Ok(response)
 }

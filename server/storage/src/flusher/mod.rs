@@ -382,6 +382,10 @@ impl Task {
             self.space.on_success(&self.flusher);
         }
 
+        debug_assert!(
+            flushed.commits.is_empty() || flushed.position <= bound,
+            "a flush has passed the synced log"
+        );
         self.flushed = flushed.position;
         // The flush may have contained a compaction.
         self.next_step.get_or_insert_with(Instant::now);

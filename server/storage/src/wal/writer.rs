@@ -285,6 +285,10 @@ impl Writer {
                 crc: placed.crc,
             };
             state.index.locate(placed.index, placed.serial, location);
+            debug_assert!(
+                state.synced_serial < placed.serial,
+                "entries are synced out of order"
+            );
             state.synced_serial = placed.serial;
         }
         state.index.evict();
