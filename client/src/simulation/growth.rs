@@ -63,21 +63,26 @@ const COSTS: [&str; 5] = [
     "bytes",
     "sorted items",
 ];
-/// Added to each count, so that a factor also applies to counts near zero.
-const OFFSET: f64 = 2.0;
+/// Added to each count, so that a factor also applies to counts near zero. That of the bytes
+/// corresponds to that of the requests.
+const OFFSETS: [f64; 5] = [2.0, 2.0, 2.0, 150.0, 2.0];
 
 #[test]
 fn the_cost_of_an_operation_does_not_grow() {
+    let mut growing = Vec::new();
     for (name, size, factor, workload) in RECIPES {
         let costs = [1, 10, 100].map(|times| cost(workload, size * times));
         for (index, what) in COSTS.into_iter().enumerate() {
             let costs = costs.map(|it| it[index]);
             println!("{name}: {costs:.1?} {what}");
-            let [usual, larger, largest] = costs.map(|it| it + OFFSET);
+            let [usual, larger, largest] = costs.map(|it| it + OFFSETS[index]);
             let is_flat = larger <= factor * usual && largest <= 2.0 * larger.max(usual);
-            assert!(is_flat, "{name}: the {what} of an operation grow");
+            if !is_flat {
+                growing.push((name, what, costs));
+            }
         }
     }
+    assert!(growing.is_empty(), "these costs grow: {growing:.1?}");
 }
 
 /// The [`COSTS`] of one operation.
