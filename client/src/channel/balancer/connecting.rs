@@ -8,14 +8,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
-use super::Balancer;
 use super::dials::{Dials, Ended};
 use super::lookups::Fallback;
 use super::outage::{Setback, Success};
 use super::policy::{HEDGE_DELAY, Next, Unreachable};
 use super::pool::DrivenBy;
+use super::{Balancer, STABLE_AGE};
 use crate::channel::address::Address;
 use crate::channel::connection::Connection;
 use crate::telemetry::{self, ConnectionEvent};
@@ -24,6 +24,8 @@ use crate::telemetry::{self, ConnectionEvent};
 const LAST_SECONDS: Duration = Duration::from_millis(2500);
 /// How long a late response counts as a sign of load: a few renewals.
 const BUSY_PERIOD: Duration = Duration::from_secs(10);
+/// How soon the other dials resume after a new connection has failed.
+const TRIAL_STEP: Duration = Duration::from_millis(20);
 
 /// An address to dial.
 struct Candidate {
@@ -57,7 +59,10 @@ impl Balancer {
                     )
                 };
                 if has_connected {
-                    return self.prefetch_hosts();
+                    self.prefetch_hosts();
+                    if !dials.has_accepted() || self.keeps_connection(driven_by).await {
+                        return;
+                    }
                 }
             }
         };
@@ -66,6 +71,17 @@ impl Balancer {
             () = self.reinstated.notified(), if Some(driven_by) == self.background() => {}
             () = dialling => {}
         }
+    }
+
+    /// Whether a new connection survives its first calls. An idle standby connects sooner than a
+    /// busy primary, whose handshakes must not start again after the standby's refusal.
+    async fn keeps_connection(&self, driven_by: DrivenBy) -> bool {
+        let is_lost = async {
+            while self.state.lock().pool.main(driven_by).is_some() {
+                sleep(TRIAL_STEP).await;
+            }
+        };
+        timeout(STABLE_AGE, is_lost).await.is_err()
     }
 
     /// Gives the next address its turn. Returns whether any dial has connected.
@@ -241,6 +257,7 @@ impl Balancer {
         state.add(connection, driven_by);
         drop(state);
         self.record_success(Success::Dial);
+        self.changed.notify_waiters();
     }
 
     fn record_failure(&self, address: &Address, cause: Unreachable, error: &io::Error) {

@@ -71,6 +71,10 @@ impl<'a> Dials<'a> {
         });
     }
 
+    pub(super) fn has_accepted(&self) -> bool {
+        self.running.iter().any(Dial::is_accepted)
+    }
+
     pub(super) fn was_accepted_by(&self, address: &Address) -> bool {
         self.running
             .iter()

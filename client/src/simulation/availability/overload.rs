@@ -2,7 +2,7 @@
 //!
 //! Invariants, for clients with default settings:
 //! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded
-//!   dials and bytes. With a standby among the endpoints, that holds up to 50 %.
+//!   dials and bytes.
 //! - At 50 %, a rolling restart costs no session, and about one dial for each move.
 //! - Data arrives over a link of any speed, and is sent once.
 
@@ -120,9 +120,7 @@ fn a_busy_cluster_recovers_from_every_event() {
             println!("{topology:?}, {login:?}, {event:?}");
             in_virtual_time(async {
                 let deployment = network::deploy(topology, login, WAN);
-                // An idle standby connects first, which cancels the dials to a busy primary.
-                let percent = if topology == TwoSites { 50 } else { 80 };
-                recover(&deployment, percent, event.happen(&deployment)).await;
+                recover(&deployment, 80, event.happen(&deployment)).await;
             });
         }
     }
