@@ -255,6 +255,14 @@ fn take(flags: &mut FlagSet, key: &str, name: &str, value: &Value) -> Result<(),
             "another key gives this option another value",
         ));
     }
+    let nanos = text
+        .strip_suffix("ns")
+        .and_then(|it| it.parse::<u64>().ok());
+    if let (Kind::Duration, Some(nanos @ 1..1_000_000)) = (kind, nanos) {
+        flags.warnings.push(format!(
+            "{key} is {nanos} nanoseconds; for seconds, write {nanos}s"
+        ));
+    }
     // As in etcd, an empty list of URLs in a file means the default.
     if kind != Kind::Urls || !text.is_empty() {
         flags.take(name, &text, Origin::File)?;
@@ -536,6 +544,14 @@ mod tests {
         }
         parse("client-transport-security: {skip-client-san-verification: true, nope: null}")
             .expect("etcd's");
+    }
+
+    #[test]
+    fn a_duration_that_probably_lacks_its_unit_causes_a_warning() {
+        for (written, count) in [("30", 1), ("'30'", 1), ("30s", 0), ("0", 0), ("5000000", 0)] {
+            let flags = parse(&format!("drain-timeout: {written}")).expect(written);
+            assert_eq!(flags.warnings.len(), count, "{written}");
+        }
     }
 
     #[test]
