@@ -126,9 +126,12 @@ impl Channel {
             for _ in 0..MAX_ATTEMPTS {
                 sleep(Duration::from_millis(fastrand::u64(DELAY_MILLIS))).await;
                 let (home, current) = shared.upgrade()?.lock().displacement()?;
-                if let Ok(Some(reached)) =
+                if let Ok(Some((connection, reached))) =
                     timeout(ATTEMPT_LIMIT, self.try_return(home, current)).await
                 {
+                    // A stream that cannot move may have opened during the attempt.
+                    shared.upgrade()?.lock().displacement()?;
+                    self.balancer.move_to(connection);
                     shared.upgrade()?.lock().current = Some(reached);
                     break;
                 }
@@ -141,7 +144,11 @@ impl Channel {
         })
     }
 
-    async fn try_return(&self, home: Location, current: Location) -> Option<Location> {
+    async fn try_return(
+        &self,
+        home: Location,
+        current: Location,
+    ) -> Option<(Connection, Location)> {
         let connection = self
             .balancer
             .dial_aside(&home.address, &current.address)
@@ -153,8 +160,7 @@ impl Channel {
         if reached.cluster != current.cluster || (reached.member != home.member && !is_substitute) {
             return None;
         }
-        self.balancer.move_to(connection);
-        Some(reached)
+        Some((connection, reached))
     }
 
     /// Makes a call that needs no permission, and that only a healthy member of a primary serves.

@@ -18,7 +18,7 @@ use crate::channel::connection::Connection;
 const MANY_CALLS: u32 = 64;
 /// Many calls within this time earn a second connection.
 const EARNING_PERIOD: Duration = Duration::from_secs(1);
-/// Many calls within this time keep it. It also limits a dial, and is the least time between two.
+/// Many calls within this time keep it. It also limits a dial, and a runtime dials only this often.
 const KEEPING_PERIOD: Duration = Duration::from_secs(10);
 
 /// The runtimes that have made calls recently.
