@@ -25,7 +25,8 @@ impl Confirmation {
         self.names().any(|it| it.has_changed().is_ok())
     }
 
-    /// Waits until writes may proceed, unless an answer has closed the connection.
+    /// Waits until DNS has answered, failed or stayed silent for too long. An answer without this
+    /// address closes the connection, so the caller must check that before it writes.
     pub(super) async fn wait(&self) {
         for mut name in self.names().cloned() {
             let _ = name.wait_for(|may_write| *may_write).await;

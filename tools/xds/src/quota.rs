@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tonic::Status;
 
-/// A gRPC client has one stream for each target.
+/// The most xDS streams of all clients. A gRPC client opens one for each service that it dials.
 const MAX_STREAMS: usize = 10_000;
 /// A gRPC stream has three subscriptions, and Envoy has one for each cluster.
 const MAX_SUBSCRIPTIONS: usize = 500_000;

@@ -30,7 +30,7 @@ const METHOD: &str =
     "/envoy.service.discovery.v3.AggregatedDiscoveryService/StreamAggregatedResources";
 /// More than there may be streams, so that a client over that limit gets an error and evicts none.
 const MAX_CONNECTIONS: usize = 16_384;
-/// A client needs one, but a proxy may multiplex several clients.
+/// A direct client opens one stream per connection, but a proxy may multiplex several clients.
 const MAX_CONNECTION_STREAMS: u32 = 100;
 /// Has room for the most names that a stream may have, at 50 bytes each.
 const MAX_REQUEST_BYTES: usize = 1 << 20;

@@ -31,7 +31,7 @@ impl Replacement {
     pub(crate) async fn ready(&self) {
         let Replacement { balancer, old } = self;
         old.retired().await;
-        // This limits the dials to a server that sends each connection away at once.
+        // Without a pause, a server that greets with GOAWAY would cause a tight loop of dials.
         sleep(HEDGE_DELAY.saturating_sub(old.age())).await;
 
         let _moving = balancer.state.lock().moves.clone();

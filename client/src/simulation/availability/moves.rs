@@ -138,7 +138,7 @@ fn a_server_that_refuses_connections_after_its_goaway_renews_leases_until_it_res
     });
 }
 
-/// Longer than all attempts to return to a member.
+/// Covers a displaced client's eight attempts to return, which are up to five minutes apart.
 const REBALANCING: Duration = Duration::from_secs(41 * 60);
 
 #[test]
