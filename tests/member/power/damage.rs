@@ -4,7 +4,7 @@
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use keystead_tests::{Random, Server, TINY_LIMITS, seed, times};
 
@@ -14,6 +14,7 @@ use super::load::Load;
 const FLIPS: u64 = 12;
 const LONG_FLIPS: u64 = 400;
 const ROUNDS: u64 = 3;
+const EXIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flipped_bit_in_the_log_is_detected_or_harmless() {
@@ -81,7 +82,7 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
             Ok(Finding::Harmless) => harmless += 1,
             Ok(Finding::Reported) => reported += 1,
             // LMDB does not verify the structure of its pages, so a member may crash on a damaged one.
-            Err(_) if crashed(&mut server) && file.ends_with("data.mdb") => crashes += 1,
+            Err(_) if file.ends_with("data.mdb") && crashed(&mut server).await => crashes += 1,
             Err(error) => panic!("{what}: {error}"),
         }
     }
@@ -90,7 +91,12 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
     );
 }
 
-fn crashed(server: &mut Server) -> bool {
+/// The connections of a process close before its exit status is known, so this waits for the status.
+async fn crashed(server: &mut Server) -> bool {
+    let began = Instant::now();
+    while server.ended().is_none() && began.elapsed() < EXIT_TIMEOUT {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
     let ended = server.ended();
     ended.is_some_and(|ended| ended.signal().is_some())
 }
