@@ -2,3 +2,4 @@
 
 pub(crate) mod quorum_check;
 pub(crate) mod reads;
+mod waiting;

@@ -9,7 +9,6 @@
 //! A round has no time limit. It fails when the leader changes, or with a follower's connection to
 //! the leader.
 
-use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,6 +28,7 @@ use crate::member_state::MemberState;
 use crate::peers::{Peers, Shared, translate};
 use crate::raft_handle::Raft;
 use crate::reading::quorum_check::LeaderVote;
+use crate::reading::waiting::{ReadRequest, WaitingReads};
 
 /// Reads that may wait for the next round. The channel holds as many again. Further reads are
 /// refused.
@@ -37,14 +37,6 @@ const WAITING_READS: usize = 16 << 10;
 const SLOW_READ: Duration = Duration::from_millis(500);
 /// The pause after a failed round, and before a voter is asked again.
 const RETRY: Duration = Duration::from_millis(20);
-
-/// A request for a round.
-enum ReadRequest {
-    /// Wait until this member's applied state is current.
-    Barrier(oneshot::Sender<Result<(), Refusal>>),
-    /// Another member asks for the position that it must have applied. Only the leader can respond.
-    Index(oneshot::Sender<Option<Position>>),
-}
 
 /// The handle with which reads ask for a round.
 #[derive(Clone)]
@@ -113,153 +105,87 @@ pub(crate) struct ReadContext {
 /// A running round. Its result is a position, or `None` if it failed.
 type Round = Pin<Box<dyn Future<Output = Option<Position>> + Send>>;
 
-/// Waiting requests, each with the time of its arrival.
-type Waiting = Vec<(Instant, ReadRequest)>;
-
 impl ReadRounds {
     /// Runs until the last [`Reads`] handle is dropped.
     pub(crate) async fn run(mut self, context: ReadContext) {
-        let mut next: Waiting = Vec::new();
-        let mut in_round: Waiting = Vec::new();
-        let mut round: Option<Round> = None;
-        // Reads whose round succeeded, by the position that must be applied before they get a
-        // response.
-        let mut ready: BTreeMap<Position, Waiting> = BTreeMap::new();
-        let mut retry_at = None;
-        let mut overdue = context
-            .member_state
-            .cadence
-            .interval(context.check_interval);
+        let state = &context.member_state;
+        let mut reads = WaitingReads::new(context.deadline);
+        let mut phase = Phase::Idle;
+        let mut checks = state.cadence.interval(context.check_interval);
 
         loop {
-            if round.is_none() && retry_at.is_none() && !next.is_empty() {
+            if matches!(phase, Phase::Idle) && reads.for_next_round() > 0 {
                 // Reads that are still in the channel would need a round of their own.
-                while next.len() < WAITING_READS
+                while reads.for_next_round() < WAITING_READS
                     && let Ok(request) = self.0.try_recv()
                 {
-                    next.push((Instant::now(), request));
+                    reads.push(request);
                 }
-
-                debug_assert!(in_round.is_empty(), "reads have outlived their round");
-                // Later reads must not join this round: its position may miss a write that was
-                // acknowledged before they began.
-                in_round = std::mem::take(&mut next);
-                if !matches!(context.leading.borrow().leader, Leader::Me { .. }) {
-                    in_round = respond_to_members(in_round, None);
-                }
-                round = Some(context.round());
+                reads.begin_round(matches!(context.leading.borrow().leader, Leader::Me { .. }));
+                phase = Phase::Round(context.round());
             }
 
+            let has_room = reads.for_next_round() < WAITING_READS;
             tokio::select! {
-                request = self.0.recv(), if next.len() < WAITING_READS => match request {
-                    Some(request) if round.is_some() && failpoint!(ReuseReadIndex) => {
-                        in_round.push((Instant::now(), request));
-                    }
-                    Some(request) => next.push((Instant::now(), request)),
+                request = self.0.recv(), if has_room => match request {
+                    Some(request) => reads.push(request),
                     None => return,
                 },
-                position = async {
-                    match &mut round {
-                        Some(round) => round.await,
-                        None => std::future::pending().await,
-                    }
-                } => {
-                    round = None;
-                    let over = std::mem::take(&mut in_round);
-                    match position {
-                        Some(position) => {
-                            let left = respond_to_members(over, Some(position));
-                            ready.entry(position).or_default().extend(left);
-                        }
-                        None => {
-                            context.member_state.metrics.failed_read_indexes.add(1);
-                            let mut left = respond_to_members(over, None);
-                            left.append(&mut next);
-                            next = left;
-                            // While every round fails, these reads are only in `next`, so their
-                            // deadline must be checked here.
-                            refuse_overdue(&mut next, Instant::now(), context.deadline);
-                            retry_at = Some(Instant::now() + RETRY);
-                        }
-                    }
-                }
-                () = context.member_state.applied_more.notified(), if !ready.is_empty() => {}
-                () = async {
-                    match retry_at {
-                        Some(until) => tokio::time::sleep_until(until).await,
-                        None => std::future::pending().await,
-                    }
-                } => retry_at = None,
-                now = overdue.tick() => {
-                    let slow = |(since, _): &&(Instant, ReadRequest)| now.saturating_duration_since(*since) > SLOW_READ;
-                    let waiting = next.iter().chain(&in_round).filter(slow).count() as u64;
-                    if waiting > 0 {
-                        context.member_state.metrics.slow_read_indexes.add(waiting);
-                        tracing::warn!(
-                            waiting,
-                            "retry-timeout" = ?SLOW_READ,
-                            "waiting for ReadIndex response took too long, retrying"
-                        );
-                    }
-
-                    for waiting in ready.values_mut().chain([&mut next, &mut in_round]) {
-                        refuse_overdue(waiting, now, context.deadline);
-                    }
+                () = phase.advance(&mut reads, state) => {}
+                () = state.applied_more.notified(), if reads.wait_for_apply() => {}
+                now = checks.tick() => {
+                    context.report_slow(reads.unconfirmed_for(SLOW_READ, now));
+                    reads.refuse_overdue(now);
                 }
             }
+            reads.permit(state.applied());
+        }
+    }
+}
 
-            let applied = context.member_state.applied();
-            while let Some(entry) = ready.first_entry()
-                && *entry.key() <= applied
-            {
-                for (_, request) in entry.remove() {
-                    request.permit();
-                }
+enum Phase {
+    Idle,
+    Round(Round),
+    /// The last round has failed, and the next must not begin before this time.
+    Paused(Instant),
+}
+
+impl Phase {
+    /// Waits until the round or the pause ends. The future can be dropped at any time.
+    async fn advance(&mut self, reads: &mut WaitingReads, state: &MemberState) {
+        *self = match self {
+            Self::Idle => std::future::pending().await,
+            Self::Paused(until) => {
+                tokio::time::sleep_until(*until).await;
+                Self::Idle
             }
-        }
-    }
-}
-
-/// Responds to the requests of other members and returns the rest.
-fn respond_to_members(waiting: Waiting, position: Option<Position>) -> Waiting {
-    let mut left = Vec::with_capacity(waiting.len());
-    for (since, request) in waiting {
-        match request {
-            // The caller may have stopped waiting. The same holds for the responses below.
-            ReadRequest::Index(response) => drop(response.send(position)),
-            ReadRequest::Barrier(_) => left.push((since, request)),
-        }
-    }
-    left
-}
-
-fn refuse_overdue(waiting: &mut Waiting, now: Instant, deadline: Duration) {
-    let late = waiting.extract_if(.., |(since, request)| {
-        request.is_given_up() || now.saturating_duration_since(*since) > deadline
-    });
-    for (_, request) in late {
-        if let ReadRequest::Barrier(response) = request {
-            response.send(Err(Refusal::Timeout)).ok();
-        }
-    }
-}
-
-impl ReadRequest {
-    fn permit(self) {
-        if let Self::Barrier(response) = self {
-            response.send(Ok(())).ok();
-        }
-    }
-
-    fn is_given_up(&self) -> bool {
-        match self {
-            Self::Barrier(response) => response.is_closed(),
-            Self::Index(response) => response.is_closed(),
-        }
+            Self::Round(round) => match round.await {
+                Some(position) => {
+                    reads.confirm_round(position);
+                    Self::Idle
+                }
+                None => {
+                    state.metrics.failed_read_indexes.add(1);
+                    reads.fail_round();
+                    Self::Paused(Instant::now() + RETRY)
+                }
+            },
+        };
     }
 }
 
 impl ReadContext {
+    fn report_slow(&self, waiting: u64) {
+        if waiting > 0 {
+            self.member_state.metrics.slow_read_indexes.add(waiting);
+            tracing::warn!(
+                waiting,
+                "retry-timeout" = ?SLOW_READ,
+                "waiting for ReadIndex response took too long, retrying"
+            );
+        }
+    }
+
     /// Starts a round with the current leader. It fails when the leader changes, because the old
     /// one may never respond.
     fn round(&self) -> Round {
