@@ -12,27 +12,25 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
+use futures::future::{BoxFuture, select_all};
 use keystead_proto::internal::Record;
 use keystead_proto::peer::{self, Reason, peer_request, peer_response};
-use keystead_state::{Outcome, Refusal};
+use keystead_state::Refusal;
 use keystead_storage::wal::Wal;
 use openraft::errors::ClientWriteError;
 use openraft::raft::ClientWriteResult;
-use parking_lot::Mutex;
 use prost::Message as _;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use crate::applying::forwarded_writes::ForwardedWrites;
 use crate::applying::replies::Replies;
-use crate::callbacks::ReplySink;
 use crate::leading::leadership::{Leader, Leadership};
 use crate::member_state::MemberState;
 use crate::peers::{ConnectionError, Peers};
 use crate::proposing::priority::Priority;
 use crate::proposing::queue::{Batch, EntryDraft, InFlight, ProposalQueue, oldest};
 use crate::raft_handle::Raft;
-use crate::task::spawn;
 use crate::types::encoding;
 use crate::types::type_config::{Callback, Proposal, TypeConfig};
 
@@ -67,8 +65,8 @@ pub(crate) struct Proposer {
     unflushed_limit_bytes: u64,
     returned: mpsc::UnboundedReceiver<Returned>,
     returns: mpsc::UnboundedSender<Returned>,
-    /// The number of forwarded messages without a response.
-    forwards_in_flight: usize,
+    /// The forwarded messages without a response, oldest first.
+    forwarding: Vec<BoxFuture<'static, Forwarded>>,
     leader: Leader,
     /// When this member last learned of a new leader.
     elected: Option<Instant>,
@@ -86,21 +84,19 @@ struct Proposed {
     replies: Weak<Replies>,
 }
 
-/// The end of an attempt. There is at most one for each entry or message.
-enum Returned {
-    /// The leader responded to a forwarded message, or the connection failed.
-    Message {
-        number: u64,
-        batches: Vec<Batch>,
-        response: Result<peer_response::Body, ConnectionError>,
-    },
-    /// openraft refused an entry before appending it.
-    Entry {
-        since: Instant,
-        replies: Arc<Replies>,
-        stored: Bytes,
-        term_bound: Vec<usize>,
-    },
+/// A forwarded message to which the leader has responded, or whose connection has failed.
+struct Forwarded {
+    number: u64,
+    batches: Vec<Batch>,
+    response: Result<peer_response::Body, ConnectionError>,
+}
+
+/// An entry that openraft has refused before appending it.
+struct Returned {
+    since: Instant,
+    replies: Arc<Replies>,
+    stored: Bytes,
+    term_bound: Vec<usize>,
 }
 
 impl Proposer {
@@ -129,7 +125,7 @@ impl Proposer {
             unflushed_limit_bytes,
             returned,
             returns,
-            forwards_in_flight: 0,
+            forwarding: Vec::new(),
             leader: Leader::Unknown,
             elected: None,
             disconnected: None,
@@ -160,6 +156,7 @@ impl Proposer {
                     self.take_leading();
                 }
                 Some(returned) = self.returned.recv() => self.take_returned(returned),
+                forwarded = take_first_ready(&mut self.forwarding) => self.take_forwarded(forwarded),
                 () = resumed => self.paused_until = None,
                 _ = deadlines.tick() => self.expire(Instant::now()),
             }
@@ -213,7 +210,7 @@ impl Proposer {
     }
 
     fn next_forward(&self, least: Priority) -> Option<Vec<Batch>> {
-        match self.forwards_in_flight {
+        match self.forwarding.len() {
             ..MAX_FORWARDS => self.queue.take_forward(least),
             MAX_FORWARDS => self.queue.take_forward(least.max(Priority::Normal)),
             _ => None,
@@ -247,49 +244,31 @@ impl Proposer {
                 .collect(),
         });
 
-        let (connections, returns) = (self.peers.connections(leader), self.returns.clone());
-        self.forwards_in_flight += 1;
-        spawn(async move {
+        let connections = self.peers.connections(leader);
+        self.forwarding.push(Box::pin(async move {
             let response = tokio::select! {
                 biased;
                 response = connections.calls.call(body) => response,
                 // This member already applied the batch, so the leader's response is not needed.
                 _ = over => Ok(peer_response::Body::ForwardAccepted(peer::Empty {})),
             };
-            // The proposer may have ended because the member is stopping.
-            drop(returns.send(Returned::Message {
+            Forwarded {
                 number,
                 batches,
                 response,
-            }));
-        });
-    }
-
-    fn take_returned(&mut self, returned: Returned) {
-        match returned {
-            Returned::Message {
-                number,
-                batches,
-                response,
-            } => self.take_message(number, batches, response),
-            Returned::Entry {
-                since,
-                replies,
-                stored,
-                term_bound,
-            } => self.take_entry(since, &replies, stored, &term_bound),
-        }
+            }
+        }));
     }
 
     /// Handles an entry that is in no log. Requests that any leader may propose return to the
     /// queue; the others are refused.
-    fn take_entry(
-        &mut self,
-        since: Instant,
-        replies: &Replies,
-        stored: Bytes,
-        term_bound: &[usize],
-    ) {
+    fn take_returned(&mut self, returned: Returned) {
+        let Returned {
+            since,
+            replies,
+            stored,
+            term_bound,
+        } = returned;
         let Ok(entry) = encoding::entry(stored) else {
             return replies.refuse(&Refusal::NoLeader);
         };
@@ -311,13 +290,12 @@ impl Proposer {
         self.paused_until = Some(Instant::now() + RETRY_PAUSE);
     }
 
-    fn take_message(
-        &mut self,
-        number: u64,
-        batches: Vec<Batch>,
-        response: Result<peer_response::Body, ConnectionError>,
-    ) {
-        self.forwards_in_flight -= 1;
+    fn take_forwarded(&mut self, forwarded: Forwarded) {
+        let Forwarded {
+            number,
+            batches,
+            response,
+        } = forwarded;
         if response.is_err() {
             self.disconnected = Some(Instant::now());
         }
@@ -353,7 +331,7 @@ impl Proposer {
 
     fn is_done(&mut self) -> bool {
         self.forget_completed();
-        self.queue.is_done() && self.forwards_in_flight == 0 && self.proposed.is_empty()
+        self.queue.is_done() && self.forwarding.is_empty() && self.proposed.is_empty()
     }
 
     async fn propose(&mut self, term: u64, draft: EntryDraft, permit: Arc<InFlight>) {
@@ -390,7 +368,7 @@ impl Proposer {
             }
             Err(ClientWriteError::ForwardToLeader(_)) => {
                 // If the proposer has ended, dropping the message responds to the waiters.
-                drop(returns.send(Returned::Entry {
+                drop(returns.send(Returned {
                     since,
                     replies,
                     stored,
@@ -455,36 +433,13 @@ fn set_times(records: &mut [Record]) {
     }
 }
 
-/// Receives the result of a batch that another member forwarded. It only reports whether the batch
-/// may be in the log: the other member gets the results from its own log.
-pub(crate) struct ForwardSink(Mutex<Option<oneshot::Sender<ForwardResult>>>);
-
-/// The leader's response to a forwarded batch.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ForwardResult {
-    /// The batch may be in the log.
-    Accepted,
-    /// The batch is in no log, because this member does not lead in its term.
-    NotLeader,
-}
-
-impl ForwardSink {
-    pub(crate) fn new() -> (Arc<Self>, oneshot::Receiver<ForwardResult>) {
-        let (response, responded) = oneshot::channel();
-        (Arc::new(Self(Mutex::new(Some(response)))), responded)
+/// Waits until one of `futures` is ready, and removes it. `FuturesUnordered` would wake the task
+/// once more for each of them.
+async fn take_first_ready<T>(futures: &mut Vec<BoxFuture<'static, T>>) -> T {
+    if futures.is_empty() {
+        return std::future::pending().await;
     }
-}
-
-impl ReplySink for ForwardSink {
-    fn deliver(&self, replies: Vec<(u64, Outcome)>) {
-        let Some(response) = self.0.lock().take() else {
-            return;
-        };
-        let outcome = match replies.first() {
-            Some((_, Err(Refusal::NoLeader))) => ForwardResult::NotLeader,
-            _ => ForwardResult::Accepted,
-        };
-        // The connection may be gone.
-        response.send(outcome).ok();
-    }
+    let (output, index, _) = select_all(futures.iter_mut()).await;
+    drop(futures.remove(index));
+    output
 }

@@ -8,8 +8,8 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use futures::FutureExt as _;
 use keystead_proto::peer::{
-    self, AppendEntriesRequest, Empty, Forward, Hello, LeaderRequest, PeerRequest, PeerResponse,
-    ReadIndex, Reason, Refused, TransferLeaderRequest, VoteRequest, leader_request, peer_request,
+    self, AppendEntriesRequest, Empty, Hello, LeaderRequest, PeerRequest, PeerResponse, ReadIndex,
+    Reason, Refused, TransferLeaderRequest, VoteRequest, leader_request, peer_request,
     peer_response,
 };
 use keystead_state::Format;
@@ -20,12 +20,11 @@ use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
+use super::forwards::{self, Responder};
 use super::{PeerServer, Reader, disconnected, invalid};
 use crate::peers::progress::ProgressReports;
 use crate::peers::{Shared, translate};
-use crate::proposing::proposer::{ForwardResult, ForwardSink};
-use crate::proposing::queue::ForwardId;
-use crate::raft_handle::{Raft, member_ids};
+use crate::raft_handle::Raft;
 use crate::reading::quorum_check::LeaderVote;
 use crate::task::boxed;
 
@@ -71,9 +70,15 @@ pub(super) async fn respond_to_all(
             server.shared.inbound.arrived(from);
             tasks.spawn(boxed(resume_replication(server.context.raft.clone(), from)));
         }
+        if let peer_request::Body::Forward(forward) = body {
+            let slot = responses.clone().reserve_owned().await;
+            let responder = Responder::new(id, slot.map_err(|_| disconnected())?);
+            forwards::accept(&server, forward, format, responder);
+            continue;
+        }
         while tasks.try_join_next().is_some() {}
         let responding = server.clone();
-        let mut response = Box::pin(async move { responding.respond(from, format, body).await });
+        let mut response = Box::pin(async move { responding.respond(from, body).await });
         if let Some(body) = response.as_mut().now_or_never() {
             let body = Some(body);
             let sent = responses.send(PeerResponse { id, body }).await;
@@ -116,13 +121,8 @@ impl PeerServer {
                 .has_leader(self.shared.timing.election)
     }
 
-    /// Responds to a call of the member `from`, whose newest format is `format`.
-    async fn respond(
-        &self,
-        from: u64,
-        format: Format,
-        body: peer_request::Body,
-    ) -> peer_response::Body {
+    /// Responds to a call of the member `from`, other than a forwarded batch.
+    async fn respond(&self, from: u64, body: peer_request::Body) -> peer_response::Body {
         let responded = match body {
             peer_request::Body::AppendEntries(append) => self.append(append).await,
             peer_request::Body::Vote(message) => self.vote(&message).await,
@@ -132,9 +132,9 @@ impl PeerServer {
             }
             peer_request::Body::ReadIndex(request) => self.read_index(from, request).await,
             peer_request::Body::ConfirmVote(vote) => self.confirm_vote(vote),
-            peer_request::Body::Forward(forward) => self.forward(forward, format).await,
             peer_request::Body::LeaderRequest(request) => self.request(request).await,
-            peer_request::Body::SnapshotBegin(_)
+            peer_request::Body::Forward(_)
+            | peer_request::Body::SnapshotBegin(_)
             | peer_request::Body::SnapshotRows(_)
             | peer_request::Body::SnapshotEnd(_)
             | peer_request::Body::HashAt(_) => Err(unknown("not served on this connection")),
@@ -289,40 +289,6 @@ impl PeerServer {
                 Ok(peer_response::Body::LeaderResponse(response))
             }
             _ => Err(not_led()),
-        }
-    }
-
-    async fn forward(
-        &self,
-        forward: Forward,
-        format: Format,
-    ) -> Result<peer_response::Body, (Reason, String)> {
-        let Forward {
-            term,
-            origin: sender,
-            number,
-            records,
-        } = forward;
-        if self.shared.member_state.cannot_apply() {
-            return Err((Reason::NotLeader, String::new()));
-        }
-        let members = || member_ids(&self.context.raft);
-        let admit = |record| {
-            self.shared
-                .agreement
-                .admit_forwarded(record, format, members)
-        };
-        let records: Result<_, _> = records.into_iter().map(admit).collect();
-        let records = records.map_err(|refusal| (Reason::NotUnderstood, refusal.to_string()))?;
-        let (sink, responded) = ForwardSink::new();
-        let forwarded = (term, ForwardId { sender, number });
-        self.context.queue.push_forwarded(sink, records, forwarded);
-        match responded.await {
-            Ok(ForwardResult::NotLeader) => Err((Reason::NotLeader, String::new())),
-            // If the sink was dropped without a response, the entry may be in the log or not.
-            Ok(ForwardResult::Accepted) | Err(_) => {
-                Ok(peer_response::Body::ForwardAccepted(Empty {}))
-            }
         }
     }
 }

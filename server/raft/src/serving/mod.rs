@@ -3,6 +3,7 @@
 pub(crate) mod bootstrap_listener;
 mod calls;
 mod connection_limit;
+mod forwards;
 mod hash;
 mod hello;
 mod listener;

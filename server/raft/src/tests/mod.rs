@@ -12,6 +12,7 @@ mod reads;
 mod restart;
 mod space;
 mod storage_suite;
+mod task_costs;
 
 use std::path::Path;
 use std::sync::Arc;
