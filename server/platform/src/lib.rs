@@ -27,7 +27,10 @@ pub use files::{
     reserve, sync_all, sync_data, sync_dir,
 };
 pub use locked_pages::LockedPages;
-pub use memory::{limit_heaps, memory_bytes, reuse_freed_memory, trim_heap_of_thread, trim_heaps};
+pub use memory::{
+    has_thread_ended, limit_heaps, memory_bytes, reuse_freed_memory, trim_heap_of_thread,
+    trim_heaps, trim_heaps_of_ended_threads,
+};
 pub use process::{
     exit_immediately, lower_priority, major_faults, open_file_limit, process_usage,
     raise_open_file_limit, stop_with_this_thread,

@@ -1,6 +1,7 @@
 //! The memory that this process may use, and what the system's allocator keeps of it for reuse.
 
 use std::hint::black_box;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use crate::os;
@@ -13,6 +14,8 @@ const LARGEST_REUSED_BYTES: usize = 64 << 20;
 const HEAPS_PER_CORE: usize = 8;
 /// A member has about this many threads that end: its readers, and a few others.
 const TRIMMED_HEAPS: usize = 40;
+
+static HAS_THREAD_ENDED: AtomicBool = AtomicBool::new(false);
 
 /// The memory that this process may use: the machine's, or the limit of its container if that is lower.
 pub fn memory_bytes() -> u64 {
@@ -53,14 +56,11 @@ pub fn reuse_freed_memory() {
     drop(black_box(Vec::<u8>::with_capacity(REUSED_BYTES)));
 }
 
-/// Returns the freed memory of all heaps to the system.
+/// Returns the freed memory of all heaps to the system, except at the end of each.
 ///
 /// Threads that allocate wait meanwhile, for a time that grows with the number of free blocks. With other allocators than
 /// glibc's this function has no effect.
 pub fn trim_heaps() {
-    if cfg!(target_env = "gnu") {
-        trim_heaps_of_ended_threads((HEAPS_PER_CORE * cores()).min(TRIMMED_HEAPS));
-    }
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes no pointer, and locks the allocator.
     unsafe {
@@ -68,12 +68,26 @@ pub fn trim_heaps() {
     }
 }
 
-/// `malloc_trim` leaves the end of each heap, where a response lies that has outlived its thread. A new thread takes over a
-/// heap that has none, so `count` threads that live at the same time reach as many heaps.
-fn trim_heaps_of_ended_threads(count: usize) {
+/// Returns the freed memory at the end of the heaps whose threads have ended, where a response lies
+/// that has outlived its thread. It starts a thread for each heap that may exist.
+pub fn trim_heaps_of_ended_threads() {
+    HAS_THREAD_ENDED.store(false, Ordering::Relaxed);
+    if cfg!(target_env = "gnu") {
+        trim_on_new_threads((HEAPS_PER_CORE * cores()).min(TRIMMED_HEAPS));
+    }
+}
+
+/// Whether a thread has called [`trim_heap_of_thread`] since the last [`trim_heaps_of_ended_threads`].
+pub fn has_thread_ended() -> bool {
+    HAS_THREAD_ENDED.load(Ordering::Relaxed)
+}
+
+/// A new thread takes over a heap that has none, so `count` threads that live at the same time
+/// reach as many heaps.
+fn trim_on_new_threads(count: usize) {
     let trim = move || {
-        trim_heap_of_thread();
-        trim_heaps_of_ended_threads(count - 1);
+        trim_end_of_heap();
+        trim_on_new_threads(count - 1);
     };
     // If the system has no further thread, the other heaps stay as they are.
     if count > 0
@@ -84,10 +98,14 @@ fn trim_heaps_of_ended_threads(count: usize) {
 }
 
 /// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread exits.
-///
+pub fn trim_heap_of_thread() {
+    HAS_THREAD_ENDED.store(true, Ordering::Relaxed);
+    trim_end_of_heap();
+}
+
 /// glibc keeps the heap for a later thread. It shortens a heap only when the free part at its end exceeds the limit of
 /// [`reuse_freed_memory`], so this function exceeds it with blocks that it never touches.
-pub fn trim_heap_of_thread() {
+fn trim_end_of_heap() {
     const BLOCK_BYTES: usize = REUSED_BYTES / 2;
     if cfg!(target_env = "gnu") {
         let mut blocks: [Vec<u8>; LARGEST_REUSED_BYTES / BLOCK_BYTES] = Default::default();

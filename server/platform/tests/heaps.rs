@@ -6,7 +6,7 @@ use std::hint::black_box;
 use std::sync::Barrier;
 use std::thread;
 
-use keystead_platform::{reuse_freed_memory, trim_heaps};
+use keystead_platform::{reuse_freed_memory, trim_heaps, trim_heaps_of_ended_threads};
 
 const THREADS: usize = 6;
 const RESPONSE_KIB: usize = 6 << 10;
@@ -34,6 +34,7 @@ fn memory_that_outlived_its_thread_returns_to_the_system() {
         readers.map(|reader| reader.join().expect("no panic"))
     });
     drop(responses);
+    trim_heaps_of_ended_threads();
     trim_heaps();
     let kept = anonymous_kib().saturating_sub(before);
     assert!(kept < RESPONSE_KIB, "{kept} KiB were kept");

@@ -508,7 +508,7 @@ fn start_background(
         auto_disarm::run(member.clone()).boxed(),
         history_warning::run(member.clone()).boxed(),
         member.load.clone().run().boxed(),
-        memory::trim().boxed(),
+        memory::trim(member.budget.clone()).boxed(),
         async move { corruption::run(&checked).await }.boxed(),
     ];
     let run = async move {
