@@ -208,10 +208,12 @@ impl Acquisition {
         let (entry, when_held) = (&self.entry, self.when_held);
         let is_semaphore = entry.permits > 1;
         // The waiter of a lock needs only one watch, so sharing would save nothing.
-        let mut turn = Turn::new(&match is_semaphore && when_held != WhenHeld::GiveUp {
-            true => entry.client.shared_state(entry.contenders.clone()),
-            false => Arc::default(),
-        });
+        let waiters = if is_semaphore && when_held != WhenHeld::GiveUp {
+            entry.client.shared_state(entry.contenders.clone())
+        } else {
+            Arc::default()
+        };
+        let mut turn = Turn::new(&waiters);
 
         // From here on, dropping the guard removes the key.
         let (guard, results) = match self.enqueue(&mut turn, reply).await? {
