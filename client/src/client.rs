@@ -46,7 +46,7 @@ pub struct Client {
     settings: Arc<Settings>,
     namespace: Arc<Namespace>,
     call: CallOptions,
-    /// The deadline that all requests share. See [`Client::for_listing`].
+    /// The deadline that all requests share. See [`Client::for_one_call`].
     shared_deadline: Option<Instant>,
     sessions: Arc<Sessions>,
     watches: Arc<StreamHandles>,
@@ -226,10 +226,16 @@ impl Client {
         }
     }
 
-    /// The same client for one call that reads data of any size with several requests. They share
-    /// a deadline that starts now, unless that limits only silence.
-    pub(crate) fn for_listing(&self) -> Client {
-        let mut client = self.for_bulk_reads();
+    /// The same client for one call whose work has any size. A chosen deadline limits all of it,
+    /// and the default only silence.
+    pub(crate) fn for_bulk_call(&self) -> Client {
+        self.for_bulk_reads().for_one_call()
+    }
+
+    /// The same client for the requests of one call. They share a deadline that starts now, unless
+    /// that limits only silence. Nothing that outlives the call may keep this client.
+    pub(crate) fn for_one_call(&self) -> Client {
+        let mut client = self.clone();
         if !client.channel.times_silence() && self.shared_deadline.is_none() {
             client.shared_deadline = Some(deadline::after(self.call.deadline));
         }

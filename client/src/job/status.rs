@@ -46,7 +46,7 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn jobs(&self, prefix: impl Into<Bytes>) -> Result<Vec<JobStatus>> {
-        let client = self.for_listing();
+        let client = self.for_bulk_call();
         let mut scan = client.scan(Scan::new(KeyRange::prefix(key(&prefix.into()))));
         let mut jobs = Vec::new();
         while let Some(kv) = scan.next().await? {

@@ -142,7 +142,7 @@ impl Scanner {
     }
 
     async fn read(&mut self) -> Result<Option<Vec<KeyValue>>> {
-        let client = &self.client.for_listing();
+        let client = &self.client.for_bulk_call();
         let kvs = loop {
             if !self.more {
                 return Ok(None);

@@ -89,7 +89,7 @@ impl Client {
     /// # Errors
     /// See [`Client::range`].
     pub async fn locks(&self, prefix: impl Into<Bytes>) -> Result<Vec<LockQueue>> {
-        let client = self.for_listing();
+        let client = self.for_bulk_call();
         let keys = KeyRange::prefix(prefix);
         let mut queues = Queues::default();
         let mut scan = client.scan(Scan::new(keys.clone()));

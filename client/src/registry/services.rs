@@ -29,7 +29,7 @@ impl Client {
     /// # Errors
     /// See [`Scanner::next_batch`](crate::Scanner::next_batch).
     pub async fn services(&self, prefix: impl Into<Bytes>) -> Result<Vec<Service>> {
-        let client = self.for_listing();
+        let client = self.for_bulk_call();
         let prefix = prefix.into();
         let mut services = BTreeMap::<Bytes, Addresses>::new();
         let mut scanner = client.scan(Scan::new(KeyRange::prefix(prefix.clone())));
@@ -55,7 +55,7 @@ impl Client {
     /// `PermissionDenied`: the user must be able to read the prefixes `NAME/` and `NAME#failing/`. See also
     /// [`Scanner::next_batch`](crate::Scanner::next_batch).
     pub async fn service(&self, name: impl Into<Bytes>) -> Result<Service> {
-        let client = self.for_listing();
+        let client = self.for_bulk_call();
         let name = name.into();
         let mut addresses = Addresses::default();
         let mut revision = 0;

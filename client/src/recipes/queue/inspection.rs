@@ -82,7 +82,7 @@ pub(super) async fn length(client: &Client, layout: &Layout) -> Result<u64> {
 }
 
 pub(super) async fn status(store: &Store) -> Result<QueueStatus> {
-    let (client, layout) = (&store.client.for_listing(), &store.layout);
+    let (client, layout) = (&store.client.for_bulk_call(), &store.layout);
     let (mut claims, mut holders) = (client.scan(Scan::new(layout.claims())), HashMap::new());
     while let Some(KeyValue { key, value, .. }) = claims.next().await? {
         holders.extend(

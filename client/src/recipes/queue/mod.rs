@@ -113,7 +113,7 @@ impl Queue {
     /// See [`Client::range`].
     #[doc(alias = "len")]
     pub async fn length(&self) -> Result<u64> {
-        inspection::length(&self.0.client.for_listing(), &self.0.layout).await
+        inspection::length(&self.0.client.for_bulk_call(), &self.0.layout).await
     }
 
     /// Counts the items in each state, and lists the claims. It reads the keys of all items.

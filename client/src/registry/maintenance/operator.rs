@@ -176,7 +176,9 @@ impl Client {
         prefix: impl Into<Bytes>,
     ) -> Result<Vec<MaintenanceMark>> {
         let mut marks = Vec::new();
-        let mut scanner = self.for_listing().scan(Scan::new(KeyRange::prefix(prefix)));
+        let mut scanner = self
+            .for_bulk_call()
+            .scan(Scan::new(KeyRange::prefix(prefix)));
         while let Some(kv) = scanner.next().await? {
             marks.extend(MaintenanceMark::decode(&kv.key, &kv.value));
         }
