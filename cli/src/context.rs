@@ -78,16 +78,15 @@ impl Context {
             }
         }
         let encrypted = !globals.insecure_transport || files != Tls::default();
+        let mut call = CallOptions::default();
+        call.set_deadline(timeout);
         let options = ConnectOptions {
             tls: Tls {
                 dangerously_skip_verify: globals.insecure_skip_tls_verify,
                 ..files
             },
             credentials: login,
-            call: CallOptions {
-                deadline: timeout,
-                ..CallOptions::default()
-            },
+            call,
             // A script that starts together with a server sets a time limit, and so gets all of it.
             wait_for_server: globals.command_timeout.is_some(),
             keepalive_interval: globals.keepalive_time,

@@ -178,18 +178,21 @@ impl Client {
         }
     }
 
-    /// The same client with another deadline for its calls.
+    /// The same client with another deadline for its calls: see [`CallOptions::set_deadline`].
     #[must_use = "this returns a new client and does not change the original"]
     pub fn with_deadline(&self, deadline: Duration) -> Client {
-        self.with_options(CallOptions {
-            deadline,
-            ..self.call
-        })
+        let mut client = self.clone();
+        client.call.set_deadline(deadline);
+        client
     }
 
     /// The same client with other options for its calls.
     #[must_use = "this returns a new client and does not change the original"]
-    pub fn with_options(&self, call: CallOptions) -> Client {
+    pub fn with_options(&self, mut call: CallOptions) -> Client {
+        // A chosen deadline stays chosen when it comes back from `call_options`.
+        if call.deadline == self.call.deadline() {
+            call.deadline = self.call.deadline;
+        }
         Client {
             call,
             ..self.clone()
@@ -237,7 +240,7 @@ impl Client {
     pub(crate) fn for_one_call(&self) -> Client {
         let mut client = self.clone();
         if !client.channel.times_silence() && self.shared_deadline.is_none() {
-            client.shared_deadline = Some(deadline::after(self.call.deadline));
+            client.shared_deadline = Some(deadline::after(self.call.deadline()));
         }
         client
     }
@@ -247,7 +250,7 @@ impl Client {
         CallOptions {
             deadline: self
                 .shared_deadline
-                .map_or(self.call.deadline, deadline::left),
+                .map_or(self.call.deadline(), deadline::left),
             ..self.call
         }
     }

@@ -349,8 +349,11 @@ impl fmt::Debug for Credentials {
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct CallOptions {
     /// The time limit for a call, including retries and waits. The default of ten seconds exceeds etcd's own limit of
-    /// seven seconds, so that etcd's error arrives first. With that default, a listing, a scan's page and a cache's
-    /// first load may take as long as their bytes keep arriving.
+    /// seven seconds, so that etcd's error arrives first.
+    ///
+    /// With that default, work of any size may take as long as bytes keep arriving: a listing, a
+    /// scan's page and a cache's first load.
+    /// See also [`CallOptions::set_deadline`].
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub deadline: Duration,
     /// Let a member without a leader refuse the call immediately instead of waiting for a leader. Applies to streams
@@ -358,10 +361,33 @@ pub struct CallOptions {
     pub requires_leader: bool,
 }
 
+const DEADLINE: Duration = Duration::from_secs(10);
+/// The same deadline when the user has chosen it, like [`CHOSEN_DIAL_TIMEOUT`].
+const CHOSEN_DEADLINE: Duration = DEADLINE.saturating_add(Duration::from_nanos(1));
+
+impl CallOptions {
+    /// Sets a deadline that also limits work of any size, even if it equals the default.
+    pub fn set_deadline(&mut self, deadline: Duration) {
+        self.deadline = match deadline {
+            DEADLINE => CHOSEN_DEADLINE,
+            other => other,
+        };
+    }
+
+    /// The deadline as the user gave it.
+    #[doc(hidden)]
+    pub fn deadline(&self) -> Duration {
+        match self.deadline {
+            CHOSEN_DEADLINE => DEADLINE,
+            other => other,
+        }
+    }
+}
+
 impl Default for CallOptions {
     fn default() -> CallOptions {
         CallOptions {
-            deadline: Duration::from_secs(10),
+            deadline: DEADLINE,
             requires_leader: true,
         }
     }

@@ -107,15 +107,15 @@ impl Connect {
 /// # Errors
 /// The deadline is zero.
 pub fn call_options(
-    options: CallOptions,
+    mut options: CallOptions,
     deadline: Option<Duration>,
     requires_leader: Option<bool>,
 ) -> Result<CallOptions, Refused> {
-    let deadline = deadline.unwrap_or(options.deadline);
-    Ok(CallOptions {
-        deadline: above_zero(deadline, "deadline")?,
-        requires_leader: requires_leader.unwrap_or(options.requires_leader),
-    })
+    if let Some(deadline) = deadline {
+        options.set_deadline(above_zero(deadline, "deadline")?);
+    }
+    options.requires_leader = requires_leader.unwrap_or(options.requires_leader);
+    Ok(options)
 }
 
 /// A client's certificate, if both of its files are given.

@@ -10,7 +10,7 @@ impl Output for Client {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         self.endpoints().to_vec().write(reply);
-        reply.duration(self.call_options().deadline);
+        reply.duration(self.call_options().deadline());
     }
 }
 

@@ -114,7 +114,7 @@ impl Client {
 
     #[getter]
     fn deadline(&self) -> f64 {
-        self.0.call_options().deadline.as_secs_f64()
+        self.0.call_options().deadline().as_secs_f64()
     }
 
     #[getter]

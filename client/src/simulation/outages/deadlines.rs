@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::methods::{Class, METHODS, Method, TTL, WAIT, WITHOUT_DEADLINE, lock};
 use super::network::{Network, Outage};
 use crate::simulation::{SETTLE, in_virtual_time, secs};
-use crate::{Error, Isolation, KeyRange, Kind, Outcome, Scan};
+use crate::{Client, Error, Isolation, KeyRange, Kind, Outcome, Scan};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Timers round up to milliseconds.
@@ -156,12 +156,31 @@ fn slow_cluster(prefix: &str, response_time: Duration) -> Network {
     network
 }
 
+fn client_with(network: &Network, deadline: Option<Duration>) -> Client {
+    match deadline {
+        Some(deadline) => network.client().with_deadline(deadline),
+        None => network.client(),
+    }
+}
+
+#[test]
+fn a_chosen_deadline_that_equals_the_default_reads_back_and_stays_chosen() {
+    in_virtual_time(async {
+        let client = slow_cluster("a", secs(6)).client().with_deadline(DEADLINE);
+        let options = client.call_options();
+        assert_eq!(options.deadline, DEADLINE);
+
+        let error = client.with_options(options).locks("a").await.err();
+        assert_eq!(error.map(|it| it.kind), Some(Kind::DeadlineExceeded));
+    });
+}
+
 #[test]
 fn a_chosen_deadline_limits_a_whole_listing_and_the_default_only_its_silence() {
-    for deadline in [secs(8), DEADLINE] {
+    for chosen in [Some(secs(8)), Some(DEADLINE), None] {
         in_virtual_time(async {
             let name = "__jobs/a";
-            let client = slow_cluster(name, secs(6)).client().with_deadline(deadline);
+            let client = client_with(&slow_cluster(name, secs(6)), chosen);
             let queue = client.queue(name);
             let listings = [
                 client.locks(name).map(Result::err).boxed_local(),
@@ -175,14 +194,14 @@ fn a_chosen_deadline_limits_a_whole_listing_and_the_default_only_its_silence() {
                 queue.length().map(Result::err).boxed_local(),
                 queue.status().map(Result::err).boxed_local(),
             ];
-            let expected = match deadline {
-                DEADLINE => (None, false),
-                _ => (Some(Kind::DeadlineExceeded), true),
+            let expected = match chosen {
+                None => (None, false),
+                Some(_) => (Some(Kind::DeadlineExceeded), true),
             };
             for (row, listing) in listings.into_iter().enumerate() {
                 let began = Instant::now();
                 let kind = listing.await.map(|it| it.kind);
-                let is_in_time = began.elapsed() <= deadline + ROUNDING;
+                let is_in_time = began.elapsed() <= chosen.unwrap_or(DEADLINE) + ROUNDING;
                 assert_eq!((kind, is_in_time), expected, "row {row}");
             }
         });
