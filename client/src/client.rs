@@ -358,6 +358,11 @@ impl Client {
         rpc: &Rpc<Q, A>,
         request: &Q,
     ) -> Result<A> {
-        self.channel.call(rpc, request, &self.call_options()).await
+        let options = self.call_options();
+        // A write that is sent with no time left would have an unknown outcome for nothing.
+        if self.shared_deadline.is_some() && options.deadline.is_zero() {
+            return Err(self.channel.timeout_error());
+        }
+        self.channel.call(rpc, request, &options).await
     }
 }

@@ -119,6 +119,15 @@ impl Error {
         }
     }
 
+    /// The error of a request, for a call that has written before. If a timeout or an outage has
+    /// cut that call short, it must not claim that nothing was applied.
+    pub(crate) fn after_write(mut self) -> Error {
+        if matches!(self.kind, Kind::DeadlineExceeded | Kind::Unavailable) {
+            self.outcome = Outcome::Unknown;
+        }
+        self
+    }
+
     /// An error for a request that is not valid.
     pub(crate) fn invalid(message: impl Into<String>) -> Error {
         Error::local(Kind::InvalidArgument, Code::InvalidArgument, message)

@@ -352,7 +352,7 @@ pub struct CallOptions {
     /// seven seconds, so that etcd's error arrives first.
     ///
     /// With that default, work of any size may take as long as bytes keep arriving: a listing, a
-    /// scan's page and a cache's first load.
+    /// scan's page, a cache's first load, a redrive, and the start or end of maintenance.
     /// See also [`CallOptions::set_deadline`].
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub deadline: Duration,

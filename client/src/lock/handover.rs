@@ -71,13 +71,14 @@ impl Client {
         holder: &LockClient,
         grace: Option<Duration>,
     ) -> Result<Option<Handover>> {
-        let current = self.time_to_live(holder.lease).await?;
+        let client = self.for_one_call();
+        let current = client.time_to_live(holder.lease).await?;
         let grace = match current.remaining {
             None => None,
             Some(remaining) if holder.is_being_released() => Some(remaining),
             Some(_) => {
                 let grace = grace.unwrap_or(current.granted * DEFAULT_GRACE_TTLS);
-                self.move_key(holder, grace).await?
+                client.move_key(holder, grace).await?
             }
         };
         Ok(grace.map(|grace| Handover {

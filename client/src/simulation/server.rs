@@ -99,11 +99,7 @@ fn unary(store: &mut Store, method: &str, request: Bytes) -> Result<Bytes, Refus
         "Txn" => framed(&store.txn(&decode(request))?),
         "LeaseGrant" => framed(&store.grant(&decode(request))),
         "LeaseRevoke" => framed(&store.revoke(decode::<LeaseRevokeRequest>(request).id)?),
-        "LeaseTimeToLive" if request.is_empty() => framed(&LeaseTimeToLiveResponse {
-            header,
-            ttl: -1,
-            ..LeaseTimeToLiveResponse::default()
-        }),
+        "LeaseTimeToLive" => framed(&store.time_to_live(&decode(request))),
         "MemberList" => framed(&MemberListResponse {
             header,
             ..MemberListResponse::default()

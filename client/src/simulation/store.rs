@@ -16,6 +16,7 @@ use keystead_proto::mvccpb::{Event, KeyValue};
 use tokio::time::Instant;
 use tonic::Code;
 
+use crate::deadline;
 use crate::mutex::Mutex;
 
 /// The status of a refused request.
@@ -220,6 +221,17 @@ impl Store {
             header: self.header(),
             id,
             ttl,
+        }
+    }
+
+    pub(super) fn time_to_live(&self, request: &LeaseTimeToLiveRequest) -> LeaseTimeToLiveResponse {
+        let lease = self.leases.get(&request.id);
+        LeaseTimeToLiveResponse {
+            header: self.header(),
+            id: request.id,
+            ttl: lease.map_or(-1, |(_, expiry)| deadline::left(*expiry).as_secs() as i64),
+            granted_ttl: lease.map_or(0, |(ttl, _)| ttl.as_secs() as i64),
+            keys: Vec::new(),
         }
     }
 

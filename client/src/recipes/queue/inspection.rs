@@ -123,32 +123,38 @@ pub(super) async fn force_release(Store { client, layout, .. }: &Store, id: &str
 }
 
 pub(super) async fn redrive(store: &Store) -> Result<u64> {
-    let (Store { client, layout, .. }, dead) = (store, store.dead_letters());
-    let mut moved = 0;
+    let store = Store {
+        client: store.client.for_bulk_call(),
+        ..store.clone()
+    };
+    let (dead, mut moved) = (store.dead_letters(), 0);
     // Only the present ones, because consumers may bury them again at once.
-    for item in items(client, &dead, 0).await? {
-        let Some(letter) = store.read(&item).await? else {
-            continue;
-        };
-        let claims = KeyRange::prefix(dead.lock_of(&item.key));
-        let is_unclaimed = Compare::missing(Bytes::new()).over(claims);
-
-        // With its old id it would lie among the delayed items, where consumers are slow to find
-        // it.
-        let key = layout.fresh_key();
-        let txn = Txn::when([
-            unchanged(&item),
-            is_unclaimed,
-            Compare::missing(key.clone()),
-        ])
-        .then([
-            Op::Put(Put::new(key, letter.value)),
-            Op::Delete(Delete::new(dead.counter_and_refund_of(&item.key))),
-            delete(&item.key),
-        ]);
-        moved += u64::from(client.txn(txn).await?.succeeded);
+    for item in items(&store.client, &dead, 0).await? {
+        match move_back(&store, &dead, &item).await {
+            Ok(has_moved) => moved += u64::from(has_moved),
+            Err(error) if moved > 0 => return Err(error.after_write()),
+            Err(error) => return Err(error),
+        }
     }
     Ok(moved)
+}
+
+/// Appends one dead letter to the queue. Returns false if it is claimed or gone.
+async fn move_back(store: &Store, dead: &Layout, item: &ItemRef) -> Result<bool> {
+    let Some(letter) = store.read(item).await? else {
+        return Ok(false);
+    };
+    let claims = KeyRange::prefix(dead.lock_of(&item.key));
+    let is_unclaimed = Compare::missing(Bytes::new()).over(claims);
+
+    // With its old id it would lie among the delayed items, where consumers are slow to find it.
+    let key = store.layout.fresh_key();
+    let txn = Txn::when([unchanged(item), is_unclaimed, Compare::missing(key.clone())]).then([
+        Op::Put(Put::new(key, letter.value)),
+        Op::Delete(Delete::new(dead.counter_and_refund_of(&item.key))),
+        delete(&item.key),
+    ]);
+    Ok(store.client.txn(txn).await?.succeeded)
 }
 
 /// All items at `revision`, in the order of the queue.

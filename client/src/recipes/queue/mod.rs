@@ -150,14 +150,14 @@ impl Queue {
     /// See [`Client::txn`]. With the outcome `Unknown` the item may have been added, so repeating
     /// the call may add it twice.
     pub async fn enqueue(&self, item: impl Into<Bytes>) -> Result<()> {
-        let item = item.into();
+        let (client, item) = (self.0.client.for_one_call(), item.into());
         loop {
             let swap = Swap {
                 key: self.0.layout.fresh_key(),
                 expected: Expected::Missing,
                 change: Change::Put(item.clone()),
             };
-            if self.0.client.compare_and_swap(swap).await?.succeeded {
+            if client.compare_and_swap(swap).await?.succeeded {
                 return Ok(());
             }
         }

@@ -86,7 +86,13 @@ impl Client {
             since: SystemTime::now(),
             for_host: None,
         };
-        self.put(mark.target.key(), mark.encode()).await?;
+        let client = self.for_bulk_call();
+        client.put(mark.target.key(), mark.encode()).await?;
+        client.take_out_all(&mark).await.map_err(Error::after_write)
+    }
+
+    /// Takes the registrations that a stored mark covers out of rotation.
+    async fn take_out_all(&self, mark: &MaintenanceMark) -> Result<MaintenanceStarted> {
         let (mut covered, mut unaware) = (BTreeMap::new(), BTreeMap::new());
         for _ in 0..MAX_ROUNDS {
             let mut is_done = true;
@@ -94,7 +100,7 @@ impl Client {
                 if !mark.target.covers(&found.entry) || found.mark().is_some() {
                     continue;
                 }
-                is_done &= self.take_out(&found, &mark).await?;
+                is_done &= self.take_out(&found, mark).await?;
                 let Found { kv, entry } = found;
                 let name = (entry.service.clone(), entry.endpoint.address.clone());
                 if Follows::of(&kv.value).is_none() {
@@ -124,15 +130,23 @@ impl Client {
     /// ended for only some endpoints.
     pub async fn end_maintenance(&self, target: &MaintenanceTarget) -> Result<MaintenanceEnded> {
         let target = target.canonical()?;
-        let mut ended = MaintenanceEnded {
-            was_marked: self.delete(target.key()).await?.deleted > 0,
-            ..MaintenanceEnded::default()
-        };
+        let client = self.for_bulk_call();
+        let was_marked = client.delete(target.key()).await?.deleted > 0;
+        let ended = client.bring_back_all(&target).await;
+        Ok(MaintenanceEnded {
+            was_marked,
+            ..ended.map_err(Error::after_write)?
+        })
+    }
+
+    /// Returns the registrations of a target whose mark is deleted to rotation.
+    async fn bring_back_all(&self, target: &MaintenanceTarget) -> Result<MaintenanceEnded> {
+        let mut ended = MaintenanceEnded::default();
         let stands_in = |found: &Found| {
             let for_host = found.mark().and_then(|mark| mark.for_host);
             for_host.is_some_and(|host| Some(host.as_str()) == target.host())
         };
-        let found = self.read_around(&target).await?.into_iter();
+        let found = self.read_around(target).await?.into_iter();
         let (stand_ins, others): (Vec<_>, Vec<_>) = found.partition(stands_in);
         for stand_in in stand_ins {
             self.txn(stand_in.replace_with(None)).await?;

@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::methods::{Class, METHODS, Method, TTL, WAIT, WITHOUT_DEADLINE, lock};
 use super::network::{Network, Outage};
 use crate::simulation::{SETTLE, in_virtual_time, secs};
-use crate::{Client, Error, Isolation, KeyRange, Kind, Outcome, Scan};
+use crate::{Client, Error, Isolation, KeyRange, Kind, MaintenanceTarget, Outcome, Scan};
 
 const DEADLINE: Duration = Duration::from_secs(10);
 /// Timers round up to milliseconds.
@@ -206,6 +206,103 @@ fn a_chosen_deadline_limits_a_whole_listing_and_the_default_only_its_silence() {
             }
         });
     }
+}
+
+/// Asserts that `call` ends at the deadline with `outcome`.
+async fn assert_times_out<T>(call: impl Future<Output = Result<T, Error>>, outcome: Outcome) {
+    let ended = timeout(DEADLINE + ROUNDING, call).await;
+    let failure = ended.expect("it ends in time").err();
+    let failure = failure.map(|it| (it.kind, it.outcome));
+    assert_eq!(failure, Some((Kind::DeadlineExceeded, outcome)));
+}
+
+#[test]
+fn the_requests_of_a_forced_release_share_a_deadline_that_its_handover_outlives() {
+    in_virtual_time(async {
+        let network = Network::start();
+        let (owner, operator) = (network.client(), network.client());
+        let guard = lock(&owner, "x".into()).await.expect("it is free");
+        let locks = operator.locks("x").await.expect("it is healthy");
+        let holder = &locks[0].holders[0];
+
+        let handover = operator.force_release(holder, None).await;
+        let handover = handover.expect("it is healthy").expect("it is held");
+
+        // The third request moves the key.
+        network.settings.lock().response_time = secs(4);
+        assert_times_out(operator.force_release(holder, None), Outcome::Unknown).await;
+
+        network.settings.lock().response_time = Duration::ZERO;
+        drop(guard);
+        let waited = timeout(SETTLE, handover.wait()).await;
+        assert_eq!(waited.ok(), Some(Ok(())));
+    });
+}
+
+#[test]
+fn only_a_chosen_deadline_limits_a_whole_redrive() {
+    // It lists the letters, and then reads and moves each. The deadline passes during the first
+    // read, the first move, or the second read.
+    for (response_secs, outcome) in [
+        (6, Outcome::NotApplied),
+        (4, Outcome::Unknown),
+        (3, Outcome::Unknown),
+    ] {
+        in_virtual_time(async {
+            let network = Network::start();
+            let client = network.client();
+            let dead = client.queue("queues/#dead/jobs");
+            for letter in ["a", "b", "c"] {
+                dead.enqueue(letter).await.expect("it is healthy");
+            }
+            network.settings.lock().response_time = secs(response_secs);
+            let limited = client.with_deadline(DEADLINE).queue("queues/jobs");
+            assert_times_out(limited.redrive(), outcome).await;
+
+            let (queue, began) = (client.queue("queues/jobs"), Instant::now());
+            queue.redrive().await.expect("responses keep arriving");
+            assert!(began.elapsed() > DEADLINE);
+            assert_eq!((queue.length().await, dead.length().await), (Ok(3), Ok(0)));
+        });
+    }
+}
+
+#[test]
+fn only_a_chosen_deadline_limits_the_whole_start_and_end_of_maintenance() {
+    in_virtual_time(async {
+        let network = Network::start();
+        network.settings.lock().response_time = secs(4);
+        let client = network.client();
+        let target = MaintenanceTarget::Instance {
+            service: "services/api".into(),
+            address: "a:1".into(),
+        };
+
+        // Each changes the mark, and times out in its second read.
+        let limited = client.with_deadline(DEADLINE);
+        assert_times_out(limited.start_maintenance(&target, ""), Outcome::Unknown).await;
+        assert_eq!(network.keys(), [1, 0]);
+        assert_times_out(limited.end_maintenance(&target), Outcome::Unknown).await;
+        assert_eq!(network.keys(), [0, 0]);
+
+        let started = client.start_maintenance(&target, "").await;
+        started.expect("responses keep arriving");
+        let ended = client.end_maintenance(&target).await;
+        assert_eq!(ended.map(|it| it.was_marked), Ok(true));
+    });
+}
+
+#[test]
+fn a_call_sends_no_write_after_its_deadline() {
+    in_virtual_time(async {
+        let network = Network::start();
+        let call = network.client().for_one_call();
+        call.put("early", "").await.expect("it is healthy");
+        sleep(DEADLINE).await;
+        assert_times_out(call.put("late", ""), Outcome::NotApplied).await;
+        sleep(SETTLE).await;
+        assert_eq!(network.keys(), [1, 0]);
+    });
 }
 
 #[test]
