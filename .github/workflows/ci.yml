@@ -1,5 +1,5 @@
 # Tests every change on Linux, macOS and Windows. A tag `v*`, or a start by hand, also makes a release and uses it on each system.
-# The result is the artifact `release`; nothing is published.
+# The result is the artifact `release`; nothing is published. A weekly run finds new advisories, and tries new seeds.
 name: ci
 
 on:
@@ -7,6 +7,8 @@ on:
     branches: [main]
     tags: ["v*"]
   pull_request:
+  schedule:
+    - cron: "17 3 * * 1"
   workflow_dispatch:
 
 permissions:
@@ -21,22 +23,38 @@ defaults:
     shell: bash
 
 jobs:
-  linux:
+  # Reports its findings without waiting for the tests.
+  lints:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: Swatinem/rust-cache@v2
+      - uses: mamba-org/setup-micromamba@v2
+        with: { micromamba-version: 2.9.0-0, init-shell: none }
+      - run: tests/run lints
+      - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/platforms/typecheck
+      - run: tests/lint/dependencies advisories
+      - run: packaging/crates package
+
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 120 }}
+    steps:
+      - uses: actions/checkout@v5
+      - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
+      - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-go@v6
         with: { go-version: "1.26", cache: false }
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-version: 2.9.0-0, init-shell: none }
       # As root, because tests make network namespaces, cgroups and mounts, and skip themselves without that right.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - if: github.event_name == 'schedule'
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" KEYSTEAD_MINUTES=45 tests/run randomized
+      # The cache is saved without root.
       - run: sudo chown -R "$USER" . ~/.cargo
-      - run: rustup target add aarch64-unknown-linux-gnu x86_64-unknown-linux-musl && tests/platforms/typecheck
-      - run: tests/lint/dependencies advisories
-      - run: packaging/crates package
 
   # tests/run needs Linux: network namespaces, FUSE, /proc and GNU's tools.
   macos:
@@ -45,6 +63,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
       - run: cargo test --locked --lib --package=keystead-{client,lookup,platform,probes}
@@ -59,6 +78,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
+      - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-python@v6
         with: { python-version: "3.13" }
       - run: cargo test --locked --lib --package=keystead-{client,lookup,probes}
@@ -66,7 +86,7 @@ jobs:
 
   build:
     if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
-    needs: [linux, macos, windows]
+    needs: [lints, linux, macos, windows]
     strategy:
       fail-fast: false
       matrix:
