@@ -133,6 +133,24 @@ impl Store {
             .map_err(failed)?;
         Ok(opened)
     }
+
+    /// Checks that the small tables have all their entries, which a read of one table cannot tell.
+    ///
+    /// # Errors
+    /// [`OpenError::Storage`].
+    pub fn check_tables(&self) -> Result<(), OpenError> {
+        let snapshot = self.0.state.read().env.snapshot();
+        let walked = snapshot.and_then(|it| it.walk_tables(|_, _| Ok(())));
+        walked.map_err(|error| OpenError::Storage {
+            dir: self.dir().to_owned(),
+            error,
+        })
+    }
+
+    /// The directory in which the store was opened.
+    pub fn dir(&self) -> &Path {
+        &self.0.dir
+    }
 }
 
 /// Creates the first environment and the `CURRENT` file. `CURRENT` is written under a temporary name first and renamed

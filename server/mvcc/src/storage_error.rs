@@ -54,10 +54,13 @@ impl From<heed::Error> for StorageError {
     fn from(error: heed::Error) -> Self {
         match error {
             heed::Error::Mdb(MdbError::MapFull) => Self::Full,
+            // `BadTxn` follows a missing page whose error LMDB has not passed on.
             heed::Error::Mdb(
                 cause @ (MdbError::Corrupted
                 | MdbError::PageNotFound
                 | MdbError::Invalid
+                | MdbError::Incompatible
+                | MdbError::BadTxn
                 | MdbError::CursorFull),
             ) => Self::DamagedPage(cause.to_string()),
             heed::Error::Io(error) => error.into(),

@@ -1,14 +1,15 @@
-//! Flips one bit in a file of a stopped member. Then the member must refuse to start and name the file, or refuse to serve the damaged
+//! Flips one bit in a file of a stopped member. Then the member must exit and name the file, or refuse to serve the damaged
 //! rows, or give only correct responses. `KEYSTEAD_FLIPS` sets the number of flipped bits per test.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::{Duration, Instant};
 
 use keystead_tests::{Random, Server, TINY_LIMITS, seed, times};
 
-use super::history::{Finding, History};
+use super::history::{Failure, Finding, History};
 use super::load::Load;
 
 const FLIPS: u64 = 12;
@@ -62,43 +63,55 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
             fs::remove_file(damaged.join("member/store/index"))
                 .expect("a clean stop saves the index");
         }
+        let is_store = file.ends_with("data.mdb");
         let what = format!("bit {} of byte {} of {}", bit % 8, bit / 8, file.display());
         let mut server = Server::keystead_at(&damaged, &TINY_LIMITS);
-        let checked = match server.try_restart().await {
-            Ok(()) => history.check_damaged(&server.channel(), &mut random).await,
-            Err(ended) if ended.signal().is_some() => Err("it crashed during the start".to_owned()),
-            Err(ended) => {
-                let log = server.log();
-                let names_file = log.contains(&damaged.display().to_string());
-                assert!(
-                    ended.code() == Some(1) && names_file,
-                    "{what}: {ended}: {log}"
-                );
-                refused += 1;
-                continue;
-            }
+        let ended = match server.try_restart().await {
+            Err(ended) => ended,
+            Ok(()) => match history.check_damaged(&server.channel(), &mut random).await {
+                Ok(Finding::Harmless) => {
+                    harmless += 1;
+                    continue;
+                }
+                Ok(Finding::Reported) => {
+                    reported += 1;
+                    continue;
+                }
+                // A member may meet a damaged page of the store at any time, for example in a flush.
+                Err(Failure::Disconnected(error)) if is_store => {
+                    let ended = exit_status(&mut server).await;
+                    ended.unwrap_or_else(|| panic!("{what}: {error}"))
+                }
+                Err(Failure::Disconnected(error) | Failure::Wrong(error)) => {
+                    panic!("{what}: {error}")
+                }
+            },
         };
-        match checked {
-            Ok(Finding::Harmless) => harmless += 1,
-            Ok(Finding::Reported) => reported += 1,
-            // LMDB does not verify the structure of its pages, so a member may crash on a damaged one.
-            Err(_) if file.ends_with("data.mdb") && crashed(&mut server).await => crashes += 1,
-            Err(error) => panic!("{what}: {error}"),
+        // LMDB does not verify the structure of its pages, so a member may crash on a damaged one.
+        if ended.signal().is_some() && is_store {
+            crashes += 1;
+            continue;
         }
+        let log = server.log();
+        let names_file = log.contains(&damaged.display().to_string());
+        assert!(
+            ended.code() == Some(1) && names_file,
+            "{what}: {ended}: {log}"
+        );
+        refused += 1;
     }
     println!(
-        "{refused} members refused to start, {reported} reported data loss, {crashes} crashed; {harmless} flips were harmless"
+        "{refused} members exited, {reported} reported data loss, {crashes} crashed; {harmless} flips were harmless"
     );
 }
 
 /// The connections of a process close before its exit status is known, so this waits for the status.
-async fn crashed(server: &mut Server) -> bool {
+async fn exit_status(server: &mut Server) -> Option<ExitStatus> {
     let began = Instant::now();
     while server.ended().is_none() && began.elapsed() < EXIT_TIMEOUT {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
-    let ended = server.ended();
-    ended.is_some_and(|ended| ended.signal().is_some())
+    server.ended()
 }
 
 /// Creates a data directory by writing to a member and restarting it a few times. Returns what it must contain.

@@ -2,6 +2,7 @@
 //! the result of exactly one write. After a restart, the checks find out which unanswered writes took effect.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::error::Error as _;
 
 use keystead_proto::etcdserverpb::{
     HashKvRequest, HashKvResponse, LeaseLeasesRequest, LeaseTimeToLiveRequest, RangeRequest,
@@ -38,6 +39,14 @@ pub enum Finding {
     Harmless,
     /// The member refused some requests with DATA_LOSS. All responses were correct.
     Reported,
+}
+
+/// Why the check of a damaged member has no finding.
+pub enum Failure {
+    /// A response was wrong.
+    Wrong(String),
+    /// A request got no response.
+    Disconnected(String),
 }
 
 impl Default for History {
@@ -230,7 +239,7 @@ impl History {
         &self,
         channel: &Channel,
         random: &mut Random,
-    ) -> Result<Finding, String> {
+    ) -> Result<Finding, Failure> {
         let mut finding = Finding::Harmless;
         let mut revisions = self.old_revisions(random);
         revisions.push(self.newest());
@@ -243,13 +252,16 @@ impl History {
                 continue;
             };
             if newest != self.newest() {
-                return Err(format!("revision {newest}, not {}", self.newest()));
+                return Err(Failure::Wrong(format!(
+                    "revision {newest}, not {}",
+                    self.newest()
+                )));
             }
             if *expected != found {
-                return Err(format!(
+                return Err(Failure::Wrong(format!(
                     "at revision {revision}:\n{}",
                     expected.differences(&found)
-                ));
+                )));
             }
         }
         if let Some(before) = &self.hash {
@@ -268,7 +280,7 @@ impl History {
         expected: &State,
         revision: i64,
         channel: &Channel,
-    ) -> Result<(), String> {
+    ) -> Result<(), Failure> {
         for (key, version) in &expected.keys {
             let single = RangeRequest {
                 key: key.clone().into(),
@@ -280,15 +292,15 @@ impl History {
             };
             let found = response.kvs.first().map(version_of);
             if found.as_ref() != Some(version) {
-                return Err(format!(
+                return Err(Failure::Wrong(format!(
                     "{key} at revision {revision}: {found:?}, not {version:?}"
-                ));
+                )));
             }
         }
         Ok(())
     }
 
-    async fn check_damaged_leases(&self, channel: &Channel) -> Result<(), String> {
+    async fn check_damaged_leases(&self, channel: &Channel) -> Result<(), Failure> {
         let newest = &self.states[&self.newest()];
         for &lease in &self.leases {
             let request = LeaseTimeToLiveRequest {
@@ -302,7 +314,7 @@ impl History {
             let expected: BTreeSet<_> = attached.map(|(key, _)| key.clone().into_bytes()).collect();
             let found: BTreeSet<_> = response.keys.iter().map(|key| key.to_vec()).collect();
             if response.granted_ttl != super::model::TTL_SECS || expected != found {
-                return Err(format!("lease {lease}: {response:?}"));
+                return Err(Failure::Wrong(format!("lease {lease}: {response:?}")));
             }
         }
         Ok(())
@@ -370,10 +382,14 @@ async fn hash(channel: &Channel, revision: i64) -> Result<HashKvResponse, Status
 }
 
 /// Returns `None` if the member refused with DATA_LOSS, and an error for any other refusal.
-fn unless_lost<T>(response: Result<T, Status>) -> Result<Option<T>, String> {
+fn unless_lost<T>(response: Result<T, Status>) -> Result<Option<T>, Failure> {
     match response {
         Ok(response) => Ok(Some(response)),
         Err(status) if status.code() == Code::DataLoss => Ok(None),
-        Err(status) => Err(format!("refused with another error: {status}")),
+        // Only an error of the transport has a source.
+        Err(status) if status.source().is_some() => Err(Failure::Disconnected(status.to_string())),
+        Err(status) => Err(Failure::Wrong(format!(
+            "refused with another error: {status}"
+        ))),
     }
 }

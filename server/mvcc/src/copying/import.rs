@@ -7,7 +7,7 @@
 //! ```
 //! After a crash before the switch the old store is in place, and the next start removes the new directory.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use crate::counters::AtomicCounters;
@@ -91,6 +91,11 @@ fn still_read() -> StorageError {
 }
 
 impl Import {
+    /// The directory of the store.
+    pub fn dir(&self) -> &Path {
+        &self.dir
+    }
+
     pub(crate) fn begin(
         dir: PathBuf,
         number: EnvNumber,

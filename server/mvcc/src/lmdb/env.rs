@@ -487,9 +487,17 @@ impl Snapshot {
         &self,
         mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,
     ) -> Result<(), StorageError> {
+        let (mut in_order, mut previous) = (0, None);
         for found in self.env.tables.iter(&self.txn)? {
             let (key, stored) = found.map_err(|error| self.env.error(error))?;
             each(key, self.env.checked_value(key, stored)?)?;
+            in_order += u64::from(previous.replace(key) < Some(key));
+        }
+
+        // No checksum shows that a page has lost an entry, or lists another one in its place.
+        if in_order != self.env.tables.len(&self.txn)? {
+            let missing = StorageError::DamagedPage("a table lacks entries".to_owned());
+            return Err(self.env.count_damage(missing));
         }
         Ok(())
     }

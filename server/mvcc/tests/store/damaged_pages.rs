@@ -131,6 +131,25 @@ fn a_damaged_key_that_sorts_before_its_table_is_not_skipped() {
 }
 
 #[test]
+fn an_entry_that_its_page_omits_or_replaces_counts_as_damage() {
+    // A page's list of entries begins at byte 16, and byte 12 has the end of that list.
+    let damages: [fn(&mut [u8]); 2] = [|page| page[12] -= 2, |page| page.copy_within(16..18, 18)];
+    let closed = Closed::new();
+    let check = |content: &[u8]| closed.open_with(content)?.store.check_tables();
+    check(&closed.intact).expect("intact");
+
+    for damage in damages {
+        let mut content = closed.intact.clone();
+        let pages = content.chunks_mut(rustix::param::page_size());
+        pages
+            .filter(|page| page.windows(7).any(|it| it == b"lease01"))
+            .for_each(damage);
+        let error = check(&content).expect_err("damaged").to_string();
+        assert!(error.contains("a table lacks entries"), "{error}");
+    }
+}
+
+#[test]
 fn a_truncated_file_is_refused_and_left_as_it_is() {
     let closed = Closed::new();
     for size_bytes in (0..closed.intact.len()).step_by(rustix::param::page_size() / 2) {

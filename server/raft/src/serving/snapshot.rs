@@ -184,7 +184,7 @@ impl PartialSnapshot {
         if let Some(last) = rows.last() {
             self.next = Revision::new(last.revision.main, last.revision.sub + 1);
         }
-        flusher::io_result(self.import.rows(rows))?;
+        flusher::io_result(self.import.rows(rows), self.import.dir())?;
         Ok(self)
     }
 
@@ -199,7 +199,8 @@ impl PartialSnapshot {
             value: entry.value,
         });
         let entries: Vec<_> = entries.collect();
-        let imported = flusher::io_result(self.import.finish(cut, &entries))?;
+        let dir = self.import.dir().to_owned();
+        let imported = flusher::io_result(self.import.finish(cut, &entries), &dir)?;
         Ok((applied_state, imported))
     }
 }

@@ -152,6 +152,7 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
         false => in_parallel(open_log, open_store).map_err(StartError::Thread)?,
     };
     let ((wal, mut recovered), opened) = (log?, opened?);
+    opened.store.check_tables()?;
     let stored_state = opened.applied;
     let applied_state = stored_state.clone().map(AppliedState::decode).transpose()?;
     let install_marker = Arc::new(InstallMarker::of(&config.data_dir));

@@ -157,7 +157,8 @@ impl Task {
             return;
         };
         let mut requests = std::mem::take(&mut running.requests);
-        let done = io_result(copied.and_then(|it| self.flusher.finish_defragment(it))).map(drop);
+        let finished = copied.and_then(|it| self.flusher.finish_defragment(it));
+        let done = io_result(finished, self.store.dir()).map(drop);
         self.metrics.defragmenting.set(0);
 
         let cancelled = running.cancelled.load(Ordering::Relaxed);

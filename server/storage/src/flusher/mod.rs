@@ -19,6 +19,7 @@ mod space;
 mod tests;
 
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -269,7 +270,9 @@ impl Task {
                 Some(Command::BeginImport(response)) => {
                     // The store is about to be replaced, and the import needs the disk.
                     self.defrag.make_way();
-                    response.send(io_result(self.flusher.begin_import())).ok();
+                    response
+                        .send(io_result(self.flusher.begin_import(), self.store.dir()))
+                        .ok();
                 }
                 Some(Command::Install(imported, response)) => {
                     response.send(self.install(*imported)).ok();
@@ -373,7 +376,7 @@ impl Task {
         {
             flushed = self.flusher.flush(bound);
         }
-        let flushed = io_result(flushed)?;
+        let flushed = io_result(flushed, self.store.dir())?;
 
         for took in &flushed.commits {
             self.metrics.commits.observe_duration(*took);
@@ -443,7 +446,7 @@ impl Task {
                 self.next_step = Some(Instant::now() + pause);
             }
             Err(error) => {
-                exit_on_failed_write(&error);
+                exit_on_failed_write(&error, self.store.dir());
                 tracing::error!(%error, "a compaction step failed and will be retried");
                 self.next_step = Some(Instant::now() + RETRY);
             }
@@ -494,7 +497,7 @@ impl Task {
     }
 
     fn install(&mut self, imported: Imported) -> io::Result<()> {
-        let installed = io_result(self.flusher.install(imported))?;
+        let installed = io_result(self.flusher.install(imported), self.store.dir())?;
         self.flushed = installed.position;
         *self.shared.last_flush.lock() = installed.applied;
         Ok(())
@@ -525,16 +528,19 @@ fn warn_on_failed_checkpoint<T>(written: Result<T, FlushError>) {
 }
 
 /// Terminates the process after a failed write: only a restart can find out what is on the disk.
-fn exit_on_failed_write(error: &FlushError) {
+fn exit_on_failed_write(error: &FlushError, dir: &Path) {
     if let FlushError::Storage(error) = error {
-        halt(&error.to_string());
+        halt(&format!(
+            "the store in {} cannot be written: {error}",
+            dir.display()
+        ));
     }
 }
 
-/// Converts the error for callers outside the store. Terminates the process after a failed write.
-pub fn io_result<T>(result: Result<T, FlushError>) -> io::Result<T> {
+/// Converts an error of the store in `dir`. Terminates the process after a failed write.
+pub fn io_result<T>(result: Result<T, FlushError>, dir: &Path) -> io::Result<T> {
     result
-        .inspect_err(exit_on_failed_write)
+        .inspect_err(|error| exit_on_failed_write(error, dir))
         .map_err(|error| match error {
             FlushError::Full => io::Error::new(io::ErrorKind::StorageFull, error),
             other => io::Error::other(other),
