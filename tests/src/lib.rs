@@ -24,7 +24,7 @@ pub use keystead_harness::{
     SmallDisk, is_long, optional_oracle, oracle, seed, skip, skip_unless_long, times, uses_oracle,
 };
 pub use keystead_testbed::*;
-pub use kinds::{both_kinds, kinds};
+pub use kinds::{both_kinds, kinds, on_each_with};
 pub use random::Random;
 pub use session::{Session, compare_transcripts, on_both, on_both_with};
 pub use unary::Unary;

@@ -5,6 +5,7 @@ use std::fmt::Debug;
 use std::future::Future;
 use std::time::Duration;
 
+use futures::future::LocalBoxFuture;
 use keystead_harness::{build_oracle, skip};
 use keystead_proto::etcdserverpb::StatusRequest;
 use keystead_testbed::{Kind, Server, eventually};
@@ -150,6 +151,14 @@ pub async fn on_both(script: impl AsyncFn(&mut Session)) {
 /// # Panics
 /// As [`on_both`].
 pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)) {
+    run_and_compare(arguments, &|server| Box::pin(transcript(server, &script))).await;
+}
+
+/// Not generic, so that it is compiled once instead of for each test.
+async fn run_and_compare<'a>(
+    arguments: &[&str],
+    run: &dyn Fn(Server) -> LocalBoxFuture<'a, Vec<String>>,
+) {
     let recording = Recording::next();
     let keystead = async || {
         let server = Server::start(Kind::Keystead, arguments, &[]).await;
@@ -157,7 +166,7 @@ pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)
     };
     Kind::Etcd.build().await;
     if !build_oracle().is_some_and(|programs| programs.join("etcd").exists()) {
-        let actual = transcript(keystead().await, &script).await;
+        let actual = run(keystead().await).await;
         return match recording.filter(Recording::exists) {
             Some(recording) => recording.compare(&actual),
             None => skip("there is neither etcd nor its recorded transcript to compare with"),
@@ -166,7 +175,7 @@ pub async fn on_both_with(arguments: &[&str], script: impl AsyncFn(&mut Session)
     let etcd = Server::start(Kind::Etcd, arguments, &[]).await;
     let (etcd, keystead) = (etcd.expect("it is built"), keystead().await);
     wait_for_storage_version(&etcd).await;
-    let (expected, actual) = tokio::join!(transcript(etcd, &script), transcript(keystead, &script));
+    let (expected, actual) = tokio::join!(run(etcd), run(keystead));
     compare_transcripts(&expected, &actual);
     let recording = recording.inspect(|recording| recording.update(&expected));
     if let Some(recording) = recording.filter(Recording::exists) {

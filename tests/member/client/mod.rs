@@ -44,24 +44,14 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions, KeyRange, Range};
-use keystead_tests::{Server, eventually, kinds};
+use keystead_tests::{Server, eventually, on_each_with};
 
 /// The time limit of each step, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs a test on a new server of each of the [`kinds`], at the same time.
+/// Runs a test on a new server of each kind, at the same time.
 async fn on_each(test: impl AsyncFn(&mut Server)) {
     on_each_with(&[], test).await;
-}
-
-/// Like [`on_each`], with additional arguments for the servers.
-async fn on_each_with(arguments: &[&str], test: impl AsyncFn(&mut Server)) {
-    let run = async |kind| {
-        if let Some(mut server) = Server::start(kind, arguments, &[]).await {
-            test(&mut server).await;
-        }
-    };
-    futures::future::join_all(kinds().map(run)).await;
 }
 
 /// A client of one server.

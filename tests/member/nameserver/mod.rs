@@ -18,20 +18,15 @@ mod transport;
 use std::time::Duration;
 
 use keystead_client::{CallOptions, Client, ConnectOptions};
-use keystead_tests::{Server, kinds};
+use keystead_tests::{Server, on_each_with};
 use serde_json::{Value, json};
 
 /// The time limit of each step, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Runs a test on a new server of each of the [`kinds`], at the same time.
+/// Runs a test on a new server of each kind, at the same time.
 pub async fn on_each(test: impl AsyncFn(&mut Server)) {
-    let run = async |kind| {
-        if let Some(mut server) = Server::start(kind, &["--bcrypt-cost", "4"], &[]).await {
-            test(&mut server).await;
-        }
-    };
-    futures::future::join_all(kinds().map(run)).await;
+    on_each_with(&["--bcrypt-cost", "4"], test).await;
 }
 
 pub fn connect_options(server: &Server) -> ConnectOptions {

@@ -22,17 +22,12 @@ use std::process::Output;
 use std::time::Duration;
 
 use keystead_client::{Client, ConnectOptions};
-use keystead_tests::{Server, eventually, keystead, kinds};
+use keystead_tests::{Server, eventually, keystead, on_each_with};
 use tokio::process::Command;
 
-/// Runs a test on a new server of each of the [`kinds`].
+/// Runs a test on a new server of each kind.
 async fn on_each(test: impl AsyncFn(&Server)) {
-    let run = async |kind| {
-        if let Some(server) = Server::start(kind, &[], &[]).await {
-            test(&server).await;
-        }
-    };
-    futures::future::join_all(kinds().map(run)).await;
+    on_each_with(&[], async |server| test(server).await).await;
 }
 
 /// A command for a server.
