@@ -9,9 +9,9 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use keystead_mvcc::{KeyValueRef, Row};
+use prost::encoding::{encode_varint, encoded_len_varint};
 
 use super::history::{History, PreviousVersions, previous};
-use super::varint;
 
 /// The encoded events of one batch of rows.
 #[derive(Default)]
@@ -149,13 +149,13 @@ const KV_MOD_REVISION: u8 = 3 << 3;
 
 /// The size of a field of `len` bytes, with its tag and length.
 fn field_len(len: usize) -> usize {
-    1 + varint::len(len as u64) + len
+    1 + encoded_len_varint(len as u64) + len
 }
 
 /// The lengths of an event's kv and of the whole event.
 fn lengths(row: &Row, previous: Option<&Bytes>) -> (usize, usize) {
     let kv_len = match row.tombstone {
-        true => field_len(key_of(row).len()) + 1 + varint::len(row.revision.main as u64),
+        true => field_len(key_of(row).len()) + 1 + encoded_len_varint(row.revision.main as u64),
         false => row.payload.len(),
     };
     let previous_len = previous.map_or(0, |kv| field_len(kv.len()));
@@ -167,25 +167,25 @@ fn encode(out: &mut Vec<u8>, row: &Row, previous: Option<&Bytes>) {
     let (kv_len, len) = lengths(row, previous);
     out.reserve(field_len(len));
     out.push(EVENTS);
-    varint::put(out, len as u64);
+    encode_varint(len as u64, out);
     if row.tombstone {
         out.extend_from_slice(&[TYPE, DELETE]);
     }
     out.push(KV);
-    varint::put(out, kv_len as u64);
+    encode_varint(kv_len as u64, out);
     if row.tombstone {
         let key = key_of(row);
         out.push(KV_KEY);
-        varint::put(out, key.len() as u64);
+        encode_varint(key.len() as u64, out);
         out.extend_from_slice(key);
         out.push(KV_MOD_REVISION);
-        varint::put(out, row.revision.main as u64);
+        encode_varint(row.revision.main as u64, out);
     } else {
         out.extend_from_slice(&row.payload);
     }
     if let Some(kv) = previous {
         out.push(PREV_KV);
-        varint::put(out, kv.len() as u64);
+        encode_varint(kv.len() as u64, out);
         out.extend_from_slice(kv);
     }
 }

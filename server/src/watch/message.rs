@@ -3,7 +3,7 @@
 //! Each message is preceded by gRPC's five bytes (a compression flag and the length), so the
 //! connection sends a buffer of any number of messages in one piece. Events arrive already encoded.
 
-use super::varint;
+use prost::encoding::{encode_varint, encoded_len_varint};
 
 const HEADER: u8 = 1 << 3 | 2;
 const WATCH_ID: u8 = 2 << 3;
@@ -36,11 +36,11 @@ impl Head<'_> {
             if value == 0 {
                 0
             } else {
-                1 + varint::len(value as u64)
+                1 + encoded_len_varint(value as u64)
             }
         };
         let flag = |set: bool| if set { 2 } else { 0 };
-        let bytes = |len: usize| 1 + varint::len(len as u64) + len;
+        let bytes = |len: usize| 1 + encoded_len_varint(len as u64) + len;
         let reason = self.cancel_reason.len();
         bytes(self.header.len())
             + number(self.watch_id)
@@ -59,7 +59,7 @@ impl Head<'_> {
         out.push(0);
         out.extend_from_slice(&(len as u32).to_be_bytes());
         out.push(HEADER);
-        varint::put(out, self.header.len() as u64);
+        encode_varint(self.header.len() as u64, out);
         out.extend_from_slice(self.header);
         put_number(out, WATCH_ID, self.watch_id);
         put_number(out, CREATED, i64::from(self.created));
@@ -67,7 +67,7 @@ impl Head<'_> {
         put_number(out, COMPACT_REVISION, self.compact_revision);
         if !self.cancel_reason.is_empty() {
             out.push(CANCEL_REASON);
-            varint::put(out, self.cancel_reason.len() as u64);
+            encode_varint(self.cancel_reason.len() as u64, out);
             out.extend_from_slice(self.cancel_reason.as_bytes());
         }
         put_number(out, FRAGMENT, i64::from(self.fragment));
@@ -77,7 +77,7 @@ impl Head<'_> {
 fn put_number(out: &mut Vec<u8>, tag: u8, value: i64) {
     if value != 0 {
         out.push(tag);
-        varint::put(out, value as u64);
+        encode_varint(value as u64, out);
     }
 }
 

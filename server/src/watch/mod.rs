@@ -45,7 +45,6 @@ mod round;
 mod send_buffer;
 mod shared_events;
 mod stream;
-mod varint;
 mod wait;
 mod wait_request;
 
