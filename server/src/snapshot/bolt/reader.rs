@@ -147,7 +147,7 @@ impl Reader {
         id: u64,
         depth: usize,
         last: &mut Vec<u8>,
-        each: &mut impl FnMut(&Page, Entry) -> Result<(), E>,
+        each: &mut dyn FnMut(&Page, Entry) -> Result<(), E>,
     ) -> Result<(), E> {
         let page = self.read(id)?;
         match page.flags() {
@@ -266,7 +266,7 @@ impl Page {
     fn entries<E: From<Damage>>(
         &self,
         last: &mut Vec<u8>,
-        each: &mut impl FnMut(&Page, Entry) -> Result<(), E>,
+        each: &mut dyn FnMut(&Page, Entry) -> Result<(), E>,
     ) -> Result<(), E> {
         for at in 0..self.count() {
             let entry = self.entry(at);
