@@ -4,6 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use fastrand::Rng;
+
 use super::super::batch::SECTOR_BYTES;
 use super::memory::{Event, Fault, Image, Memory, write};
 use super::model::{Model, RandomStep, Step, adapt, submit};
@@ -104,7 +106,7 @@ impl Disk {
 
     /// Possible states after a cut: with all unsynced data, with none, with the last write cut at each sector from either
     /// end, and with random subsets.
-    fn states(&self, random: &mut Random) -> Vec<Image> {
+    fn states(&self, random: &mut Rng) -> Vec<Image> {
         let mut states = Vec::new();
         let newest = self.dirty.iter().filter(|sector| sector.newest).count();
         let older = self.dirty.len() - newest;
@@ -119,10 +121,8 @@ impl Disk {
                 states.push(self.cut(renamed, &|at, _| at < older || at >= older + torn));
             }
             for _ in 0..6 {
-                let seed = random.next_u64();
-                states.push(self.cut(renamed, &|at, _| {
-                    Random(seed ^ at as u64).next_u64() & 1 == 0
-                }));
+                let seed = random.u64(..);
+                states.push(self.cut(renamed, &|at, _| Rng::with_seed(seed ^ at as u64).bool()));
             }
         }
         states
@@ -143,19 +143,7 @@ fn rename(names: &mut BTreeMap<String, usize>, event: &Event) {
     }
 }
 
-/// The splitmix64 generator.
-struct Random(u64);
-
-impl Random {
-    fn next_u64(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-}
-
-fn random_steps(random: &mut Random, count: usize) -> Vec<RandomStep> {
+fn random_steps(random: &mut Rng, count: usize) -> Vec<RandomStep> {
     let random_step = |next: u64| match next % 9 {
         0 => RandomStep::Truncate(next >> 8 & 15),
         1 | 2 => RandomStep::Purge(8 + (next >> 8) % 9),
@@ -170,7 +158,7 @@ fn random_steps(random: &mut Random, count: usize) -> Vec<RandomStep> {
         },
     };
     (0..count)
-        .map(|_| random_step(random.next_u64() >> 1))
+        .map(|_| random_step(random.u64(..) >> 1))
         .collect()
 }
 
@@ -215,7 +203,7 @@ fn check_all(
     start: &Image,
     trace: &[Event],
     models: &[Model],
-    random: &mut Random,
+    random: &mut Rng,
 ) -> (usize, Vec<(Image, Model)>) {
     let mut disk = Disk::of(start);
     let (mut acknowledged, mut count) = (0, 0);
@@ -232,7 +220,7 @@ fn check_all(
             let known = checked.entry(image.clone());
             let at = *known.or_insert_with(|| check(&image, acknowledged, models));
             count += 1;
-            if random.next_u64().is_multiple_of(64) {
+            if random.u64(..).is_multiple_of(64) {
                 sample.push((image, models[at].clone()));
             }
         }
@@ -246,7 +234,7 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
     let seeds = keystead_harness::times("KEYSTEAD_WAL_SEEDS", 2, 6);
     for seed in 0..seeds {
         println!("seed {seed}");
-        let mut random = Random(seed);
+        let mut random = Rng::with_seed(seed);
         let (steps, models) = adapt(&random_steps(&mut random, 40), &Model::default());
         let files = Memory::default();
         run(&files, &steps, 1 + seed as usize % 4);
@@ -269,7 +257,7 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
 
 #[test]
 fn a_failed_call_acknowledges_nothing_and_loses_no_acknowledged_step() {
-    let mut random = Random(99);
+    let mut random = Rng::with_seed(99);
     let (steps, models) = adapt(&random_steps(&mut random, 30), &Model::default());
     let files = Memory::default();
     run(&files, &steps, 3);
