@@ -152,7 +152,7 @@ fn founder(entry: &[u8]) -> Option<Member> {
 pub fn entries_after(log: &Path, applied: u64) -> io::Result<usize> {
     // The indexes after `applied`, and whether the entry has data. A new leader's first entry has none.
     let mut found: Vec<(u64, bool)> = Vec::new();
-    for path in files_with(log, applied + 1)? {
+    for path in files_with(log, applied.saturating_add(1))? {
         let mut file = BufReader::new(File::open(path)?);
         while let Some(record) = next(&mut file)? {
             let data = record.data.filter(|_| record.kind == ENTRY);
@@ -260,8 +260,8 @@ mod tests {
             &[record(10, b"torn")[..9].to_vec()],
         );
         fs::write(dir.path().join("0.tmp"), "").expect("written");
-        let counts =
-            [6, 7, 8, 9, 10].map(|applied| entries_after(dir.path(), applied).expect("read"));
-        assert_eq!(counts, [2, 2, 1, 0, 0]);
+        let counts = [6, 7, 8, 9, 10, u64::MAX]
+            .map(|applied| entries_after(dir.path(), applied).expect("read"));
+        assert_eq!(counts, [2, 2, 1, 0, 0, 0]);
     }
 }

@@ -153,6 +153,8 @@ impl Reader {
         match page.flags() {
             LEAF if page.count() == 0 && depth > 0 => Err(page.damage("a leaf is empty").into()),
             LEAF => page.entries(last, each),
+            // Every path must end in a key, whose order then reveals a page that is reached twice.
+            BRANCH if page.count() == 0 => Err(page.damage("a branch is empty").into()),
             BRANCH if depth == MAX_DEPTH => Err(page.damage("the tree is too deep").into()),
             BRANCH => (0..page.count())
                 .try_for_each(|at| self.walk_page(page.child(at), depth + 1, last, each)),
@@ -371,6 +373,18 @@ mod tests {
         assert_eq!(cut, "is cut off: it has 12297 bytes of 20480");
         file.write_all_at(&[0; 8192], 0).expect("written");
         assert!(matches!(read(&file), Err(Damage::NoMeta)));
+    }
+
+    #[test]
+    fn an_empty_branch_is_refused() {
+        let file = file_of(&[("a", vec![(b"k".to_vec(), b"v".to_vec())])]);
+        let reader = Reader::open(file.try_clone().expect("a file"), Progress::default());
+        let root_at = reader.expect("a sound file").root * 4096;
+        let flags_and_count = [BRANCH, 0].map(u16::to_le_bytes).concat();
+        file.write_all_at(&flags_and_count, root_at + 8)
+            .expect("written");
+        let damage = read(&file).expect_err("damaged").to_string();
+        assert!(damage.ends_with("a branch is empty"), "{damage}");
     }
 
     proptest! {

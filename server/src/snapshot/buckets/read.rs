@@ -209,13 +209,19 @@ fn revision(key: &[u8]) -> Option<(Revision, bool)> {
     let (main, rest) = key.split_first_chunk()?;
     let (sub, mark) = rest.strip_prefix(b"_")?.split_first_chunk()?;
     let main = i64::from_be_bytes(*main);
-    let sub = u32::try_from(u64::from_be_bytes(*sub)).ok()?;
+    // The index uses the highest bit of a sub revision.
+    let sub = i32::try_from(u64::from_be_bytes(*sub))
+        .ok()?
+        .cast_unsigned();
     let tombstone = match mark {
         b"" => false,
         b"t" => true,
         _ => return None,
     };
-    (main >= 0).then_some((Revision { main, sub }, tombstone))
+    // A store computes its next revision when it opens.
+    (0..i64::MAX)
+        .contains(&main)
+        .then_some((Revision { main, sub }, tombstone))
 }
 
 fn number(value: &[u8]) -> Option<u64> {
@@ -321,5 +327,17 @@ mod tests {
             assert_eq!(revision(&key(other)), None, "{other:?}");
         }
         assert_eq!(revision(&[0xff; 17]), None);
+    }
+
+    #[test]
+    fn a_revision_that_no_store_can_hold_is_refused() {
+        for (main, sub, fits) in [
+            (i64::MAX - 1, (1 << 31) - 1, true),
+            (i64::MAX, 0, false),
+            (2, 1 << 31, false),
+        ] {
+            let key = [main, sub].map(i64::to_be_bytes).join(&b'_');
+            assert_eq!(revision(&key).is_some(), fits, "{main}.{sub}");
+        }
     }
 }
