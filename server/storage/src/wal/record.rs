@@ -142,7 +142,7 @@ impl<'a> Cursor<'a> {
             }
             TRUNCATE => {
                 let (kept, index) = (self.flags(1)?, self.u64()?);
-                Some(Record::Truncate {
+                (index < u64::MAX).then_some(Record::Truncate {
                     last_kept: (kept == 1).then_some(index),
                 })
             }

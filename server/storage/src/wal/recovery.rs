@@ -22,6 +22,10 @@ use super::replay::{Chain, Replayed};
 use super::segment::{self, Segment};
 use super::segment_reader::SegmentReader;
 
+/// No log reaches this generation, sequence number or segment number. Below it, the writer can
+/// count on without an overflow.
+const COUNTER_LIMIT: u64 = 1 << 63;
+
 /// The recovered log, ready for the writer.
 pub(super) struct RecoveredLog {
     pub index: LogIndex,
@@ -271,6 +275,10 @@ impl Scan<'_> {
                 found: header.version,
                 known: VERSION,
             });
+        }
+        if header.generation.max(header.sequence).max(number) >= COUNTER_LIMIT {
+            let reason = "a counter in the header of a batch is too large";
+            return Err(corrupt(self.files, number, offset, reason));
         }
         Ok(self
             .is_complete(reader, offset, &header)?

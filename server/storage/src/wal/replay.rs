@@ -81,7 +81,7 @@ impl Replayed {
             return Err("entries do not follow one another");
         }
 
-        for (index, entry) in (first..).zip(descriptions(table)) {
+        for (index, entry) in (first..u64::MAX).zip(descriptions(table)) {
             let id = EntryId {
                 term: entry.term,
                 leader: entry.leader,
@@ -123,6 +123,18 @@ mod tests {
             let appended = replayed.append(first, &[0; ENTRY_BYTES], 1, &mut 0);
             assert_eq!(appended.is_ok(), follows, "{first}");
         }
+    }
+
+    #[test]
+    fn an_entry_may_have_the_highest_index() {
+        let mut replayed = Replayed {
+            index: LogIndex::empty(0),
+            vote: None,
+            committed: None,
+            chain: None,
+        };
+        let appended = replayed.append(u64::MAX - 1, &[0; ENTRY_BYTES], 1, &mut 0);
+        assert_eq!((appended, replayed.index.next()), (Ok(()), Some(u64::MAX)));
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use proptest::prelude::*;
 
 use super::super::batch::{HEADER_BYTES, Header, SECTOR_BYTES};
-use super::super::record::{Records, descriptions};
+use super::super::record::{Malformed, Records, descriptions, put_truncate};
 use super::super::{OpenError, segment};
 use super::memory::{Image, Memory};
 use super::model::{Model, RandomStep, Step, adapt, submit};
@@ -420,6 +420,31 @@ fn a_batch_that_cannot_begin_a_log_is_not_replayed() {
         file[..HEADER_BYTES].copy_from_slice(&header.encode().0);
         assert_eq!(holds(&image), Model::default(), "{header:?}");
     }
+}
+
+#[test]
+fn a_batch_whose_counter_would_overflow_is_refused() {
+    let Written { image, batches, .. } = written(&[RandomStep::Vote(1)]);
+    for (generation, sequence, segment) in [(u64::MAX, 1, 1), (1, u64::MAX, 2), (1, 1, u64::MAX)] {
+        let header = Header {
+            generation,
+            sequence,
+            segment,
+            ..batches[0].header
+        };
+        let mut file = image[&batches[0].file].clone();
+        file[..HEADER_BYTES].copy_from_slice(&header.encode().0);
+        let error = try_open(&Image::from([(segment::name(segment), file)])).err();
+        let error = error.expect("refused").to_string();
+        assert!(error.contains("is too large"), "{header:?}: {error}");
+    }
+}
+
+#[test]
+fn a_truncation_after_an_impossible_index_is_malformed() {
+    let mut bytes = Vec::new();
+    put_truncate(&mut bytes, Some(u64::MAX));
+    assert_eq!(Records(&bytes).next(), Some(Err(Malformed)));
 }
 
 #[test]
