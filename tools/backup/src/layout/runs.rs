@@ -5,6 +5,9 @@ use super::names::{Chunk, Mark, Snapshot};
 use crate::error::Problem;
 use crate::time::Time;
 
+/// How many missing parts of one snapshot are reported. A damaged name can claim billions.
+const REPORTED_PARTS: usize = 100;
+
 /// A part of a chain in which no chunk is missing. An intact chain is one run.
 pub(crate) struct Run {
     pub from: Mark,
@@ -104,12 +107,41 @@ impl Chain {
             problems.push(Problem::MissingSnapshot(self.dir.to_string()));
         }
         for snapshot in finished {
-            let names = snapshot.missing_parts();
+            let names = snapshot.missing_parts().take(REPORTED_PARTS);
             let names = names.map(|part| self.dir.snapshot(&snapshot.name, part));
             problems.extend(names.map(Problem::Missing));
         }
         let holes = self.holes().into_iter();
         problems.extend(holes.map(|(after, end)| self.missing_changes(after, end)));
         problems
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::head::Label;
+    use super::super::names::{ChainDir, ChainId};
+    use super::*;
+
+    #[test]
+    fn only_the_first_missing_parts_of_a_snapshot_are_reported() {
+        let name = "log1-rev1-20260102T030405.678Z_until_20260102T030405.678Z_parts9999.stored";
+        let (name, marker) = Snapshot::parse(name).expect("a name");
+        let chain = Chain {
+            dir: ChainDir {
+                cluster: 1,
+                chain: ChainId(1),
+            },
+            head: Err(Problem::Missing("the head".to_owned())),
+            heads: Vec::new(),
+            label: Label::default(),
+            chunks: Vec::new(),
+            snapshots: vec![StoredSnapshot {
+                name,
+                objects: vec![marker],
+            }],
+            size_bytes: 0,
+        };
+        assert_eq!(chain.problems().len(), 1 + REPORTED_PARTS);
     }
 }
