@@ -30,6 +30,13 @@ endif()
 
 include(bindings/c/packaging/keystead-targets.cmake)
 
+# A project that embeds the client does not get its tests.
+if(PROJECT_SOURCE_DIR STREQUAL CMAKE_SOURCE_DIR)
+    enable_testing()
+    add_test(NAME c_and_cpp COMMAND "${PROJECT_SOURCE_DIR}/bindings/c/check")
+    set_tests_properties(c_and_cpp PROPERTIES SKIP_RETURN_CODE 77)
+endif()
+
 if(APPLE)
     # Programs look the library up under this name.
     set(shared "${PROJECT_BINARY_DIR}/libkeystead.${PROJECT_VERSION_MAJOR}.dylib")
