@@ -29,7 +29,7 @@ impl Ui {
         let deadline = context.explicit_timeout.unwrap_or(TIMEOUT);
         let connect = context.client.to_builder();
         let options = Options {
-            connect: connect.configure(|it| it.call.deadline = deadline),
+            connect: connect.configure(|it| it.call.set_deadline(deadline)),
             port: self.port.unwrap_or(0),
             allows_changes: self.allow_changes,
         };
