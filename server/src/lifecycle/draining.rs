@@ -5,6 +5,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use crate::member::local_member::LocalMember;
+use crate::net::TIME_FOR_TURNS;
 
 /// How soon the drain ends when the other members stop too.
 const QUORUM_CHECK: Duration = Duration::from_millis(100);
@@ -35,4 +36,10 @@ pub(super) async fn run(member: &LocalMember, interrupted: impl Future) {
     }
     let (remaining, took) = (member.drain.remaining(), began.elapsed());
     tracing::info!(remaining, ?took, "finished moving clients");
+    if took >= limit.mul_f64(TIME_FOR_TURNS) {
+        tracing::warn!(
+            ?limit,
+            "clients had too little time to move: raise --drain-timeout"
+        );
+    }
 }

@@ -22,6 +22,8 @@ const CONCURRENT_MOVES: usize = 4;
 const SHORTEST_TURN: Duration = Duration::from_millis(1);
 /// The pace while no client completes its move.
 const LONGEST_TURN: Duration = Duration::from_millis(250);
+/// However slowly clients move, each has its turn within this part of the drain's time.
+pub(crate) const TIME_FOR_TURNS: f64 = 0.75;
 
 /// The connections of all shards that can be sent away.
 #[derive(Debug, Default)]
@@ -91,9 +93,8 @@ impl Drain {
 
 /// Gives each client its turn, and waits until all have left.
 async fn send_away(clients: &[Arc<Departure>], deadline: Instant) {
-    // However slowly they move, the last one has a quarter of the time for it.
     let mut latest = Instant::now();
-    let share = (deadline - latest).mul_f64(0.75 / clients.len().max(1) as f64);
+    let share = (deadline - latest).mul_f64(TIME_FOR_TURNS / clients.len().max(1) as f64);
     let mut pace = interval(SHORTEST_TURN);
     pace.set_missed_tick_behavior(MissedTickBehavior::Delay);
 

@@ -53,6 +53,7 @@ use crate::client_certificates::ClientCertificates;
 use crate::config::Keepalive;
 use crate::metrics::ClientMeter;
 
+pub(crate) use drain::TIME_FOR_TURNS;
 pub use drain::{Departure, Drain};
 pub use handshake_queue::HandshakeQueue;
 pub use http_request::{Http2Body, HttpRequest, RequestBody, ResponseBody, WebSocketCall};
