@@ -147,7 +147,7 @@ impl Client {
             for_host.is_some_and(|host| Some(host.as_str()) == target.host())
         };
         let found = self.read_around(target).await?.into_iter();
-        let (stand_ins, others): (Vec<_>, Vec<_>) = found.partition(stands_in);
+        let (stand_ins, mut others): (Vec<_>, Vec<_>) = found.partition(stands_in);
         for stand_in in stand_ins {
             self.txn(stand_in.replace_with(None)).await?;
         }
@@ -155,6 +155,8 @@ impl Client {
             .iter()
             .filter(|it| Follows::of(&it.kv.value).is_none());
         let taken: HashSet<_> = unaware.map(|it| it.kv.key.clone()).collect();
+        // Those that need a write come first, so that a retry after a timeout gets further.
+        others.sort_by_cached_key(|it| unpark(&it.kv, &it.entry).is_none());
         for found in others.into_iter().filter(|it| target.covers(&it.entry)) {
             if let Some(mark) = self.first_mark_of(&found.entry).await? {
                 if !ended.remaining.contains(&mark) {
