@@ -13,9 +13,11 @@ mod responses;
 mod snapshot;
 
 use std::io;
+use std::pin::pin;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
+use futures::future::{Either, select};
 use keystead_proto::peer::{ConnectionPurpose, Hello, Welcome};
 use keystead_storage::data_dir::InstallMarker;
 use keystead_storage::flusher;
@@ -246,8 +248,15 @@ async fn connection(
         DEFERRED_RESPONSE_DELAY,
         &metrics.sent_bytes,
     );
-    let (handled, written) = tokio::join!(serving, writing);
-    let ended = handled.and(written);
+    let ended = match select(pin!(serving), pin!(writing)).await {
+        // Without a quorum, a forwarded batch would keep the connection open until its deadline.
+        Either::Left((handled, writing)) if hello.purpose() == ConnectionPurpose::Calls => {
+            let written = timeout(2 * DEFERRED_RESPONSE_DELAY, writing).await;
+            handled.and(written.unwrap_or(Ok(())))
+        }
+        Either::Left((handled, writing)) => handled.and(writing.await),
+        Either::Right((written, serving)) => serving.await.and(written),
+    };
     metrics.receive_failures.add(u64::from(ended.is_err()));
     ended
 }
