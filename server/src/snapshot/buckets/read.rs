@@ -129,10 +129,10 @@ impl Buckets {
             finished_compaction: compaction(key::FINISHED_COMPACTION)?,
             tables: SnapshotTables {
                 leases: self.records(bucket::LEASE, |_, value| lease(value))?,
-                alarms: self.records(bucket::ALARM, |key, _| AlarmMember::decode(key).ok())?,
+                alarms: self.records(bucket::ALARM, |key, _| alarm(key))?,
                 members: Vec::new(),
-                users: self.records(bucket::AUTH_USERS, |_, value| User::decode(value).ok())?,
-                roles: self.records(bucket::AUTH_ROLES, |_, value| Role::decode(value).ok())?,
+                users: self.records(bucket::AUTH_USERS, user)?,
+                roles: self.records(bucket::AUTH_ROLES, role)?,
                 auth_enabled: enabled.unwrap_or(false),
                 // The revision is missing before the first change, and counts from 1.
                 auth_revision: auth_revision.unwrap_or(0).max(1),
@@ -228,6 +228,22 @@ fn number(value: &[u8]) -> Option<u64> {
     Some(u64::from_be_bytes(value.try_into().ok()?))
 }
 
+/// The next snapshot takes the key of an alarm, a user or a role from the decoded record. An empty
+/// key would make that file unreadable.
+fn alarm(key: &[u8]) -> Option<AlarmMember> {
+    AlarmMember::decode(key)
+        .ok()
+        .filter(|it| it.encoded_len() > 0)
+}
+
+fn user(key: &[u8], value: &[u8]) -> Option<User> {
+    User::decode(value).ok().filter(|it| it.name == key)
+}
+
+fn role(key: &[u8], value: &[u8]) -> Option<Role> {
+    Role::decode(value).ok().filter(|it| it.name == key)
+}
+
 fn lease(value: &[u8]) -> Option<(i64, LeaseInfo)> {
     let record = LeaseRecord::decode(value).ok()?;
     let info = LeaseInfo {
@@ -314,6 +330,15 @@ mod tests {
         };
         buckets.stamped_rows(each).expect("readable");
         assert_eq!(found, [(12, 1, false), (13, 1, true)]);
+    }
+
+    #[test]
+    fn a_record_that_contradicts_its_key_is_refused() {
+        for (value, fits) in [("\n\x03ann", true), ("\n\x03bob", false), ("", false)] {
+            assert_eq!(user(b"ann", value.as_bytes()).is_some(), fits, "{value:?}");
+            assert_eq!(role(b"ann", value.as_bytes()).is_some(), fits, "{value:?}");
+        }
+        assert_eq!(alarm(b"\x08\0"), None);
     }
 
     #[test]
