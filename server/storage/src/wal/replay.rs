@@ -58,7 +58,12 @@ impl Replayed {
                 self.vote = vote.map(Bytes::copy_from_slice);
                 self.index.set_purged(purged);
             }
-            Record::Head { .. } => {}
+            // It takes the place of the earlier segments once they are recycled.
+            Record::Head { vote, purged } => {
+                if vote != self.vote.as_deref() || purged != self.index.purged() {
+                    return Err("a segment begins with a wrong vote or purge mark");
+                }
+            }
         }
         Ok(())
     }
@@ -106,14 +111,18 @@ mod tests {
     use crate::wal::batch::VERSION;
     use crate::wal::record::ENTRY_BYTES;
 
-    #[test]
-    fn entries_may_leave_a_gap_only_before_the_first_one() {
-        let mut replayed = Replayed {
+    fn empty() -> Replayed {
+        Replayed {
             index: LogIndex::empty(0),
             vote: None,
             committed: None,
             chain: None,
-        };
+        }
+    }
+
+    #[test]
+    fn entries_may_leave_a_gap_only_before_the_first_one() {
+        let mut replayed = empty();
         replayed.index.purge(EntryId {
             term: 1,
             leader: 1,
@@ -127,14 +136,33 @@ mod tests {
 
     #[test]
     fn an_entry_may_have_the_highest_index() {
-        let mut replayed = Replayed {
-            index: LogIndex::empty(0),
-            vote: None,
-            committed: None,
-            chain: None,
-        };
+        let mut replayed = empty();
         let appended = replayed.append(u64::MAX - 1, &[0; ENTRY_BYTES], 1, &mut 0);
         assert_eq!((appended, replayed.index.next()), (Ok(()), Some(u64::MAX)));
+    }
+
+    #[test]
+    fn a_later_segment_must_repeat_the_vote_and_the_purge_mark() {
+        let mut replayed = empty();
+        replayed.chain = Some(Chain {
+            log: 7,
+            generation: 1,
+            sequence: 1,
+            crc: 0,
+        });
+        let id = EntryId {
+            term: 1,
+            leader: 1,
+            index: 4,
+        };
+        for (vote, purged, fits) in [
+            (None, None, true),
+            (Some(&b"vote"[..]), None, false),
+            (None, Some(id), false),
+        ] {
+            let head = Record::Head { vote, purged };
+            assert_eq!(replayed.record(&head, 2, &mut 0).is_ok(), fits, "{head:?}");
+        }
     }
 
     #[test]
