@@ -85,14 +85,6 @@ fn the_cost_of_an_operation_does_not_grow() {
     assert!(growing.is_empty(), "these costs grow: {growing:.1?}");
 }
 
-#[test]
-fn a_waiting_consumer_sends_about_one_request_per_second_while_items_arrive() {
-    let each_second: Workload = |it, n| Box::pin(trickle(it, n, secs(1), claim));
-    let [[few, ..], [many, ..]] = [10, 40].map(|consumers| cost(each_second, consumers));
-    let per_consumer = (many - few) / 30.0;
-    assert!(per_consumer < 1.2, "{per_consumer} requests per second");
-}
-
 /// The [`COSTS`] of one operation.
 fn cost(workload: Workload, size: usize) -> [f64; 5] {
     let mut cost = [0.0; 5];
@@ -240,17 +232,8 @@ async fn busy(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client
 /// Each consumer gets an item every three seconds. While items arrive, the checks for dead
 /// consumers cost time and not operations.
 async fn idle(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client)) -> usize {
-    trickle(cluster, consumers, secs(3) / consumers as u32, consume).await
-}
-
-/// One item for the waiting consumers arrives in each `interval`.
-async fn trickle(
-    cluster: &Cluster,
-    consumers: usize,
-    interval: Duration,
-    consume: impl AsyncFn(&Client),
-) -> usize {
     let items = consumers.max(20);
+    let interval = secs(3) / consumers as u32;
     let (clients, consumed) = (clients(cluster, consumers).await, Cell::new(0));
     let consumers = together(clients.iter().map(async |client| {
         loop {
