@@ -186,8 +186,8 @@ impl Client {
         client
     }
 
-    /// The same client with other options for its calls. A deadline that was
-    /// [set](CallOptions::set_deadline) stays so if `call` has the same duration.
+    /// The same client with other options for its calls. An explicit deadline of ten seconds stays
+    /// [explicit](CallOptions::set_deadline) if `call` has ten seconds too.
     #[must_use = "this returns a new client and does not change the original"]
     pub fn with_options(&self, mut call: CallOptions) -> Client {
         // A chosen deadline stays chosen when it comes back from `call_options`.

@@ -366,7 +366,8 @@ const DEADLINE: Duration = Duration::from_secs(10);
 const CHOSEN_DEADLINE: Duration = DEADLINE.saturating_add(Duration::from_nanos(1));
 
 impl CallOptions {
-    /// Sets a deadline that also limits work of any size, even if it equals the default.
+    /// Sets an explicit deadline. Unlike the default, it limits a whole listing, redrive or change
+    /// of maintenance, even if it is ten seconds.
     pub fn set_deadline(&mut self, deadline: Duration) {
         self.deadline = match deadline {
             DEADLINE => CHOSEN_DEADLINE,

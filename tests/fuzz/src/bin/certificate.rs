@@ -3,6 +3,7 @@
 
 #![no_main]
 
+// Private source of the product, of which this target uses only a part.
 #[allow(dead_code, unused_imports)]
 #[path = "../../../../transport/tls/src/x509/mod.rs"]
 mod x509;

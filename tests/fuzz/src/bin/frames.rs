@@ -22,10 +22,12 @@ fn check(input: &[u8]) {
     assert_eq!(read(usize::from(*step)), read(usize::MAX));
 }
 
+// Private source of the product, of which this target uses only a part.
 #[allow(dead_code)]
 #[path = "../../../../server/src/rpc.rs"]
 mod rpc;
 
+// Private source of the product, of which this target uses only a part.
 #[allow(dead_code)]
 #[path = "../../../../server/src/net"]
 mod net {

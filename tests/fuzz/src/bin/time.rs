@@ -3,6 +3,7 @@
 
 #![no_main]
 
+// Private source of the product, of which this target uses only a part.
 #[allow(dead_code, unused_imports)]
 #[path = "../../../../cli/src/timestamp/mod.rs"]
 mod timestamp;

@@ -3,6 +3,7 @@
 
 #![no_main]
 
+// Private source of the product, of which this target uses only a part.
 #[allow(dead_code)]
 #[path = "../../../../server/storage/src/wal/record.rs"]
 mod record;
