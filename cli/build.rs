@@ -1,4 +1,5 @@
-//! Sets `KEYSTEAD_COMMIT` to the commit that is built. Outside a clone it is empty, unless the builder provides it.
+//! Sets `KEYSTEAD_COMMIT` to the commit that is built. Outside a clone it is empty, unless the
+//! builder provides it.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +8,8 @@ fn main() {
     println!("cargo::rerun-if-env-changed=KEYSTEAD_COMMIT");
     let provided = std::env::var("KEYSTEAD_COMMIT").ok();
     let commit = provided.or_else(checked_out_commit).unwrap_or_default();
-    // Git's own abbreviation varies between clones, and `keystead status` compares the commits of members.
+    // Git's own abbreviation varies between clones, and `keystead status` compares the commits of
+    // members.
     println!("cargo::rustc-env=KEYSTEAD_COMMIT={commit:.7}");
 }
 

@@ -1,5 +1,6 @@
-//! Names the shared library as programs look it up, and keeps it loaded, because its threads never end. src/signal_pipe.rs
-//! explains the wrapped functions, and src/last_exit_handler.rs the file in C.
+//! Names the shared library as programs look it up, and keeps it loaded, because its threads never
+//! end. src/signal_pipe.rs explains the wrapped functions, and src/last_exit_handler.rs the file in
+//! C.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
@@ -11,7 +12,8 @@ fn main() {
             link(&format!("-soname,libkeystead.so.{major},-z,nodelete"));
             link("--wrap=socketpair,--wrap=fcntl");
 
-            // Cargo links through the C compiler. A library from the cc crate would come before AWS-LC.
+            // Cargo links through the C compiler. A library from the cc crate would come before
+            // AWS-LC.
             let source = variable("CARGO_MANIFEST_DIR") + "/src/first_destructor.c";
             println!("cargo::rerun-if-changed={source}");
             println!("cargo::rustc-cdylib-link-arg=-fPIC");

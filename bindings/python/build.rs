@@ -1,4 +1,5 @@
-//! Lets the linker of macOS leave Python's functions undefined. The interpreter that loads the module supplies them.
+//! Lets the linker of macOS leave Python's functions undefined. The interpreter that loads the
+//! module supplies them.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

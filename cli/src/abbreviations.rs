@@ -1,4 +1,5 @@
-//! Keeps the abbreviations of commands working when newer commands begin with the same letters. Scripts contain them.
+//! Keeps the abbreviations of commands working when newer commands begin with the same letters.
+//! Scripts contain them.
 
 use std::ffi::OsString;
 
@@ -17,7 +18,8 @@ const GENERATIONS: [&str; 7] = [
     "xds",
 ];
 
-/// Gives each command, as hidden aliases, the abbreviations that a newer command has made ambiguous.
+/// Gives each command, as hidden aliases, the abbreviations that a newer command has made
+/// ambiguous.
 pub fn with_old_abbreviations(program: Command) -> Command {
     program.mut_subcommands(|command| {
         let name = command.get_name().to_owned();
@@ -36,8 +38,8 @@ fn is_kept(start: &str, name: &str) -> bool {
     oldest.is_some_and(|names| names == [name]) && generations.any(|names| !names.is_empty())
 }
 
-/// Keeps `h` the abbreviation of `help`, which is clap's own command and cannot have an alias. Returns true if it replaced
-/// that word.
+/// Keeps `h` the abbreviation of `help`, which is clap's own command and cannot have an alias.
+/// Returns true if it replaced that word.
 pub fn expand_help(args: &mut [OsString], error: &clap::Error) -> bool {
     let unknown = error.get(ContextKind::InvalidSubcommand);
     let is_ambiguous = matches!(unknown, Some(ContextValue::String(word)) if word == "h");

@@ -101,7 +101,8 @@ impl CommandError {
         CommandError::new(Exit::BadArgs, message)
     }
 
-    /// Adds a hint to the error of a command that lists the keys under `prefix`: few users may read the whole store.
+    /// Adds a hint to the error of a command that lists the keys under `prefix`: few users may read
+    /// the whole store.
     pub fn of_listing(error: Error, prefix: &[u8]) -> CommandError {
         let needs_prefix = prefix.is_empty() && error.kind == Kind::PermissionDenied;
         CommandError::from(error).map_message(|it| match needs_prefix {

@@ -18,7 +18,8 @@ const GROUPS: &[(&str, &str)] = &[
     ("About this program",         "version completion manual help"),
 ];
 
-/// Lists the commands by task. Clap has one heading for all commands, so each group is rendered as a separate `Command`.
+/// Lists the commands by task. Clap has one heading for all commands, so each group is rendered as
+/// a separate `Command`.
 pub fn with_groups(program: Command) -> Command {
     if program.get_name() == "etcdutl" {
         return program;

@@ -1,8 +1,9 @@
-//! The Helm chart's preStop hook, which delays the stop of a member. It changes nothing in the cluster.
+//! The Helm chart's preStop hook, which delays the stop of a member. It changes nothing in the
+//! cluster.
 //!
-//! A PodDisruptionBudget counts pods, not members. After a scale-down it allows an eviction at once, although the departed
-//! members count for the quorum until the leader removes them. So an evicted member keeps running until then. The pod's
-//! grace period bounds the wait.
+//! A PodDisruptionBudget counts pods, not members. After a scale-down it allows an eviction at
+//! once, although the departed members count for the quorum until the leader removes them. So an
+//! evicted member keeps running until then. The pod's grace period bounds the wait.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -98,7 +99,8 @@ impl PreStop {
     }
 }
 
-/// Whether the quorum needs every running voter, and the leader is about to remove one that is down.
+/// Whether the quorum needs every running voter, and the leader is about to remove one that is
+/// down.
 fn must_stay(voters: &[Voter]) -> bool {
     let running = voters.iter().filter(|it| it.is_up).count();
     running == voters.len() / 2 + 1 && voters.iter().any(|it| !it.is_up && !it.is_permanent)

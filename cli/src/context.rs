@@ -31,7 +31,8 @@ pub struct Context {
     pub options: ConnectOptions,
     /// The endpoints as given by the user, by a profile or by DNS.
     pub endpoints: Vec<String>,
-    /// Whether the endpoints come from a profile, which means that the user did not choose a specific member.
+    /// Whether the endpoints come from a profile, which means that the user did not choose a
+    /// specific member.
     pub has_profile_endpoints: bool,
     /// Prints results in the chosen format.
     pub printer: Printer,
@@ -119,7 +120,8 @@ impl Context {
         })
     }
 
-    /// Returns a client that identifies itself as `program`, if given, so that others can see which application holds a lock.
+    /// Returns a client that identifies itself as `program`, if given, so that others can see which
+    /// application holds a lock.
     ///
     /// # Errors
     /// An endpoint is invalid.
@@ -133,8 +135,8 @@ impl Context {
         Ok(builder.configure(|it| it.program = program).lazy()?)
     }
 
-    /// Connects, for commands that would otherwise wait for a server indefinitely. Does nothing if the user set a time
-    /// limit, because then the server may start later.
+    /// Connects, for commands that would otherwise wait for a server indefinitely. Does nothing if
+    /// the user set a time limit, because then the server may start later.
     ///
     /// # Errors
     /// `Unavailable`: no endpoint could be reached.

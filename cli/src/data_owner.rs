@@ -1,7 +1,8 @@
-//! Keeps the owner of a member's files when root runs an offline command, as with sudo. The service could not read the
-//! files that root creates.
+//! Keeps the owner of a member's files when root runs an offline command, as with sudo. The service
+//! could not read the files that root creates.
 //!
-//! The service's user controls these directories, so a symbolic or hard link in them must not give it a file of root.
+//! The service's user controls these directories, so a symbolic or hard link in them must not give
+//! it a file of root.
 
 use std::fs::{File, Metadata};
 use std::io;
@@ -21,12 +22,13 @@ const OPEN: OFlags = OFlags::NOFOLLOW
     .union(OFlags::NONBLOCK)
     .union(OFlags::CLOEXEC);
 
-/// When it is dropped, root's files in the directories of an existing member get the owner of those directories. A
-/// command that fails or only reads may have created files too.
+/// When it is dropped, root's files in the directories of an existing member get the owner of those
+/// directories. A command that fails or only reads may have created files too.
 #[must_use]
 pub struct OwnerGuard(Vec<(PathBuf, File, Metadata)>);
 
-/// The directory from which a restored member gets its owner, and the path from there to the member's files.
+/// The directory from which a restored member gets its owner, and the path from there to the
+/// member's files.
 pub struct NewOwner {
     dir: File,
     owner: Metadata,
@@ -59,8 +61,8 @@ impl Drop for OwnerGuard {
 }
 
 impl NewOwner {
-    /// Call this before the restore. The owner is that of the data directory, or of the nearest directory above it if
-    /// it is missing.
+    /// Call this before the restore. The owner is that of the data directory, or of the nearest
+    /// directory above it if it is missing.
     pub fn of(data_dir: &Path) -> Option<NewOwner> {
         let data_dir = path::absolute(data_dir).ok()?;
         let existing = data_dir.ancestors().find(|it| it.exists())?;

@@ -1,5 +1,5 @@
-//! Writes to stderr on a dedicated thread. A command renews its lease on the same thread that prints its messages, so a
-//! reader that stalls must not block that thread.
+//! Writes to stderr on a dedicated thread. A command renews its lease on the same thread that
+//! prints its messages, so a reader that stalls must not block that thread.
 
 use std::io::{self, Write};
 use std::sync::OnceLock;

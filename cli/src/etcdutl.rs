@@ -1,5 +1,5 @@
-//! The command line of the program when it is called as `etcdutl`: commands on files and data directories, without a server.
-//! It reads no environment variables.
+//! The command line of the program when it is called as `etcdutl`: commands on files and data
+//! directories, without a server. It reads no environment variables.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -42,7 +42,8 @@ struct CommandLine {
         default_value = "simple"
     )]
     write_out: String,
-    /// How long to wait for a member to release its data directory; 0 means no limit [default: do not wait]
+    /// How long to wait for a member to release its data directory; 0 means no limit
+    /// [default: do not wait]
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     timeout: Option<Duration>,
     #[command(subcommand)]

@@ -1,4 +1,5 @@
-//! The log lines and errors of etcdutl that scripts match. They are printed only when the binary is invoked as `etcdutl`.
+//! The log lines and errors of etcdutl that scripts match. They are printed only when the binary is
+//! invoked as `etcdutl`.
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -46,7 +47,8 @@ fn log(message: &str, fields: &Value) {
     report(&format!("{time}\tinfo\t{message}\t{fields}"));
 }
 
-/// What etcdutl says about a file whose digest is missing or wrong. It checks that before anything else.
+/// What etcdutl says about a file whose digest is missing or wrong. It checks that before anything
+/// else.
 pub fn digest_error(path: &Path) -> Option<String> {
     let mut file = File::open(path).ok()?;
     let size_bytes = file.metadata().ok().filter(|it| it.is_file())?.len();

@@ -12,8 +12,8 @@ use crate::command_error::DEFAULT_ENDPOINT;
 #[derive(Args)]
 #[command(next_help_heading = "Global options")]
 pub struct GlobalOptions {
-    /// Directory with endpoints and certificates, created by `keystead init` or `keystead cert user`. Environment
-    /// variable: KEYSTEAD_PROFILE
+    /// Directory with endpoints and certificates, created by `keystead init` or
+    /// `keystead cert user`. Environment variable: KEYSTEAD_PROFILE
     #[arg(long, global = true, value_name = "DIRECTORY", value_hint = clap::ValueHint::DirPath)]
     pub profile: Option<PathBuf>,
     /// Endpoints of the cluster, separated by commas
@@ -86,12 +86,12 @@ pub struct GlobalOptions {
     /// Also accept endpoints without TLS from DNS
     #[arg(long, global = true, default_value = "true")]
     pub insecure_discovery: bool,
-    /// Time limit for each request or listing, which then also waits for a server that is starting [default: 5s
-    /// without progress, so a slow transfer continues]
+    /// Time limit for each request or listing, which then also waits for a server that is starting
+    /// [default: 5s without progress, so a slow transfer continues]
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     pub command_timeout: Option<std::time::Duration>,
-    /// Time limit for connecting to a member, including DNS [default: 2s, after which the attempt continues
-    /// alongside others]
+    /// Time limit for connecting to a member, including DNS
+    /// [default: 2s, after which the attempt continues alongside others]
     #[arg(long, global = true, value_name = "DURATION", value_parser = keystead_duration::parse)]
     pub dial_timeout: Option<std::time::Duration>,
     /// Interval of pings on an idle connection
@@ -121,7 +121,8 @@ pub struct GlobalOptions {
     /// Print the client's log to stderr
     #[arg(long, global = true)]
     pub debug: bool,
-    /// Whether the command line has `--write-out`. Its environment variable is meant only for commands with formats.
+    /// Whether the command line has `--write-out`. Its environment variable is meant only for
+    /// commands with formats.
     #[arg(skip)]
     pub has_format_option: bool,
     /// Where the options of `CONNECTION` came from, by their ids.
@@ -161,8 +162,8 @@ impl GlobalOptions {
         self.yield_to_profile(ValueSource::CommandLine);
     }
 
-    /// Forgets the endpoints and credentials from weaker sources than the profile's. So `--profile` is not mixed with the
-    /// variables for another cluster.
+    /// Forgets the endpoints and credentials from weaker sources than the profile's. So `--profile`
+    /// is not mixed with the variables for another cluster.
     fn yield_to_profile(&mut self, profile: ValueSource) {
         let is_weaker = |id| self.sources.get(id).is_none_or(|source| *source < profile);
         if is_weaker("endpoints") {

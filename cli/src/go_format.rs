@@ -102,8 +102,8 @@ fn unescape<'a>(text: &'a [u8], word: &mut Vec<u8>) -> Option<&'a [u8]> {
     Some(rest)
 }
 
-/// Removes white space around a line, and the byte order mark that some editors write at the start of
-/// a file.
+/// Removes white space around a line, and the byte order mark that some editors write at the start
+/// of a file.
 pub fn trim_line(line: &[u8]) -> &[u8] {
     let marked = line.strip_prefix("\u{feff}".as_bytes());
     marked.unwrap_or(line).trim_ascii()

@@ -1,4 +1,5 @@
-//! The output for arguments that do not run a command: help, and errors that suggest the most similar command or option.
+//! The output for arguments that do not run a command: help, and errors that suggest the most
+//! similar command or option.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -16,8 +17,8 @@ use crate::version;
 /// Commands of Redis, ZooKeeper and etcdctl 2, and the commands that do the same here.
 const SYNONYMS: [(&str, &str); 4] = [("set", "put"), ("rm", "del"), ("ls", "get"), ("ls", "list")];
 
-/// Reports why the arguments run no command. The exit code is etcdctl's: 0 if help was printed, also for a command group
-/// without a subcommand.
+/// Reports why the arguments run no command. The exit code is etcdctl's: 0 if help was printed,
+/// also for a command group without a subcommand.
 pub fn refuse(definition: Command, args: &[OsString], mut error: clap::Error) -> ExitCode {
     match error.kind() {
         ErrorKind::DisplayVersion => return print(version::text(None).as_bytes()),
@@ -87,7 +88,8 @@ fn print_group(definition: Command, error: &clap::Error) -> ExitCode {
     }
 }
 
-/// Lists the global options only in the help of the program, because they are longer than the help of any command.
+/// Lists the global options only in the help of the program, because they are longer than the help
+/// of any command.
 pub fn with_short_help(mut program: Command) -> Command {
     fn shorten(command: Command, more: &str) -> Command {
         let example = command.get_after_help().map(ToString::to_string);
@@ -115,7 +117,8 @@ pub fn with_short_help(mut program: Command) -> Command {
     program.mut_args(plain_switch)
 }
 
-/// Adds the nearest command or option to the error. Clap itself finds none for short names such as `gte` or `--tyr`.
+/// Adds the nearest command or option to the error. Clap itself finds none for short names such as
+/// `gte` or `--tyr`.
 fn suggest(definition: &Command, args: &[OsString], error: &mut clap::Error) {
     let unknown = error.get(ContextKind::InvalidSubcommand);
     let Some(ContextValue::String(unknown)) = unknown.or(error.get(ContextKind::InvalidArg)) else {

@@ -67,7 +67,8 @@ fn run(mut args: Vec<OsString>) -> ExitCode {
         ("etcdutl", _) => etcdutl::run(&args),
         (_, proxy) if PROXIES.contains(&proxy) => refuse_proxy(proxy),
         ("etcd", _) => serve::main("etcd", rest(1)),
-        // The container image puts `keystead serve` before its arguments, and those for etcd's image begin with a program.
+        // The container image puts `keystead serve` before its arguments, and those for etcd's
+        // image begin with a program.
         (_, "serve") if args.get(2).and_then(etcd_program).is_some() => run(args.split_off(2)),
         (_, "serve") => serve::main("keystead serve", rest(2)),
         (_, serve::container_health::COMMAND) => serve::container_health::check(),

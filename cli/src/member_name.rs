@@ -1,10 +1,12 @@
-//! Finds the member that an argument identifies: by its id in hexadecimal, as in etcdctl, or else by its name.
+//! Finds the member that an argument identifies: by its id in hexadecimal, as in etcdctl, or else
+//! by its name.
 
 use keystead_client::{Client, Member};
 
 use crate::command_error::{CommandError, Result};
 
-/// Returns the member's id. An unknown id is passed on to the cluster, which rejects it with etcd's error message.
+/// Returns the member's id. An unknown id is passed on to the cluster, which rejects it with etcd's
+/// error message.
 ///
 /// # Errors
 /// The members cannot be listed, or not exactly one has the name.

@@ -1,5 +1,6 @@
-//! Allows the options of a command to precede its name, as in etcd's tools: `etcdutl --data-dir D snapshot restore F`.
-//! Clap allows that only for global options, so a command line that it rejects is reordered and parsed again.
+//! Allows the options of a command to precede its name, as in etcd's tools:
+//! `etcdutl --data-dir D snapshot restore F`. Clap allows that only for global options, so a
+//! command line that it rejects is reordered and parsed again.
 
 use std::ffi::OsString;
 
@@ -22,7 +23,8 @@ pub fn command_first(
     (sorted != args).then_some(sorted)
 }
 
-/// Tries each command at or below the last one of `path`. Only the command knows whether an option takes the next word.
+/// Tries each command at or below the last one of `path`. Only the command knows whether an option
+/// takes the next word.
 fn search(path: &[&Command], words: &[OsString]) -> Option<Vec<OsString>> {
     let command = path.last()?;
     if !command.has_subcommands() {
@@ -32,7 +34,8 @@ fn search(path: &[&Command], words: &[OsString]) -> Option<Vec<OsString>> {
     commands.find_map(|next| search(&[path, &[next]].concat(), words))
 }
 
-/// Returns the names of `path` and then all other words, if only options of that command stand among the names.
+/// Returns the names of `path` and then all other words, if only options of that command stand
+/// among the names.
 fn sort(path: &[&Command], words: &[OsString]) -> Option<Vec<OsString>> {
     let command = path.last()?;
     let (mut names, mut options) = (Vec::new(), Vec::new());

@@ -1,4 +1,5 @@
-//! An argument that specifies a point in the history: a revision, or a time that the cluster resolves to a revision.
+//! An argument that specifies a point in the history: a revision, or a time that the cluster
+//! resolves to a revision.
 
 use std::str::FromStr;
 
@@ -9,7 +10,8 @@ use keystead_history::{Error, revision_at};
 use crate::command_error::{CommandError, Exit, Result};
 use crate::timestamp;
 
-/// A time may be this far ahead, because clocks differ. A later one is a mistake, such as yesterday's 23:50 without its date.
+/// A time may be this far ahead, because clocks differ. A later one is a mistake, such as
+/// yesterday's 23:50 without its date.
 const CLOCK_TOLERANCE: SignedDuration = SignedDuration::from_mins(1);
 
 /// A revision or a time.

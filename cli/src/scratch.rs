@@ -1,4 +1,5 @@
-//! The temporary directory of a command that handles a copy of the data, and its removal after a signal.
+//! The temporary directory of a command that handles a copy of the data, and its removal after a
+//! signal.
 
 use std::path::Path;
 

@@ -8,7 +8,8 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Starts the log of the crate `own`. Other crates write only warnings, because some have a line for every request.
+/// Starts the log of the crate `own`. Other crates write only warnings, because some have a line
+/// for every request.
 ///
 /// # Errors
 /// The logging thread could not be started.

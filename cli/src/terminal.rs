@@ -1,5 +1,5 @@
-//! Prevents terminal escape injection. Names, keys, values and the output of jobs come from other hosts, and their control
-//! characters could change the window, hide lines or fill the clipboard.
+//! Prevents terminal escape injection. Names, keys, values and the output of jobs come from other
+//! hosts, and their control characters could change the window, hide lines or fill the clipboard.
 
 use std::fmt::Write as _;
 use std::io::{self, BufWriter, StdoutLock, Write};
@@ -53,15 +53,15 @@ pub fn report(line: &str) {
     anstream::eprintln!("{}", escape(line.as_bytes()));
 }
 
-/// Prints a notice from a command that keeps running. The line is prefixed with this binary's name, because a child process
-/// may share stderr. A closed or full stderr does not stop the command.
+/// Prints a notice from a command that keeps running. The line is prefixed with this binary's name,
+/// because a child process may share stderr. A closed or full stderr does not stop the command.
 pub fn notice(line: &str) {
     let line = format!("keystead: {}\n", escape(line.as_bytes()));
     let _ = ErrorOutput.write_all(line.as_bytes());
 }
 
-/// Escapes control characters and invalid UTF-8, except for tabs and line endings. JSON stays valid, because it has the
-/// characters below a space only in escaped form.
+/// Escapes control characters and invalid UTF-8, except for tabs and line endings. JSON stays
+/// valid, because it has the characters below a space only in escaped form.
 pub fn escape(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

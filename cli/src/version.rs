@@ -24,7 +24,8 @@ pub fn text(reported: Option<&str>) -> String {
     )
 }
 
-/// The output of `version`: two lines when called as `etcdctl` or `etcdutl`, otherwise the same as `--version`.
+/// The output of `version`: two lines when called as `etcdctl` or `etcdutl`, otherwise the same as
+/// `--version`.
 pub fn of(program: &str) -> String {
     if program == "keystead" {
         return text(None);

@@ -9,7 +9,8 @@ pub(crate) struct Backoff {
     max: Duration,
 }
 
-/// Between attempts of one call, and between rounds of dials. A restarted member is usually back within a second.
+/// Between attempts of one call, and between rounds of dials. A restarted member is usually back
+/// within a second.
 pub(crate) const ATTEMPTS: Backoff = Backoff {
     min: Duration::from_millis(25),
     max: Duration::from_secs(2),
@@ -21,13 +22,15 @@ pub(crate) const REDIALS: Backoff = Backoff {
     max: Duration::from_secs(16),
 };
 
-/// Between attempts that the server refuses until an operator intervenes. Each may cost it a password check.
+/// Between attempts that the server refuses until an operator intervenes. Each may cost it a
+/// password check.
 pub(crate) const REFUSALS: Backoff = Backoff {
     min: Duration::from_millis(250),
     max: Duration::from_secs(4),
 };
 
-/// Between rounds of an optimistic transaction whose compare failed because another client wrote first.
+/// Between rounds of an optimistic transaction whose compare failed because another client wrote
+/// first.
 pub(crate) const CONTENTION: Backoff = Backoff {
     min: Duration::from_millis(1),
     max: Duration::from_millis(250),
@@ -42,7 +45,8 @@ impl Backoff {
         }
     }
 
-    /// The delay after `failures` consecutive failures (at least one): half of it is fixed, half is random.
+    /// The delay after `failures` consecutive failures (at least one): half of it is fixed, half is
+    /// random.
     pub(crate) fn after(self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(16);
         let full = self.min.saturating_mul(1 << doublings).min(self.max);

@@ -1,5 +1,5 @@
-//! The client, the main type of this crate. Its methods are in the directories alongside this file, one file for each
-//! operation.
+//! The client, the main type of this crate. Its methods are in the directories alongside this file,
+//! one file for each operation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -26,8 +26,9 @@ use crate::watch::stream::StreamHandles;
 
 /// A client of one cluster. Clones are cheap and share the connections.
 ///
-/// Any number of tasks may call it at once, on any number of Tokio runtimes. Leases, locks, watches and caches run on a
-/// thread of this crate, so a blocked runtime does not affect them. Stop the client with [`Client::shutdown`].
+/// Any number of tasks may call it at once, on any number of Tokio runtimes. Leases, locks, watches
+/// and caches run on a thread of this crate, so a blocked runtime does not affect them. Stop the
+/// client with [`Client::shutdown`].
 ///
 /// ```no_run
 /// # async fn tour() -> keystead_client::Result<()> {
@@ -133,8 +134,8 @@ impl Client {
         })
     }
 
-    /// A client with the same options that uses only `endpoint`, to contact a particular member. It has its own
-    /// connection, and its first call connects.
+    /// A client with the same options that uses only `endpoint`, to contact a particular member. It
+    /// has its own connection, and its first call connects.
     ///
     /// # Errors
     /// `InvalidArgument`: the endpoint is not valid.
@@ -154,8 +155,8 @@ impl Client {
         })
     }
 
-    /// Replaces the endpoints with the client URLs from the cluster's member list and returns them. With
-    /// `ConnectOptions::sync_interval` this happens periodically.
+    /// Replaces the endpoints with the client URLs from the cluster's member list and returns them.
+    /// With `ConnectOptions::sync_interval` this happens periodically.
     ///
     /// # Errors
     /// See [`Client::range`]. The endpoints remain unchanged.
@@ -168,8 +169,8 @@ impl Client {
         &self.settings.options.endpoints
     }
 
-    /// The same client, restricted to keys below `prefix`. Inside a client with a namespace, the prefix is added to
-    /// that namespace.
+    /// The same client, restricted to keys below `prefix`. Inside a client with a namespace, the
+    /// prefix is added to that namespace.
     #[must_use = "this returns a new client and does not change the original"]
     pub fn namespace(&self, prefix: impl Into<Bytes>) -> Client {
         Client {
@@ -200,10 +201,12 @@ impl Client {
         }
     }
 
-    /// The same client for a thread that runs a current-thread runtime only while it waits for a call.
+    /// The same client for a thread that runs a current-thread runtime only while it waits for a
+    /// call.
     ///
-    /// Make one call at a time, and only calls for keys and transactions: watches, leases and locks need a runtime that
-    /// runs all the time. A second connection that the calls earn stays open until the runtime is dropped.
+    /// Make one call at a time, and only calls for keys and transactions: watches, leases and locks
+    /// need a runtime that runs all the time. A second connection that the calls earn stays open
+    /// until the runtime is dropped.
     #[doc(hidden)]
     pub fn for_waiting_thread(self) -> Client {
         Client {
@@ -212,7 +215,8 @@ impl Client {
         }
     }
 
-    /// The same client, whose deadline limits only silence: a response may take as long as its bytes keep arriving.
+    /// The same client, whose deadline limits only silence: a response may take as long as its
+    /// bytes keep arriving.
     #[doc(hidden)]
     #[must_use]
     pub fn timing_silence(self) -> Client {
@@ -222,7 +226,8 @@ impl Client {
         }
     }
 
-    /// The same client for data of any size. The default deadline then limits only silence; any other one holds.
+    /// The same client for data of any size. The default deadline then limits only silence; any
+    /// other one holds.
     pub(crate) fn for_bulk_reads(&self) -> Client {
         match self.call.deadline == CallOptions::default().deadline {
             true => self.clone().timing_silence(),
@@ -318,8 +323,8 @@ impl Client {
         self.shared_states.get(self.keys().key(key))
     }
 
-    /// The same client for a task that must not delay the end of the sessions and the watches of queues. It shares only
-    /// the connection and the watch streams.
+    /// The same client for a task that must not delay the end of the sessions and the watches of
+    /// queues. It shares only the connection and the watch streams.
     pub(crate) fn for_background_task(&self) -> Client {
         Client {
             sessions: Arc::new(Sessions::new(self.channel.clone(), self.call)),
@@ -328,7 +333,8 @@ impl Client {
         }
     }
 
-    /// The keys, with their namespace, that have recently blocked a lock to which they do not belong.
+    /// The keys, with their namespace, that have recently blocked a lock to which they do not
+    /// belong.
     pub(crate) fn foreign_keys(&self) -> &Mutex<Vec<Bytes>> {
         &self.foreign_keys
     }

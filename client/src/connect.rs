@@ -17,7 +17,8 @@ impl Client {
         Client::builder(options).connect().await
     }
 
-    /// Creates a client without connecting; the first call connects. It needs no runtime, so it suits a `static`.
+    /// Creates a client without connecting; the first call connects. It needs no runtime, so it
+    /// suits a `static`.
     ///
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
@@ -156,7 +157,8 @@ impl ClientBuilder {
         self
     }
 
-    /// Authenticates with this certificate, followed by any intermediate certificates, and its private key.
+    /// Authenticates with this certificate, followed by any intermediate certificates, and its
+    /// private key.
     #[cfg(feature = "tls")]
     pub fn identity_pem(
         mut self,

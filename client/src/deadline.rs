@@ -1,4 +1,5 @@
-//! Turns the user's time limits into points in time. `Duration::MAX` means no limit, and would overflow the clock.
+//! Turns the user's time limits into points in time. `Duration::MAX` means no limit, and would
+//! overflow the clock.
 
 use std::time::Duration;
 

@@ -1,9 +1,9 @@
 //! Splits texts that name several endpoints, such as options and environment variables.
 
-/// Returns the endpoints in `text`, which are separated by commas or line ends. Empty parts are skipped. Spaces, quotes
-/// and a byte order mark around the text or a part are removed, because `member list -w fields` prints endpoints in
-/// quotes and variables are written by hand. `USER:PASSWORD@` before a host has no effect, and is removed so that no
-/// message shows it.
+/// Returns the endpoints in `text`, which are separated by commas or line ends. Empty parts are
+/// skipped. Spaces, quotes and a byte order mark around the text or a part are removed, because
+/// `member list -w fields` prints endpoints in quotes and variables are written by hand.
+/// `USER:PASSWORD@` before a host has no effect, and is removed so that no message shows it.
 ///
 /// ```
 /// let endpoints = keystead_client::split_endpoints(r#""http://10.0.0.1:2379", :2379,"#);

@@ -1,5 +1,6 @@
-//! The error type of all methods. The kind says what to do next, and the outcome says whether the call was applied.
-//! Both come from the table in `channel/classification.rs`; no other code decides an outcome.
+//! The error type of all methods. The kind says what to do next, and the outcome says whether the
+//! call was applied. Both come from the table in `channel/classification.rs`; no other code decides
+//! an outcome.
 
 use std::fmt;
 
@@ -25,10 +26,11 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 pub struct Error {
     /// The kind of failure, which decides what to do next.
     pub kind: Kind,
-    /// The gRPC status code from the server, or the corresponding code for a failure in the client or the network.
+    /// The gRPC status code from the server, or the corresponding code for a failure in the client
+    /// or the network.
     pub code: Code,
-    /// The server's error text, or a description of a failure in the client or the network. For `PermissionDenied`,
-    /// the client appends the keys and the user: see [`Error::server_message`].
+    /// The server's error text, or a description of a failure in the client or the network. For
+    /// `PermissionDenied`, the client appends the keys and the user: see [`Error::server_message`].
     pub message: String,
     /// Whether the call was applied. Reads are always `NotApplied`.
     pub outcome: Outcome,
@@ -45,11 +47,13 @@ pub enum Outcome {
     NotApplied,
     /// The call was applied, although it failed.
     Applied,
-    /// The call may have been applied, or may still be. The client never repeats such a call by itself.
+    /// The call may have been applied, or may still be. The client never repeats such a call by
+    /// itself.
     Unknown,
 }
 
-/// The kind of a failure. The numbers never change, because clients in other languages use them; later versions may add kinds.
+/// The kind of a failure. The numbers never change, because clients in other languages use them;
+/// later versions may add kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(i32)]
 #[non_exhaustive]
@@ -98,7 +102,8 @@ pub enum Kind {
     Closed = 21,
     /// A bug in the client or the server.
     Internal = 22,
-    /// The lock was not free within the caller's time limit. Only clients in other languages return it.
+    /// The lock was not free within the caller's time limit. Only clients in other languages return
+    /// it.
     LockTimeout = 23,
     /// The object belongs to the parent process. Only clients in other languages return it.
     Forked = 24,
@@ -134,8 +139,8 @@ impl Error {
     }
 }
 
-/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown. The alarm CORRUPT
-/// is: it also stops etcd's writes while a standby takes over.
+/// Whether the failure may be transient. Some refusals are not, although their outcome is unknown.
+/// The alarm CORRUPT is: it also stops etcd's writes while a standby takes over.
 pub(crate) fn is_transient(error: &Error) -> bool {
     !matches!(
         error.kind,
@@ -153,12 +158,14 @@ pub(crate) fn lacks_history(error: &Error) -> bool {
     matches!(error.kind, Kind::Compacted | Kind::FutureRevision)
 }
 
-/// Whether the server rejected the user or the user's permissions, which an operator can change at any time.
+/// Whether the server rejected the user or the user's permissions, which an operator can change at
+/// any time.
 pub(crate) fn is_refusal(error: &Error) -> bool {
     matches!(error.kind, Kind::PermissionDenied | Kind::Unauthenticated)
 }
 
-/// Whether only a change to the application, its credentials or its permissions can end the failure.
+/// Whether only a change to the application, its credentials or its permissions can end the
+/// failure.
 pub(crate) fn is_rejection(error: &Error) -> bool {
     let is_final = matches!(
         error.kind,
@@ -174,8 +181,8 @@ impl fmt::Display for Error {
 }
 
 impl Outcome {
-    /// Writes the message, the endpoint and the outcome in the format of [`Error`]. For wrappers with their own error
-    /// type.
+    /// Writes the message, the endpoint and the outcome in the format of [`Error`]. For wrappers
+    /// with their own error type.
     ///
     /// # Errors
     /// The writer failed.

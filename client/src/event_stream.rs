@@ -1,5 +1,5 @@
-//! `Stream` for everything that yields events. The sources do not implement it themselves, because `StreamExt::next`
-//! would then replace their own `next` in some callers, with another result type.
+//! `Stream` for everything that yields events. The sources do not implement it themselves, because
+//! `StreamExt::next` would then replace their own `next` in some callers, with another result type.
 
 use std::fmt;
 use std::pin::Pin;
@@ -21,7 +21,8 @@ use crate::registry::resolver::Resolver;
 use crate::watch::notice::Notice;
 use crate::watcher::Watcher;
 
-/// A [`Stream`] that owns its source, such as a [`Watcher`]. It ends with the source, or after its first error.
+/// A [`Stream`] that owns its source, such as a [`Watcher`]. It ends with the source, or after its
+/// first error.
 ///
 /// ```no_run
 /// # async fn example(watcher: keystead_client::Watcher) -> keystead_client::Result<()> {

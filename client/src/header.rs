@@ -9,8 +9,8 @@ pub struct Header {
     pub cluster_id: u64,
     /// The id of the member that responded.
     pub member_id: u64,
-    /// The store's revision at the time of the response. In the results inside a transaction this is the only field
-    /// that is set.
+    /// The store's revision at the time of the response. In the results inside a transaction this
+    /// is the only field that is set.
     pub revision: i64,
     /// The member's Raft term.
     pub raft_term: u64,

@@ -16,7 +16,8 @@ const NO_END: Bytes = Bytes::from_static(&[0]);
 pub struct KeyRange {
     /// The first key.
     pub key: Bytes,
-    /// Empty for a single key; one zero byte for all keys from `key` on; otherwise the first key after the range.
+    /// Empty for a single key; one zero byte for all keys from `key` on; otherwise the first key
+    /// after the range.
     pub end: Bytes,
 }
 
@@ -85,8 +86,8 @@ impl KeyRange {
     }
 }
 
-/// The first key after all keys with `prefix`. `None` if there is none, which is the case when all bytes of the prefix
-/// are 0xFF.
+/// The first key after all keys with `prefix`. `None` if there is none, which is the case when all
+/// bytes of the prefix are 0xFF.
 fn after_prefix(prefix: &[u8]) -> Option<Bytes> {
     let last = prefix.iter().rposition(|&byte| byte < 0xFF)?;
     let mut end = prefix[..=last].to_vec();

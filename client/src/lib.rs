@@ -1,7 +1,7 @@
 //! The Rust client for Keystead and for etcd 3.4 and later.
 //!
-//! A [`Client`] connects to one of the endpoints and switches to another when it fails. Clones share its
-//! connections. Its methods take and return plain structs.
+//! A [`Client`] connects to one of the endpoints and switches to another when it fails. Clones
+//! share its connections. Its methods take and return plain structs.
 //!
 //! ```
 //! # #[tokio::main] async fn main() -> keystead_client::Result<()> {
@@ -82,7 +82,8 @@
 //!
 //! # Sessions
 //!
-//! A session is a lease that the client keeps alive. Keys attached to it are deleted when the process exits.
+//! A session is a lease that the client keeps alive. Keys attached to it are deleted when the
+//! process exits.
 //!
 //! ```
 //! # use keystead_client::*;
@@ -105,8 +106,8 @@
 //!
 //! # Locks
 //!
-//! Waiting clients get the lock in the order of their requests, together with users of Go's `concurrency.Mutex`. Writes
-//! through the guard succeed only while the lock is held.
+//! Waiting clients get the lock in the order of their requests, together with users of Go's
+//! `concurrency.Mutex`. Writes through the guard succeed only while the lock is held.
 //!
 //! ```
 //! # use keystead_client::*;
@@ -152,9 +153,9 @@
 //!
 //! # Service registry
 //!
-//! Services registered here are also found by Go's gRPC resolver, and the other way around. A registration is renewed
-//! after its session was lost. With a [`Check`], an endpoint is registered only while it is healthy: see
-//! [`Client::register_checked`].
+//! Services registered here are also found by Go's gRPC resolver, and the other way around. A
+//! registration is renewed after its session was lost. With a [`Check`], an endpoint is registered
+//! only while it is healthy: see [`Client::register_checked`].
 //!
 //! ```
 //! # use keystead_client::*;
@@ -174,8 +175,8 @@
 //!
 //! # Caches
 //!
-//! A cache keeps keys in memory and in step with the store. Reads need no call to the server; after a `sync` they
-//! include every earlier write.
+//! A cache keeps keys in memory and in step with the store. Reads need no call to the server; after
+//! a `sync` they include every earlier write.
 //!
 //! ```
 //! # use keystead_client::*;
@@ -195,38 +196,41 @@
 //!
 //! # When a call fails
 //!
-//! An [`Error`] has a kind, the server's message and an [`Outcome`], which matters after a failed write: `NotApplied`
-//! or `Unknown`. The client retries a call until the deadline, but only if it certainly was not applied. A write with
-//! the outcome `Unknown` is never sent again.
+//! An [`Error`] has a kind, the server's message and an [`Outcome`], which matters after a failed
+//! write: `NotApplied` or `Unknown`. The client retries a call until the deadline, but only if it
+//! certainly was not applied. A write with the outcome `Unknown` is never sent again.
 //!
-//! Use [`Client::once`] for a transaction that must run exactly once. It is retried after every failure and cannot be
-//! applied twice.
+//! Use [`Client::once`] for a transaction that must run exactly once. It is retried after every
+//! failure and cannot be applied twice.
 //!
 //! # When a watch is interrupted
 //!
-//! A [`Watcher`] reports the interruption ([`Notice::Disconnected`]), reconnects and continues after the last change
-//! that it delivered. If the history in between was compacted, or the cluster was restored from a snapshot, it reports
-//! the current state ([`Notice::Reset`]) or the differences ([`Notice::Diff`]). [`Watcher::lag`] says how far it is
-//! behind.
+//! A [`Watcher`] reports the interruption ([`Notice::Disconnected`]), reconnects and continues
+//! after the last change that it delivered. If the history in between was compacted, or the cluster
+//! was restored from a snapshot, it reports the current state ([`Notice::Reset`]) or the
+//! differences ([`Notice::Diff`]). [`Watcher::lag`] says how far it is behind.
 //!
 //! # Threads and runtimes
 //!
-//! A client has one connection, on the thread `keystead-io`, which all clients of a process share. A runtime that makes
-//! 64 calls within a second gets a second connection while it stays busy, so that its calls wake no other thread.
+//! A client has one connection, on the thread `keystead-io`, which all clients of a process share.
+//! A runtime that makes 64 calls within a second gets a second connection while it stays busy, so
+//! that its calls wake no other thread.
 //!
-//! Sessions, locks, registrations, watches and caches run on `keystead-io` too.
-//! They continue while the application's runtime is blocked, and after it has ended. A process that hangs therefore
+//! Sessions, locks, registrations, watches and caches run on `keystead-io` too. They continue while
+//! the application's runtime is blocked, and after it has ended. A process that hangs therefore
 //! keeps its locks; only a [`Check`] notices that. A forked child must create its own clients.
 //!
-//! [`Client::shutdown`] releases everything. So does a normal exit of the process, within a second, as in the
-//! other languages. Other threads still run during the exit, so first stop those that work under a lock. To leave the
-//! leases to expire instead, call [`Client::close`].
+//! [`Client::shutdown`] releases everything. So does a normal exit of the process, within a second,
+//! as in the other languages. Other threads still run during the exit, so first stop those that
+//! work under a lock. To leave the leases to expire instead, call [`Client::close`].
 //!
-//! Logs of `keystead-io` reach only the global `tracing` subscriber, not one from `set_default`. [`Telemetry`] is called
-//! on that thread too: it must not block, and should spawn tasks through a `Handle` of the application's runtime.
+//! Logs of `keystead-io` reach only the global `tracing` subscriber, not one from `set_default`.
+//! [`Telemetry`] is called on that thread too: it must not block, and should spawn tasks through a
+//! `Handle` of the application's runtime.
 //!
-//! That thread ignores `tokio::time::pause`, which makes timeouts and [`Watcher::lag`] unreliable. A test that pauses time
-//! calls `keystead_client::background::use_runtime_of_this_thread()` before it creates its client.
+//! That thread ignores `tokio::time::pause`, which makes timeouts and [`Watcher::lag`] unreliable.
+//! A test that pauses time calls `keystead_client::background::use_runtime_of_this_thread()` before
+//! it creates its client.
 //!
 //! # Cargo features
 //!
@@ -238,24 +242,26 @@
 //! | `serde` | no | `Serialize` and `Deserialize` for [`ConnectOptions`] |
 //! | `testing` | no | `testing::TestServer` |
 //!
-//! An application that enables both `tls` and rustls's feature `ring` must call `CryptoProvider::install_default` for
-//! its own connections.
+//! An application that enables both `tls` and rustls's feature `ring` must call
+//! `CryptoProvider::install_default` for its own connections.
 //!
 //! # Metrics and logs
 //!
-//! [`Client::connection_status`] reports whether the cluster is available, and counts calls and failures.
+//! [`Client::connection_status`] reports whether the cluster is available, and counts calls and
+//! failures.
 //!
-//! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of watches and
-//! sessions. For logs, the client uses the crate `tracing`. Each call runs in a span `call` at level debug with the
-//! field `rpc`, such as `/etcdserverpb.KV/Put`. Events of connections, streams and sessions have the field `endpoint`
-//! or `error`. Their level is debug, or info when an endpoint is ejected. It is warn when a server does not respond to
-//! a ping, a cluster was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or
+//! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of
+//! watches and sessions. For logs, the client uses the crate `tracing`. Each call runs in a span
+//! `call` at level debug with the field `rpc`, such as `/etcdserverpb.KV/Put`. Events of
+//! connections, streams and sessions have the field `endpoint` or `error`. Their level is debug, or
+//! info when an endpoint is ejected. It is warn when a server does not respond to a ping, a cluster
+//! was restored, a cache stopped, an endpoint left the service registry without being withdrawn, or
 //! TLS files cannot be used, and once for an outage that lasts 5 s.
 //!
 //! # Memory
 //!
-//! Keys and values are [`bytes::Bytes`] that share the memory of the response in which they arrived. Copy values that
-//! you keep for long.
+//! Keys and values are [`bytes::Bytes`] that share the memory of the response in which they
+//! arrived. Copy values that you keep for long.
 
 #![warn(missing_debug_implementations)]
 
@@ -263,8 +269,9 @@
 #[macro_use]
 extern crate keystead_failpoints;
 
-/// Logs a warning that needs a change to the application or its configuration. Python, C and C++ print these records to
-/// stderr if the application has not configured logging, so a routine failure must never be one.
+/// Logs a warning that needs a change to the application or its configuration. Python, C and C++
+/// print these records to stderr if the application has not configured logging, so a routine
+/// failure must never be one.
 macro_rules! mistake {
     ($($record:tt)+) => {
         tracing::warn!(target: concat!(module_path!(), "::mistake"), $($record)+)

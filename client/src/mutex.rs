@@ -1,7 +1,8 @@
-//! Locks that work in a child process after a fork, even if threads of the parent were waiting on them. A child has
-//! only the forking thread. The standard library's locks are futexes, which keep no state of waiting threads in the
-//! process. `parking_lot` keeps waiting threads in a process-wide table, where a child would find threads that no
-//! longer exist, on stacks that its own new threads reuse.
+//! Locks that work in a child process after a fork, even if threads of the parent were waiting on
+//! them. A child has only the forking thread. The standard library's locks are futexes, which keep
+//! no state of waiting threads in the process. `parking_lot` keeps waiting threads in a
+//! process-wide table, where a child would find threads that no longer exist, on stacks that its
+//! own new threads reuse.
 //!
 //! A panic does not poison these locks: every holder leaves the data consistent.
 

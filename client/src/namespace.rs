@@ -1,5 +1,5 @@
-//! A namespace: a prefix that is added to all keys in requests and removed from all keys in responses. Every operation
-//! must use it. An empty namespace costs nothing.
+//! A namespace: a prefix that is added to all keys in requests and removed from all keys in
+//! responses. Every operation must use it. An empty namespace costs nothing.
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;

@@ -1,4 +1,5 @@
-//! The form of durations and key prefixes in serialized options: text, as people write it in a configuration file.
+//! The form of durations and key prefixes in serialized options: text, as people write it in a
+//! configuration file.
 
 use std::time::Duration;
 

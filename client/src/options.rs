@@ -24,52 +24,56 @@ use crate::text_file;
 /// };
 /// ```
 ///
-/// With the feature `serde`, the options can be part of a configuration file. Missing fields have their defaults, and
-/// durations are texts such as `"1500ms"`. Serializing writes the password and omits `telemetry`.
+/// With the feature `serde`, the options can be part of a configuration file. Missing fields have
+/// their defaults, and durations are texts such as `"1500ms"`. Serializing writes the password and
+/// omits `telemetry`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct ConnectOptions {
-    /// The endpoints: `https://host:port`, `http://host:port`, `host:port` (http), `:port` (on this host) or
-    /// `unix:///path`. `srv://domain` stands for the DNS SRV records `_etcd-client-ssl._tcp.domain` (https) and
-    /// `_etcd-client._tcp.domain` (http). `srv://domain/name` stands for `_etcd-client-ssl-name` and
-    /// `_etcd-client-name` there, like `--discovery-srv` and `--discovery-srv-name` of etcdctl. All names are resolved
-    /// again for every new connection; while DNS does not respond, their last addresses are used.
+    /// The endpoints: `https://host:port`, `http://host:port`, `host:port` (http), `:port` (on this
+    /// host) or `unix:///path`. `srv://domain` stands for the DNS SRV records
+    /// `_etcd-client-ssl._tcp.domain` (https) and `_etcd-client._tcp.domain` (http).
+    /// `srv://domain/name` stands for `_etcd-client-ssl-name` and `_etcd-client-name` there, like
+    /// `--discovery-srv` and `--discovery-srv-name` of etcdctl. All names are resolved again for
+    /// every new connection; while DNS does not respond, their last addresses are used.
     pub endpoints: Vec<String>,
     /// The DNS servers for `srv://` endpoints; empty for those of the system.
     pub nameservers: Vec<SocketAddr>,
-    /// How often the client replaces `endpoints` with the client URLs from the member list, beginning with the first
-    /// call; `None` for never. A list without URLs changes nothing, and if all listed endpoints fail, the configured
-    /// ones are tried too.
+    /// How often the client replaces `endpoints` with the client URLs from the member list,
+    /// beginning with the first call; `None` for never. A list without URLs changes nothing, and if
+    /// all listed endpoints fail, the configured ones are tried too.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub sync_interval: Option<Duration>,
     /// The TLS settings for https endpoints.
     pub tls: Tls,
-    /// The user and password; `None` when authentication is disabled. The first call requests a token, which is renewed
-    /// whenever a server rejects it.
+    /// The user and password; `None` when authentication is disabled. The first call requests a
+    /// token, which is renewed whenever a server rejects it.
     pub credentials: Option<Credentials>,
     /// A prefix that is added to all keys in requests and removed from keys in responses.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub namespace: Bytes,
     /// The default options for calls.
     pub call: CallOptions,
-    /// How long an endpoint may take to accept a connection and send its first data, before it counts as unreachable.
-    /// With the default of two seconds, the slow attempt continues for a minute alongside later ones. Any other timeout
-    /// ends it, and includes the lookup of the host. See also [`ConnectOptions::set_dial_timeout`].
+    /// How long an endpoint may take to accept a connection and send its first data, before it
+    /// counts as unreachable. With the default of two seconds, the slow attempt continues for a
+    /// minute alongside later ones. Any other timeout ends it, and includes the lookup of the host.
+    /// See also [`ConnectOptions::set_dial_timeout`].
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub dial_timeout: Duration,
-    /// The minimum time between pings on a connection that is in use but silent. etcd closes connections that ping more
-    /// often than every five seconds.
+    /// The minimum time between pings on a connection that is in use but silent. etcd closes
+    /// connections that ping more often than every five seconds.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub keepalive_interval: Duration,
     /// How long to wait for any data after a ping before the connection is closed.
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub keepalive_timeout: Duration,
-    /// Whether calls wait, until their deadline, for a server that does not run yet. Otherwise they fail at once if all
-    /// endpoints refuse the first connection. After that, the client always waits for servers to return.
+    /// Whether calls wait, until their deadline, for a server that does not run yet. Otherwise they
+    /// fail at once if all endpoints refuse the first connection. After that, the client always
+    /// waits for servers to return.
     pub wait_for_server: bool,
-    /// The name of this application, which its locks, registrations and jobs show to other clients. By default it is
-    /// the name of the executable file.
+    /// The name of this application, which its locks, registrations and jobs show to other clients.
+    /// By default it is the name of the executable file.
     pub program: String,
     /// Receives telemetry events.
     #[cfg_attr(feature = "serde", serde(skip))]
@@ -79,7 +83,8 @@ pub struct ConnectOptions {
 const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
 /// The same timeout when the user has chosen it. The options cannot get a field to record that.
 const CHOSEN_DIAL_TIMEOUT: Duration = DIAL_TIMEOUT.saturating_add(Duration::from_nanos(1));
-/// How long a dial runs on after the default timeout. A throttled member may need that for the handshakes of all clients.
+/// How long a dial runs on after the default timeout. A throttled member may need that for the
+/// handshakes of all clients.
 const SLOW_DIAL_LIMIT: Duration = Duration::from_secs(60);
 
 /// The endpoint of a member that runs on this machine with its default flags.
@@ -93,8 +98,8 @@ impl Default for ConnectOptions {
 }
 
 impl ConnectOptions {
-    /// The default options with these endpoints. Each text may name several, separated by commas, with surrounding
-    /// spaces and quotes.
+    /// The default options with these endpoints. Each text may name several, separated by commas,
+    /// with surrounding spaces and quotes.
     pub fn new<E: Into<String>>(endpoints: impl IntoIterator<Item = E>) -> ConnectOptions {
         ConnectOptions {
             endpoints: endpoints
@@ -108,8 +113,8 @@ impl ConnectOptions {
             namespace: Bytes::new(),
             call: CallOptions::default(),
             dial_timeout: DIAL_TIMEOUT,
-            // With the timeout and the driver's tick this stays below ten seconds, the limit for detecting a dead
-            // connection.
+            // With the timeout and the driver's tick this stays below ten seconds, the limit for
+            // detecting a dead connection.
             keepalive_interval: Duration::from_secs(6),
             keepalive_timeout: Duration::from_secs(3),
             wait_for_server: true,
@@ -143,9 +148,9 @@ impl ConnectOptions {
         }
     }
 
-    /// The default options with the endpoints and certificates of a profile: a directory that `keystead init` or
-    /// `keystead cert user` wrote. The endpoints and a password are read now, and the certificates for every new
-    /// connection. To follow the whole profile, use
+    /// The default options with the endpoints and certificates of a profile: a directory that
+    /// `keystead init` or `keystead cert user` wrote. The endpoints and a password are read now,
+    /// and the certificates for every new connection. To follow the whole profile, use
     /// [`ClientBuilder::from_profile`](crate::ClientBuilder::from_profile).
     ///
     /// # Errors
@@ -167,15 +172,16 @@ impl ConnectOptions {
     }
 
     /// The default options with the settings of environment variables. `KEYSTEAD_PROFILE` names
-    /// [a profile](ConnectOptions::from_profile), and etcdctl's environment variables replace its parts.
-    /// `ETCDCTL_ENDPOINTS` holds endpoints separated by commas; the default is `http://127.0.0.1:2379`.
-    /// `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY` are TLS files. `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true`
-    /// disables the verification of server certificates. `ETCDCTL_USER` is the user, or `user:password` when
-    /// `ETCDCTL_PASSWORD` is not set.
-    /// `ETCDCTL_PASSWORD_FILE` is a file with the password, and takes precedence.
-    /// To follow changes of the profile, use [`ClientBuilder::from_env`](crate::ClientBuilder::from_env).
+    /// [a profile](ConnectOptions::from_profile), and etcdctl's environment variables replace its
+    /// parts. `ETCDCTL_ENDPOINTS` holds endpoints separated by commas; the default is
+    /// `http://127.0.0.1:2379`. `ETCDCTL_CACERT`, `ETCDCTL_CERT` and `ETCDCTL_KEY` are TLS files.
+    /// `ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true` disables the verification of server certificates.
+    /// `ETCDCTL_USER` is the user, or `user:password` when `ETCDCTL_PASSWORD` is not set.
+    /// `ETCDCTL_PASSWORD_FILE` is a file with the password, and takes precedence. To follow changes
+    /// of the profile, use [`ClientBuilder::from_env`](crate::ClientBuilder::from_env).
     ///
-    /// If the profile or that file cannot be used, the options have no endpoints, and creating a client fails with the reason.
+    /// If the profile or that file cannot be used, the options have no endpoints, and creating a
+    /// client fails with the reason.
     pub fn from_env() -> ConnectOptions {
         ConnectOptions::try_from_env().unwrap_or_else(|_| ConnectOptions::new(Vec::<String>::new()))
     }
@@ -238,8 +244,9 @@ fn is_true(word: &str) -> bool {
     matches!(word, "1" | "t" | "T" | "true" | "TRUE" | "True")
 }
 
-/// TLS settings for https endpoints. The PEM files are read again for every new connection; if that fails, the last
-/// valid ones are used. For certificates in memory, see [`ClientBuilder`](crate::ClientBuilder).
+/// TLS settings for https endpoints. The PEM files are read again for every new connection; if that
+/// fails, the last valid ones are used. For certificates in memory, see
+/// [`ClientBuilder`](crate::ClientBuilder).
 ///
 /// ```
 /// # use keystead_client::{ConnectOptions, Tls};
@@ -258,8 +265,8 @@ pub struct Tls {
     pub identity: Option<Identity>,
     /// The name expected in the server's certificate; `None` for the endpoint's host.
     pub server_name: Option<String>,
-    /// Accepts any server certificate and ignores `ca`. An attacker in the network can then read and change all data,
-    /// including the password. Use it only for experiments.
+    /// Accepts any server certificate and ignores `ca`. An attacker in the network can then read
+    /// and change all data, including the password. Use it only for experiments.
     pub dangerously_skip_verify: bool,
 }
 
@@ -348,16 +355,16 @@ impl fmt::Debug for Credentials {
 #[cfg_attr(feature = "serde", derive(serde::Serialize, serde::Deserialize))]
 #[cfg_attr(feature = "serde", serde(default, deny_unknown_fields))]
 pub struct CallOptions {
-    /// The time limit for a call, including retries and waits. The default of ten seconds exceeds etcd's own limit of
-    /// seven seconds, so that etcd's error arrives first.
+    /// The time limit for a call, including retries and waits. The default of ten seconds exceeds
+    /// etcd's own limit of seven seconds, so that etcd's error arrives first.
     ///
     /// With that default, work of any size may take as long as bytes keep arriving: a listing, a
     /// scan's page, a cache's first load, a redrive, and the start or end of maintenance.
     /// See also [`CallOptions::set_deadline`].
     #[cfg_attr(feature = "serde", serde(with = "crate::option_text"))]
     pub deadline: Duration,
-    /// Let a member without a leader refuse the call immediately instead of waiting for a leader. Applies to streams
-    /// too, but not to serializable reads, which need no leader.
+    /// Let a member without a leader refuse the call immediately instead of waiting for a leader.
+    /// Applies to streams too, but not to serializable reads, which need no leader.
     pub requires_leader: bool,
 }
 

@@ -1,5 +1,5 @@
-//! How a process describes itself to others: in the value of a lock's key, in a registration and in the record of a
-//! job. Go's packages ignore these texts.
+//! How a process describes itself to others: in the value of a lock's key, in a registration and in
+//! the record of a job. Go's packages ignore these texts.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -22,15 +22,15 @@ pub struct Process {
     pub program: String,
     /// The process id on that host.
     pub pid: u32,
-    /// When it asked for the lock, registered the endpoint or started the job, by the clock of its host. In whole
-    /// seconds.
+    /// When it asked for the lock, registered the endpoint or started the job, by the clock of its
+    /// host. In whole seconds.
     #[serde(serialize_with = "unix_secs", deserialize_with = "from_unix_secs")]
     pub since: SystemTime,
 }
 
 impl Process {
-    /// Reads the process from the value of a lock's key or of a registration. `None` if another kind of client wrote
-    /// the value.
+    /// Reads the process from the value of a lock's key or of a registration. `None` if another
+    /// kind of client wrote the value.
     pub fn of(value: &[u8]) -> Option<Process> {
         #[derive(Deserialize)]
         #[serde(untagged)]

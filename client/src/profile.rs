@@ -1,5 +1,5 @@
-//! Profiles: directories with the endpoints of a cluster and the certificate of one user. `keystead init` and
-//! `keystead cert user` write them, and only this file reads them.
+//! Profiles: directories with the endpoints of a cluster and the certificate of one user.
+//! `keystead init` and `keystead cert user` write them, and only this file reads them.
 
 use std::fmt::Display;
 use std::io;
@@ -32,8 +32,8 @@ pub fn from_env() -> Option<PathBuf> {
     dir.map(PathBuf::from)
 }
 
-/// The contents of a profile. Its paths are absolute, because an application may change its directory before it
-/// reconnects.
+/// The contents of a profile. Its paths are absolute, because an application may change its
+/// directory before it reconnects.
 pub(crate) struct Profile {
     dir: PathBuf,
     pub(crate) endpoints: Vec<String>,
@@ -56,7 +56,8 @@ impl Profile {
             )),
             _ => unusable(&format!("{ENDPOINTS}: {error}")),
         })?;
-        // A link without a target counts, so that it causes an error and not a connection without the file.
+        // A link without a target counts, so that it causes an error and not a connection without
+        // the file.
         let present = |name| Some(dir.join(name)).filter(|it| it.symlink_metadata().is_ok());
         let pair = |one, other| match (present(one), present(other)) {
             (Some(_), None) => Err(unusable(&format!("it lacks {other}"))),

@@ -1,5 +1,5 @@
-//! Makes another program's calls with a client's endpoints, certificates and password, as a proxy or a backup does.
-//! The messages pass unchanged, so the client's namespace does not apply.
+//! Makes another program's calls with a client's endpoints, certificates and password, as a proxy
+//! or a backup does. The messages pass unchanged, so the client's namespace does not apply.
 
 use std::fmt;
 use std::path::Path;
@@ -42,8 +42,8 @@ impl Relay {
         }
     }
 
-    /// Sends an encoded request that changes nothing to a method such as `/etcdserverpb.KV/Range`, and returns the
-    /// encoded response. The request may be sent several times.
+    /// Sends an encoded request that changes nothing to a method such as `/etcdserverpb.KV/Range`,
+    /// and returns the encoded response. The request may be sent several times.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -104,7 +104,8 @@ pub fn client_among(client: &Client, endpoints: Vec<String>) -> Result<Client> {
     client.among(endpoints)
 }
 
-/// Like [`Client::save_snapshot`], with the times and authors of the revisions if the server has them.
+/// Like [`Client::save_snapshot`], with the times and authors of the revisions if the server has
+/// them.
 ///
 /// # Errors
 /// See [`Client::save_snapshot`].
@@ -131,13 +132,14 @@ pub struct RelayedWatch {
 debug_fields!(RelayedWatch, |it| endpoint: it.responses.endpoint());
 
 impl RelayedWatch {
-    /// Sends a request without waiting. It stays in memory until the server reads it, so the caller must limit the
-    /// number of unanswered requests.
+    /// Sends a request without waiting. It stays in memory until the server reads it, so the caller
+    /// must limit the number of unanswered requests.
     pub fn send(&mut self, request: &WatchRequest) {
         self.requests.send(request);
     }
 
-    /// The next response; `None` when the server has ended the stream. No response is lost when the future is dropped.
+    /// The next response; `None` when the server has ended the stream. No response is lost when the
+    /// future is dropped.
     ///
     /// # Errors
     /// Why the stream broke. A new stream uses another endpoint if this one was at fault.
@@ -150,8 +152,8 @@ impl RelayedWatch {
         Ok(response)
     }
 
-    /// Returns when the server has sent GOAWAY. A stopping member waits for this stream, so a caller
-    /// that would keep it for long must then drop it.
+    /// Returns when the server has sent GOAWAY. A stopping member waits for this stream, so a
+    /// caller that would keep it for long must then drop it.
     pub fn sent_away(&self) -> impl Future<Output = Error> + use<> {
         self.responses.retired()
     }
@@ -181,7 +183,8 @@ pub struct RelayedChanges {
 debug_fields!(RelayedChanges, |it| endpoint: it.batches.endpoint());
 
 impl RelayedChanges {
-    /// The next batch; `None` when the server has ended the stream. No batch is lost when the future is dropped.
+    /// The next batch; `None` when the server has ended the stream. No batch is lost when the
+    /// future is dropped.
     ///
     /// # Errors
     /// See [`RelayedWatch::response`].
@@ -189,7 +192,8 @@ impl RelayedChanges {
         self.batches.next().await
     }
 
-    /// Like [`RelayedChanges::batch`], however long the batch takes to arrive. `None` after silence for `limit`.
+    /// Like [`RelayedChanges::batch`], however long the batch takes to arrive. `None` after silence
+    /// for `limit`.
     pub async fn batch_within(&mut self, limit: Duration) -> Option<Result<Option<Batch>>> {
         self.batches.next_within(limit).await
     }
@@ -210,8 +214,8 @@ impl<A> fmt::Debug for StreamEndpoint<'_, A> {
 }
 
 impl<A> StreamEndpoint<'_, A> {
-    /// Whether the client's calls still use the stream's connection. If so, all calls since the stream was opened have
-    /// reached the same member.
+    /// Whether the client's calls still use the stream's connection. If so, all calls since the
+    /// stream was opened have reached the same member.
     pub fn is_current(&self) -> bool {
         self.0.shares_connection()
     }
@@ -221,7 +225,8 @@ impl<A> StreamEndpoint<'_, A> {
         self.0.eject_endpoint();
     }
 
-    /// An error of the kind `Unavailable` that names this endpoint, for a stream that the caller gives up.
+    /// An error of the kind `Unavailable` that names this endpoint, for a stream that the caller
+    /// gives up.
     pub fn unavailable(&self, message: &str) -> Error {
         self.0.refusal(Failure::Broken(message.to_owned()))
     }

@@ -22,11 +22,14 @@ pub enum Loss {
     Expired = 1,
     /// The session was closed, its lease was revoked, or its lock was taken away or deleted.
     Revoked = 2,
-    /// The server does not know the lease: the cluster was replaced, wiped or restored from a snapshot.
+    /// The server does not know the lease: the cluster was replaced, wiped or restored from a
+    /// snapshot.
     Forgotten = 3,
-    /// The server rejected renewals until the lease expired, because of a missing permission or an invalid token.
+    /// The server rejected renewals until the lease expired, because of a missing permission or an
+    /// invalid token.
     AuthFailed = 4,
-    /// This process did not run for too long: it was stopped or starved, or the machine was suspended.
+    /// This process did not run for too long: it was stopped or starved, or the machine was
+    /// suspended.
     Paused = 5,
     /// It belongs to the parent process. Only clients in other languages return it.
     Forked = 6,

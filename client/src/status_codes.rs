@@ -1,5 +1,6 @@
-//! Finds the gRPC code that belongs to one of etcd's error texts. etcd's grpc-proxy passes on the text with the code
-//! UNKNOWN, and etcd itself does so for a few errors. Called by `channel/classification.rs`.
+//! Finds the gRPC code that belongs to one of etcd's error texts. etcd's grpc-proxy passes on the
+//! text with the code UNKNOWN, and etcd itself does so for a few errors. Called by
+//! `channel/classification.rs`.
 
 use tonic::Code;
 

@@ -1,5 +1,5 @@
-//! Telemetry: plain structs that are passed to a user's object, for metrics and traces. A client without such an object
-//! neither allocates memory nor reads a clock for telemetry.
+//! Telemetry: plain structs that are passed to a user's object, for metrics and traces. A client
+//! without such an object neither allocates memory nor reads a clock for telemetry.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,9 +8,9 @@ use std::time::Duration;
 use crate::error::{Kind, Outcome};
 use crate::session_state::SessionState;
 
-/// Receives telemetry events. The methods are called synchronously on the task that caused the event, so they must not
-/// block, panic or call the client. That task may be on the thread that renews all leases. The default implementations
-/// do nothing.
+/// Receives telemetry events. The methods are called synchronously on the task that caused the
+/// event, so they must not block, panic or call the client. That task may be on the thread that
+/// renews all leases. The default implementations do nothing.
 ///
 /// ```
 /// # use std::sync::atomic::{AtomicU64, Ordering};
@@ -34,9 +34,11 @@ use crate::session_state::SessionState;
 pub trait Telemetry: Send + Sync + 'static {
     /// A unary call has ended.
     fn call(&self, _: &Call<'_>) {}
-    /// An attempt at a unary call has ended. An attempt that was interrupted by the call's deadline is not reported.
+    /// An attempt at a unary call has ended. An attempt that was interrupted by the call's deadline
+    /// is not reported.
     fn attempt(&self, _: &Attempt<'_>) {}
-    /// A connection was established, has ended or could not be established, or its endpoint was ejected.
+    /// A connection was established, has ended or could not be established, or its endpoint was
+    /// ejected.
     fn connection(&self, _: &ConnectionChange<'_>) {}
     /// The shared watch stream was interrupted or is connected again.
     fn watch(&self, _: &WatchChange<'_>) {}
@@ -125,8 +127,8 @@ pub struct WatchChange<'a> {
 pub enum WatchEvent {
     /// The stream ended and is being opened again.
     Disconnected,
-    /// A member has created the first watch on a new stream. Each watcher reports for itself whether it missed any
-    /// history.
+    /// A member has created the first watch on a new stream. Each watcher reports for itself
+    /// whether it missed any history.
     Resumed,
 }
 
@@ -139,7 +141,8 @@ pub struct SessionChange {
     pub state: SessionState,
 }
 
-/// A [`Telemetry`] implementation for [`ConnectOptions`](crate::ConnectOptions). Clones share the same object.
+/// A [`Telemetry`] implementation for [`ConnectOptions`](crate::ConnectOptions). Clones share the
+/// same object.
 #[derive(Clone)]
 pub struct TelemetrySink(Arc<dyn Telemetry>);
 

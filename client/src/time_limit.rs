@@ -1,5 +1,6 @@
-//! The time limit of a wait for a lock, a barrier or a queue item. "Held" and "empty" are facts about the store, and a
-//! watch is silent during an outage too. So a wait ends at its limit only with a read, or else with `Unavailable`.
+//! The time limit of a wait for a lock, a barrier or a queue item. "Held" and "empty" are facts
+//! about the store, and a watch is silent during an outage too. So a wait ends at its limit only
+//! with a read, or else with `Unavailable`.
 
 use std::future::pending;
 use std::time::Duration;
@@ -12,8 +13,8 @@ use crate::backoff::ATTEMPTS;
 use crate::client::Client;
 use crate::error::{Error, Kind, Result, is_transient};
 
-/// How long after its limit a wait still waits for the cluster's response. It is enough for a leader election, and lets
-/// a short limit succeed on a slow cluster.
+/// How long after its limit a wait still waits for the cluster's response. It is enough for a
+/// leader election, and lets a short limit succeed on a slow cluster.
 pub(crate) const OVERTIME: Duration = Duration::from_secs(3);
 
 /// A time limit that has started.
@@ -55,7 +56,8 @@ impl TimeLimit {
         }
     }
 
-    /// The rest of this limit for a task of `runtime`. Its clock differs from the caller's once a test has paused time.
+    /// The rest of this limit for a task of `runtime`. Its clock differs from the caller's once a
+    /// test has paused time.
     pub(crate) fn on_clock_of(self, runtime: &Handle) -> TimeLimit {
         let deadline = self.deadline.and_then(|deadline| {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -103,12 +105,12 @@ impl TimeLimit {
         self.enforce(client, question, steps).await
     }
 
-    /// Runs `wait`, which must end by itself at the limit if the cluster responds. If the limit has passed, the overtime
-    /// starts now.
+    /// Runs `wait`, which must end by itself at the limit if the cluster responds. If the limit has
+    /// passed, the overtime starts now.
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so `question` is open. It is never `DeadlineExceeded`, which
-    /// callers report for a lock that is held or a queue that is empty.
+    /// `Unavailable`: the cluster did not respond in time, so `question` is open. It is never
+    /// `DeadlineExceeded`, which callers report for a lock that is held or a queue that is empty.
     pub(crate) async fn enforce<T>(
         self,
         client: &Client,

@@ -1,12 +1,13 @@
-//! The protobuf messages and services: etcd's v3 API, the content of Raft log entries, and the protocol between
-//! members.
+//! The protobuf messages and services: etcd's v3 API, the content of Raft log entries, and the
+//! protocol between members.
 //!
-//! The modules are generated from the `.proto` files beside this crate by `keystead-codegen` and checked in; never edit
-//! them by hand. Each module is one protobuf package. Every bytes field is a [`bytes::Bytes`], so a message that is
-//! decoded from `Bytes` shares its memory and copies no keys or values. Clients are generic over the transport.
+//! The modules are generated from the `.proto` files beside this crate by `keystead-codegen` and
+//! checked in; never edit them by hand. Each module is one protobuf package. Every bytes field is a
+//! [`bytes::Bytes`], so a message that is decoded from `Bytes` shares its memory and copies no keys
+//! or values. Clients are generic over the transport.
 
-/// The descriptors of the JSON gateway's services and messages, as an encoded `google.protobuf.FileDescriptorSet`. Fields have the names
-/// that JSON uses.
+/// The descriptors of the JSON gateway's services and messages, as an encoded
+/// `google.protobuf.FileDescriptorSet`. Fields have the names that JSON uses.
 pub const DESCRIPTORS: &[u8] = include_bytes!("generated/descriptors.binpb");
 
 /// With this value of HTTP/2's `SETTINGS_MAX_HEADER_LIST_SIZE`, a client promises to move its

@@ -1,5 +1,5 @@
-//! Fails a build for an unsupported operating system with one message, before the compiler lists every call that is
-//! missing there.
+//! Fails a build for an unsupported operating system with one message, before the compiler lists
+//! every call that is missing there.
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");

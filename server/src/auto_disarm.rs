@@ -1,8 +1,9 @@
 //! `--auto-disarm-nospace`: ends the alarm NOSPACE once every member has room.
 //!
-//! The alarm is a set of member ids, and blocks writes until that set is empty. Each member judges only its own space:
-//! when the alarm begins, it adds its id if its store is nearly full, and it removes its id when it has room. So the
-//! alarm of a member that is down stays. Any member with room removes the ids that are not in the cluster.
+//! The alarm is a set of member ids, and blocks writes until that set is empty. Each member judges
+//! only its own space: when the alarm begins, it adds its id if its store is nearly full, and it
+//! removes its id when it has room. So the alarm of a member that is down stays. Any member with
+//! room removes the ids that are not in the cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,7 +17,8 @@ use prost::Message as _;
 use crate::member::local_member::LocalMember;
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// A member must have room at this many checks in a row, which gives the others time to add their ids.
+/// A member must have room at this many checks in a row, which gives the others time to add their
+/// ids.
 const CHECKS_WITH_ROOM: u32 = 3;
 /// This part of the quota must be free, so that the next writes do not raise the alarm again.
 const FREE_PART: u64 = 10;

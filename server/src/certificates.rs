@@ -1,4 +1,5 @@
-//! The certificates and CA certificates that the member uses, and the warning before one of them expires.
+//! The certificates and CA certificates that the member uses, and the warning before one of them
+//! expires.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -39,8 +40,8 @@ impl Certificates {
         }
     }
 
-    /// The certificates of the next handshakes. If a file has several of one subject, as while an authority is
-    /// replaced, the one that ends last stands for them.
+    /// The certificates of the next handshakes. If a file has several of one subject, as while an
+    /// authority is replaced, the one that ends last stands for them.
     pub(crate) fn in_use(&self) -> Vec<Validity> {
         let accepting = self.acceptors.iter().flat_map(|it| it.certificates());
         let dialling = self.connector.iter().flat_map(|it| it.certificates());
@@ -54,7 +55,8 @@ impl Certificates {
         all
     }
 
-    /// The status of each file of the client and peer ports. A file that one of its users cannot load counts as failed.
+    /// The status of each file of the client and peer ports. A file that one of its users cannot
+    /// load counts as failed.
     pub(crate) fn reloads(&self) -> Vec<ReloadStatus> {
         let accepting = self.acceptors.iter().flat_map(|it| it.reloads());
         let dialling = self.connector.iter().flat_map(|it| it.reloads());

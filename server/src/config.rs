@@ -47,7 +47,8 @@ pub struct Config {
     /// The addresses to listen on for clients. Port 0 chooses a free port; see
     /// `RunningMember::client_addresses`.
     pub listen_client: Vec<Listen>,
-    /// The addresses that serve clients over HTTP only. If there are any, `listen_client` serves gRPC only.
+    /// The addresses that serve clients over HTTP only. If there are any, `listen_client` serves
+    /// gRPC only.
     pub listen_client_http: Vec<Listen>,
     /// The addresses that serve health and metrics only.
     pub listen_metrics: Vec<Listen>,
@@ -67,7 +68,8 @@ pub struct Config {
     pub self_signed: Vec<SelfSigned>,
     /// Whether the common name in a client's certificate is the user of its calls without a token.
     pub users_from_certificates: bool,
-    /// Whether the member turns authentication on before it serves clients, and refuses to turn it off.
+    /// Whether the member turns authentication on before it serves clients, and refuses to turn it
+    /// off.
     pub requires_auth: bool,
     /// The client URLs in the member list.
     pub advertise_client_urls: Vec<String>,
@@ -82,7 +84,8 @@ pub struct Config {
     pub discovery: Option<Discovery>,
     /// Whether a new member creates its cluster or joins it.
     pub cluster_state: ClusterState,
-    /// Unless empty, the only peer URLs with which members other than the initial ones join in the start mode `auto`.
+    /// Unless empty, the only peer URLs with which members other than the initial ones join in the
+    /// start mode `auto`.
     pub join_peer_urls: Vec<String>,
     /// Whether the member, if it is a learner, asks for a vote as soon as it has caught up.
     pub auto_promote: bool,
@@ -101,8 +104,8 @@ pub struct Config {
     pub max_txn_ops: usize,
     /// The largest request in bytes, measured as a log entry.
     pub max_request_bytes: usize,
-    /// The memory for requests, responses and events in flight. With 0 it is derived from the memory of the container
-    /// or machine.
+    /// The memory for requests, responses and events in flight. With 0 it is derived from the
+    /// memory of the container or machine.
     pub memory_budget_bytes: usize,
     /// The most concurrent streams on one connection.
     pub max_concurrent_streams: u32,
@@ -110,8 +113,8 @@ pub struct Config {
     pub watch_progress_interval: Duration,
     /// Automatic compaction.
     pub auto_compaction: AutoCompaction,
-    /// A package's default for periodic compaction. It applies only if this member has created its cluster, or if another
-    /// member keeps no more history than this.
+    /// A package's default for periodic compaction. It applies only if this member has created its
+    /// cluster, or if another member keeps no more history than this.
     pub new_cluster_retention: Option<Duration>,
     /// Whether the member disarms its alarm NOSPACE when it has room again.
     pub auto_disarm_nospace: bool,
@@ -123,7 +126,8 @@ pub struct Config {
     pub drain_timeout: Duration,
     /// The etcd version that Status and `/version` report.
     pub reported_version: String,
-    /// The commit of the binary, or empty. The binary provides it, so that a new commit does not rebuild this crate.
+    /// The commit of the binary, or empty. The binary provides it, so that a new commit does not
+    /// rebuild this crate.
     pub commit: &'static str,
     /// How idle connections are checked with pings.
     pub keepalive: Keepalive,
@@ -148,10 +152,11 @@ pub struct Config {
     /// The bcrypt cost of password hashes, from [`crate::auth::MIN_BCRYPT_COST`] to
     /// [`crate::auth::MAX_BCRYPT_COST`].
     pub bcrypt_cost: u32,
-    /// Follows the source, if the member is a standby. With it, a member without data serves none until it has copied
-    /// those of the source.
+    /// Follows the source, if the member is a standby. With it, a member without data serves none
+    /// until it has copied those of the source.
     pub replicator: Option<Arc<dyn Replicator>>,
-    /// The PEM files with the certificates that the replicator sends or trusts. The member reports when they end.
+    /// The PEM files with the certificates that the replicator sends or trusts. The member reports
+    /// when they end.
     pub replicator_certificates: Vec<PathBuf>,
     /// The settings of consensus and storage. The start replaces those that follow from the fields
     /// above or from the data directory, such as the paths, ids and certificates.
@@ -260,7 +265,8 @@ impl Config {
         self.max_request_bytes + MESSAGE_OVERHEAD_BYTES
     }
 
-    /// Chooses the memory budget if none is set. Beside a small one, the buffers that have their default sizes shrink.
+    /// Chooses the memory budget if none is set. Beside a small one, the buffers that have their
+    /// default sizes shrink.
     pub(crate) fn fit_to_memory(&mut self, memory_bytes: u64) {
         if self.memory_budget_bytes == 0 {
             self.memory_budget_bytes = budget::default_bytes(memory_bytes);
@@ -398,7 +404,8 @@ impl Default for WarnAfter {
     }
 }
 
-/// Whether the value of a flag of `keystead serve` may contain a password or a token, so that nothing may show it.
+/// Whether the value of a flag of `keystead serve` may contain a password or a token, so that
+/// nothing may show it.
 pub fn is_secret_flag(name: &str) -> bool {
     let endings = ["password", "password-file", "-user", "discovery-token"];
     endings.iter().any(|ending| name.ends_with(ending))

@@ -1,8 +1,9 @@
-//! Decides whether a package's default retention applies. The leader compacts the history of all members, so the
-//! default of one new host must not act on a cluster that keeps its history.
+//! Decides whether a package's default retention applies. The leader compacts the history of all
+//! members, so the default of one new host must not act on a cluster that keeps its history.
 //!
-//! It applies if the member has created its cluster, or once another member is seen to discard that history anyway. A
-//! marker records this, so a cluster still compacts after all its hosts were replaced.
+//! It applies if the member has created its cluster, or once another member is seen to discard that
+//! history anyway. A marker records this, so a cluster still compacts after all its hosts were
+//! replaced.
 
 use std::time::Duration;
 
@@ -12,8 +13,8 @@ use tokio::time::sleep;
 
 use crate::member::local_member::LocalMember;
 
-/// The pause between two inquiries doubles from the first value to the second. A member that joins learns the result
-/// soon, and one whose cluster keeps its history asks rarely.
+/// The pause between two inquiries doubles from the first value to the second. A member that joins
+/// learns the result soon, and one whose cluster keeps its history asks rarely.
 const FIRST_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(60);
 /// How long a silent member delays an inquiry.

@@ -1,5 +1,5 @@
-//! Maps every refusal to its gRPC code and etcd's text. All services return errors through this table, and
-//! no other file chooses a code for a refusal.
+//! Maps every refusal to its gRPC code and etcd's text. All services return errors through this
+//! table, and no other file chooses a code for a refusal.
 
 use std::borrow::Cow;
 
@@ -15,7 +15,8 @@ pub struct GrpcStatus {
     pub code: Code,
     /// The text. etcd's clients compare it literally.
     pub message: Cow<'static, str>,
-    /// The cluster's role, if that is why the call is refused. It travels in a trailer, because the text must be etcd's.
+    /// The cluster's role, if that is why the call is refused. It travels in a trailer, because the
+    /// text must be etcd's.
     pub role: Option<Role>,
 }
 
@@ -113,8 +114,8 @@ impl GrpcStatus {
         }
     }
 
-    /// A refusal that ends a stream, whose client should open it again elsewhere. Go's client gives up its watches for
-    /// good after any code but UNAVAILABLE.
+    /// A refusal that ends a stream, whose client should open it again elsewhere. Go's client gives
+    /// up its watches for good after any code but UNAVAILABLE.
     pub fn reopen(refusal: Refusal) -> Self {
         Self {
             code: Code::Unavailable,
@@ -332,7 +333,8 @@ impl From<Refusal> for GrpcStatus {
             // etcd's constant has RESOURCE_EXHAUSTED, but its server sends UNKNOWN.
             Refusal::TooManyRequests => Self::of(Code::Unknown, "etcdserver: too many requests"),
             Refusal::NoLeader => Self::of(Unavailable, "etcdserver: no leader"),
-            // etcd has no such error. Its clients reopen a stream at their next endpoint after this code.
+            // etcd has no such error. Its clients reopen a stream at their next endpoint after this
+            // code.
             Refusal::Behind => Self::new(Unavailable, format!("etcdserver: {refusal}")),
             Refusal::Timeout => Self::of(Unavailable, "etcdserver: request timed out"),
             Refusal::LeaderLost => Self::of(

@@ -1,5 +1,5 @@
-//! Warns, in the log and through a metric, when a member does not compact and history takes more of its quota than is
-//! free. Such a store only grows, until it refuses all writes.
+//! Warns, in the log and through a metric, when a member does not compact and history takes more of
+//! its quota than is free. Such a store only grows, until it refuses all writes.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -12,7 +12,8 @@ use crate::member::local_member::LocalMember;
 
 /// How often to look at the size of the store, which costs nothing.
 const INTERVAL: Duration = Duration::from_secs(2);
-/// A store above half of its quota is measured again when its size has changed by this part of the quota, and else hourly.
+/// A store above half of its quota is measured again when its size has changed by this part of the
+/// quota, and else hourly.
 const STEP_PART: u64 = 20;
 const HOUR: Duration = Duration::from_secs(60 * 60);
 
@@ -56,7 +57,8 @@ fn warn_if_history_fills(total: &Usage, used_bytes: u64, quota_bytes: u64) -> bo
     let row_bytes = (total.current_bytes + total.history_bytes).max(1);
     let share = total.history_bytes as f64 / row_bytes as f64;
     let history_bytes = (used_bytes as f64 * share) as u64;
-    // A smaller history is not worth a warning, and its compaction would not cause a new measurement.
+    // A smaller history is not worth a warning, and its compaction would not cause a new
+    // measurement.
     let fills = history_bytes
         > quota_bytes
             .saturating_sub(used_bytes)

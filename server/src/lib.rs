@@ -1,7 +1,8 @@
 //! A Keystead member: its services, its network layer and the tasks around the replicated state.
 //!
-//! [`RunningMember`] starts and stops a member; the command line and the Python package embed it. Storage,
-//! the replicated state, consensus, bootstrap and traces are crates of their own below this one.
+//! [`RunningMember`] starts and stops a member; the command line and the Python package embed it.
+//! Storage, the replicated state, consensus, bootstrap and traces are crates of their own below
+//! this one.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]

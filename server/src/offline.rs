@@ -1,8 +1,8 @@
-//! Work on the data of a stopped member, as etcdutl does it: the hash of the history, defragmentation, and the
-//! recovery from quorum loss.
+//! Work on the data of a stopped member, as etcdutl does it: the hash of the history,
+//! defragmentation, and the recovery from quorum loss.
 //!
-//! Only a recovery opens more than the store. Otherwise the log stays as it is, so the last writes of a killed member are applied at its next start.
-//! Everything here blocks.
+//! Only a recovery opens more than the store. Otherwise the log stays as it is, so the last writes
+//! of a killed member are applied at its next start. Everything here blocks.
 
 use std::os::unix::fs::symlink;
 use std::path::{self, Path, PathBuf};
@@ -78,8 +78,8 @@ pub enum OfflineError {
     Temporary(#[from] io::Error),
 }
 
-/// The data directory of the Keystead member that `path` stands for: the directory itself, or the place of etcd's database
-/// in it. `None` for any other path.
+/// The data directory of the Keystead member that `path` stands for: the directory itself, or the
+/// place of etcd's database in it. `None` for any other path.
 ///
 /// # Errors
 /// The directory cannot be read, or a newer release wrote it.
@@ -95,8 +95,8 @@ pub fn member_at(path: &Path) -> Result<Option<&Path>, OfflineError> {
     Ok(DataDir::identity(dir)?.map(|_| dir))
 }
 
-/// Hashes the history up to `revision`, 0 for the newest. `path` is a member as for [`member_at`], or what
-/// [`snapshot::restore`] reads.
+/// Hashes the history up to `revision`, 0 for the newest. `path` is a member as for [`member_at`],
+/// or what [`snapshot::restore`] reads.
 ///
 /// # Errors
 /// See [`OfflineError`].
@@ -113,7 +113,8 @@ pub fn hash_kv(path: &Path, revision: i64, progress: &Progress) -> Result<HashKv
         data_dir: temporary.path().join("data"),
         ..Config::default()
     };
-    // Under another name, the database of an etcd member is read without its log, which may have further writes.
+    // Under another name, the database of an etcd member is read without its log, which may have
+    // further writes.
     let link = temporary.path().join("file");
     symlink(path::absolute(path)?, &link)?;
     let what = Restore {
@@ -143,7 +144,8 @@ fn hash_store(dir: &Path, revision: i64) -> Result<HashKv, OfflineError> {
     })
 }
 
-/// Returns the store's free pages to the file system. It needs disk space for a copy of the pages in use.
+/// Returns the store's free pages to the file system. It needs disk space for a copy of the pages
+/// in use.
 ///
 /// # Errors
 /// See [`OfflineError`].
@@ -158,7 +160,8 @@ pub fn defragment(dir: &Path) -> Result<Defragmented, OfflineError> {
 pub fn prepare_recovery(config: &Config) -> Result<Recovery, OfflineError> {
     let dir = &config.data_dir;
     let identity = DataDir::identity(dir)?.ok_or_else(|| OfflineError::NoMember(dir.clone()))?;
-    // Opening the directory would remove the marker, by which the first start knows to check the restored members.
+    // Opening the directory would remove the marker, by which the first start knows to check the
+    // restored members.
     if Marker::Restored.is_set(dir)? {
         return Err(OfflineError::Restored(dir.clone()));
     }
@@ -199,7 +202,8 @@ fn lock(dir: &Path, identity: Identity) -> Result<DataDir, OfflineError> {
     })
 }
 
-/// The size of all files below `path`. What cannot be read counts as empty: opening the store reports it.
+/// The size of all files below `path`. What cannot be read counts as empty: opening the store
+/// reports it.
 fn size_bytes(path: &Path) -> u64 {
     let entries = fs::read_dir(path).into_iter().flatten().flatten();
     let sizes = entries.map(|entry| match entry.metadata() {

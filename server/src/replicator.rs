@@ -1,5 +1,5 @@
-//! The interface between a standby member and the component that replicates from its source. The member itself never
-//! calls its source.
+//! The interface between a standby member and the component that replicates from its source. The
+//! member itself never calls its source.
 
 use std::fmt;
 use std::time::Duration;
@@ -7,16 +7,19 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use keystead_proto::internal::Promotion;
 
-/// Replicates from a source, running alongside a member. Each call must enforce its own timeout, because a promotion
-/// continues after its client disconnects. Its error is the cause, for the operator.
+/// Replicates from a source, running alongside a member. Each call must enforce its own timeout,
+/// because a promotion continues after its client disconnects. Its error is the cause, for the
+/// operator.
 pub trait Replicator: Send + Sync {
     /// How far this member is behind. Must not block.
     fn report(&self) -> Report;
 
-    /// Compares this member with the source, and waits until it is close. Changes nothing. Returns warnings.
+    /// Compares this member with the source, and waits until it is close. Changes nothing. Returns
+    /// warnings.
     fn prepare(&self, promotion: Promotion) -> BoxFuture<'_, Result<Vec<String>, String>>;
 
-    /// Stops the source's writes, and returns when this member has all its changes and the source has committed itself.
+    /// Stops the source's writes, and returns when this member has all its changes and the source
+    /// has committed itself.
     fn switch_over(&self, promotion: Promotion) -> BoxFuture<'_, Result<Switchover, String>>;
 
     /// Lets the source continue if it was stopped for this aborted promotion. Returns warnings.

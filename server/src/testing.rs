@@ -29,7 +29,8 @@ pub(crate) struct Client(pub(crate) SendRequest<Bytes>);
 
 impl Client {
     pub(crate) async fn connect(address: SocketAddr) -> Self {
-        // With h2's default budget for small frames, 200 responses at once would end the connection.
+        // With h2's default budget for small frames, 200 responses at once would end the
+        // connection.
         Self::connect_with(
             address,
             Builder::new()

@@ -1,5 +1,6 @@
-//! OpenTelemetry traces: one span for each gRPC call, sent to a collector with OTLP over gRPC. Names and attributes are
-//! those of etcd's spans. A call of a traced client continues the client's trace.
+//! OpenTelemetry traces: one span for each gRPC call, sent to a collector with OTLP over gRPC.
+//! Names and attributes are those of etcd's spans. A call of a traced client continues the client's
+//! trace.
 
 use std::io;
 use std::net::SocketAddr;
@@ -32,7 +33,8 @@ pub struct Config {
 #[derive(Clone)]
 pub struct Traces(SdkTracer);
 
-/// Sends finished spans in the background. Its queue holds 2,048 spans; while it is full, further ones are dropped.
+/// Sends finished spans in the background. Its queue holds 2,048 spans; while it is full, further
+/// ones are dropped.
 pub struct Export {
     provider: SdkTracerProvider,
     /// Drives the connection to the collector.

@@ -1,4 +1,5 @@
-//! Counts the heap allocations of a member that runs in this process. LMDB's own allocations are not counted.
+//! Counts the heap allocations of a member that runs in this process. LMDB's own allocations are
+//! not counted.
 
 #![allow(unsafe_code, reason = "a global allocator")]
 
@@ -16,14 +17,16 @@ use tokio::sync::watch;
 
 use crate::meter::{Count, Meter};
 
-/// An embedded member. All threads of the process count as its own, unless they call [`ignore_this_thread`].
+/// An embedded member. All threads of the process count as its own, unless they call
+/// [`ignore_this_thread`].
 pub struct Allocations {
     member: Option<RunningMember>,
     _directory: TempDir,
 }
 
 impl Allocations {
-    /// Starts a member with the same settings as in `system_calls.rs`. The calling thread is its client.
+    /// Starts a member with the same settings as in `system_calls.rs`. The calling thread is its
+    /// client.
     pub fn start() -> Self {
         ignore_this_thread();
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -92,7 +95,8 @@ struct CountingAllocator;
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-// SAFETY: `System` does all the work. Counting neither allocates nor panics, because `IS_IGNORED` has no destructor.
+// SAFETY: `System` does all the work. Counting neither allocates nor panics, because `IS_IGNORED`
+// has no destructor.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if !IS_IGNORED.get() {

@@ -1,5 +1,5 @@
-//! A gRPC client that sends each request in one write. tonic takes three, so timing would decide how often the member
-//! reads.
+//! A gRPC client that sends each request in one write. tonic takes three, so timing would decide
+//! how often the member reads.
 
 use std::net::SocketAddr;
 use std::time::Duration;

@@ -21,9 +21,12 @@ use wake_ups::WakeUps;
 
 /// The most that one operation may cost a single member in a debug build.
 ///
-/// - Allocations and bytes have about 5 % to spare. Bytes are the sum of all allocations, so copies of a value show.
-/// - I/O is exact: the calls on sockets and files, and any other that `system_calls.rs` does not classify.
-/// - Wake-ups depend on scheduling. Their ceiling assumes that each thread sleeps before each of its steps.
+/// - Allocations and bytes have about 5 % to spare. Bytes are the sum of all allocations, so copies
+///   of a value show.
+/// - I/O is exact: the calls on sockets and files, and any other that `system_calls.rs` does not
+///   classify.
+/// - Wake-ups depend on scheduling. Their ceiling assumes that each thread sleeps before each of
+///   its steps.
 #[rustfmt::skip]
 const CEILINGS: [(Operation, [u64; 2], [u64; 2]); 7] = [
     //                                                       [allocations, bytes], [I/O, wake-ups]

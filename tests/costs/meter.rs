@@ -1,15 +1,17 @@
 //! Separates the cost of an operation from a member's background work.
 //!
-//! Timers and growing buffers only add to a count, so the cheapest of several short windows has the least noise. If even
-//! the fastest window is slow, the ceiling rises by what timers do in that time. A busy machine can thus hide a small
-//! regression, but not fail the test. Work that is done for fewer than half of the operations goes unnoticed.
+//! Timers and growing buffers only add to a count, so the cheapest of several short windows has the
+//! least noise. If even the fastest window is slow, the ceiling rises by what timers do in that
+//! time. A busy machine can thus hide a small regression, but not fail the test. Work that is done
+//! for fewer than half of the operations goes unnoticed.
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// The operations in one window. The member's last steps for one may fall into the next window, which rounding hides.
+/// The operations in one window. The member's last steps for one may fall into the next window,
+/// which rounding hides.
 const WINDOW: u64 = 8;
 /// The windows that are always measured. The first ones also warm the member up.
 const MIN_WINDOWS: usize = 10;

@@ -38,7 +38,8 @@ pub struct Client {
 }
 
 impl Client {
-    /// Connects, and creates the key, lease or watchers that the operation needs. `key` must have no other watchers.
+    /// Connects, and creates the key, lease or watchers that the operation needs. `key` must have
+    /// no other watchers.
     pub async fn prepare(address: SocketAddr, operation: Operation, key: String) -> Self {
         let value_bytes = match operation {
             Operation::Put { value_bytes } | Operation::Read { value_bytes } => value_bytes,
@@ -62,7 +63,8 @@ impl Client {
                 streams,
                 watchers_each,
             } => {
-                // On the puts' connection, timing would decide whether a response and an event share a write.
+                // On the puts' connection, timing would decide whether a response and an event
+                // share a write.
                 let connection = Connection::open(address).await;
                 for _ in 0..streams {
                     client.open_watch(&connection, watchers_each).await;

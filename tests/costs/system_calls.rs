@@ -9,15 +9,18 @@ use tempfile::NamedTempFile;
 
 use crate::meter::{Count, Meter};
 
-/// The shards do not depend on the machine's cores. Heartbeats are rare, and requests outlast a stall of the machine.
+/// The shards do not depend on the machine's cores. Heartbeats are rare, and requests outlast a
+/// stall of the machine.
 const FLAGS: [&str; 3] = [
     "--shards=2",
     "--heartbeat-interval=5000",
     "--election-timeout=50000",
 ];
-/// The calls with which threads sleep and wake each other. `write` signals an eventfd; sockets and the log use others.
+/// The calls with which threads sleep and wake each other. `write` signals an eventfd; sockets and
+/// the log use others.
 const WAKE_UPS: [&str; 5] = ["epoll_pwait", "epoll_wait", "futex", "sched_yield", "write"];
-/// These depend on the C library's allocator, and on whether the machine's clock can be read without the kernel.
+/// These depend on the C library's allocator, and on whether the machine's clock can be read
+/// without the kernel.
 const IGNORED: &str = "trace=!%memory,clock_gettime";
 
 /// A member that runs under strace.
@@ -64,7 +67,8 @@ impl Meter for SystemCalls {
         self.server.address()
     }
 
-    /// strace writes the start of a call before the call runs, so the file has all that led to a response.
+    /// strace writes the start of a call before the call runs, so the file has all that led to a
+    /// response.
     fn take(&mut self) -> [Count; 2] {
         let added = io::read_to_string(&mut self.trace).expect("the trace is readable");
         let mut counts = [Count::default(), Count::default()];
@@ -77,7 +81,8 @@ impl Meter for SystemCalls {
     }
 }
 
-/// The name in a line such as `71 futex(0x55d0, 0x81 <unfinished ...>`, but not in `71 <... futex resumed>) = 0`.
+/// The name in a line such as `71 futex(0x55d0, 0x81 <unfinished ...>`, but not in
+/// `71 <... futex resumed>) = 0`.
 fn started_call(line: &str) -> Option<&str> {
     let (thread, call) = line.split_once(' ')?;
     thread.parse::<u32>().ok()?;

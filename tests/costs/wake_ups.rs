@@ -1,4 +1,5 @@
-//! Counts how often the threads of three members wake up. At a low load this decides their CPU time.
+//! Counts how often the threads of three members wake up. At a low load this decides their CPU
+//! time.
 
 use std::collections::BTreeMap;
 use std::fs;

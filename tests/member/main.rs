@@ -6,7 +6,8 @@
 //! - `client`: the Rust client, on Keystead and on etcd.
 //! - `cluster`: clusters as operators use them.
 //! - `cold`: a store that is not in the system's cache.
-//! - `command_line`: what the commands of `keystead` read from the standard input and from variables.
+//! - `command_line`: what the commands of `keystead` read from the standard input and from
+//!   variables.
 //! - `conformance`: the same requests to etcd and Keystead, with equal responses.
 //! - `corruption`: members whose data differ from those of the others.
 //! - `crash`: members that are killed under load.
@@ -15,7 +16,8 @@
 //! - `nameserver`: `keystead dns` with dig, HAProxy and Prometheus.
 //! - `power`: power cuts, disk errors and damaged files.
 //! - `recipes`: the manual's proxies and resolvers through a deploy under load.
-//! - `security`: who may call what on a cluster of `keystead init`, revocation, and secrets in outputs.
+//! - `security`: who may call what on a cluster of `keystead init`, revocation, and secrets in
+//!   outputs.
 //! - `shell`: locks, jobs and services from the shell, and servers that do not run.
 //! - `snapshots`: snapshot files that are restored, and data that move from etcd and back.
 //! - `space`: a full disk, automatic defragmentation, and slow readers.

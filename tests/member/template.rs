@@ -1,5 +1,5 @@
-//! `keystead template`: when it writes and reloads, and what it does while something fails. `recipes` runs it with
-//! nginx and Traefik.
+//! `keystead template`: when it writes and reloads, and what it does while something fails.
+//! `recipes` runs it with nginx and Traefik.
 
 use std::fs;
 
@@ -220,7 +220,8 @@ async fn a_new_file_has_the_acl_of_the_old_one_and_not_that_of_its_directory() {
     let server = &Server::keystead().await;
     let directory = Directory::with("{{ key('secret') }}");
     let file = directory.path("file");
-    // Version 2, then the tag, permissions and id of the owner, one more user, the group, the mask and others.
+    // Version 2, then the tag, permissions and id of the owner, one more user, the group, the mask
+    // and others.
     let entries = [
         (1, 6, !0),
         (2, 4, 12345),

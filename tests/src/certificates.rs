@@ -1,4 +1,5 @@
-//! A certificate authority for tests. It writes its certificates, keys and revocation lists to files.
+//! A certificate authority for tests. It writes its certificates, keys and revocation lists to
+//! files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,6 @@
-//! Detects from a stopped member's files what it did since the last look: purges, recycled segments, flushes,
-//! checkpoints, defragmentations. Tests that kill members use it to prove that each of these happened around a kill.
+//! Detects from a stopped member's files what it did since the last look: purges, recycled
+//! segments, flushes, checkpoints, defragmentations. Tests that kill members use it to prove that
+//! each of these happened around a kill.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -52,7 +52,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> FrameClient<S> {
         }
     }
 
-    /// Calls Range with the encoded fields `authority` and `more`. Returns whether it was completed with a message.
+    /// Calls Range with the encoded fields `authority` and `more`. Returns whether it was completed
+    /// with a message.
     ///
     /// # Panics
     /// If the server neither responds nor refuses in time.

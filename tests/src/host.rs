@@ -1,5 +1,5 @@
-//! A network namespace that stands for a host of its own. Servers in it may use any address and port, and nothing in it
-//! reaches the outside.
+//! A network namespace that stands for a host of its own. Servers in it may use any address and
+//! port, and nothing in it reaches the outside.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -17,7 +17,8 @@ use tokio::time::timeout;
 /// How long a short program may take.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A host with a temporary directory, in which its programs run. They are killed when it is dropped.
+/// A host with a temporary directory, in which its programs run. They are killed when it is
+/// dropped.
 pub struct Host {
     /// The servers, each with its log.
     servers: Vec<(Child, PathBuf)>,
@@ -27,8 +28,9 @@ pub struct Host {
 }
 
 impl Host {
-    /// Creates a host with the addresses 192.0.2.1 and 192.0.2.2 beside those of the loopback, and runs the shell command
-    /// `setup` on it. Returns `None` if the system cannot; the test is then reported as skipped.
+    /// Creates a host with the addresses 192.0.2.1 and 192.0.2.2 beside those of the loopback, and
+    /// runs the shell command `setup` on it. Returns `None` if the system cannot; the test is then
+    /// reported as skipped.
     pub async fn new(setup: &str) -> Option<Host> {
         let script = format!(
             "set -e; hash curl nsenter; ip link set lo up; ip address add 192.0.2.1 dev lo; ip address add 192.0.2.2 dev lo
@@ -60,8 +62,9 @@ impl Host {
         self.directory.path()
     }
 
-    /// Starts a server with nothing but these `settings`, which are separated by spaces: variables if they begin with
-    /// `ETCD_`, or else arguments. Returns `None` if `kind` is etcd and etcd is not installed.
+    /// Starts a server with nothing but these `settings`, which are separated by spaces: variables
+    /// if they begin with `ETCD_`, or else arguments. Returns `None` if `kind` is etcd and etcd is
+    /// not installed.
     pub async fn serve(&mut self, kind: Kind, settings: &str) -> Option<()> {
         kind.build().await;
         let mut command = self.command(kind.program()?);
@@ -80,7 +83,8 @@ impl Host {
         Some(())
     }
 
-    /// Runs a program with `words`, which are separated by spaces. Returns its output if it succeeds.
+    /// Runs a program with `words`, which are separated by spaces. Returns its output if it
+    /// succeeds.
     pub async fn run(&self, program: impl AsRef<OsStr>, words: &str) -> Option<String> {
         let mut command = self.command(program);
         let output = timeout(TIMEOUT, command.args(words.split_whitespace()).output()).await;

@@ -1,4 +1,5 @@
-//! An HTTP/1.1 client for tests. It shows responses in a form in which those of two servers can be compared.
+//! An HTTP/1.1 client for tests. It shows responses in a form in which those of two servers can be
+//! compared.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -128,8 +129,8 @@ impl HttpResponse {
     }
 }
 
-/// Masks the fields that differ between any two servers. Also normalizes the spaces, which differ between builds of
-/// etcd.
+/// Masks the fields that differ between any two servers. Also normalizes the spaces, which differ
+/// between builds of etcd.
 pub fn mask_json(json: &str) -> String {
     fn mask(value: &mut Value) {
         match value {

@@ -8,7 +8,8 @@ use tonic::transport::Channel;
 
 use crate::unary::with_token;
 
-/// Renews a lease once, on a new stream. Returns the TTL of the response in seconds, 0 if the lease does not exist.
+/// Renews a lease once, on a new stream. Returns the TTL of the response in seconds, 0 if the lease
+/// does not exist.
 pub async fn keep_alive(channel: Channel, lease: i64) -> Result<i64, Status> {
     keep_alive_as(channel, None, lease).await
 }

@@ -7,7 +7,8 @@ use crate::{Kind, Server};
 
 /// Keystead, and in the long run also etcd, which verifies the test's expectations.
 ///
-/// A test that compares the responses of both servers, or covers code that only runs against etcd, uses [`both_kinds`].
+/// A test that compares the responses of both servers, or covers code that only runs against etcd,
+/// uses [`both_kinds`].
 pub fn kinds() -> impl Iterator<Item = Kind> {
     std::iter::once(Kind::Keystead).chain((is_long() && uses_oracle()).then_some(Kind::Etcd))
 }

@@ -1,5 +1,6 @@
-//! What the tests of whole members need beyond the testbed, which this crate re-exports: clients of raw protocols, and
-//! sessions that record every response, so that two servers can be compared. It contains no tests of the product.
+//! What the tests of whole members need beyond the testbed, which this crate re-exports: clients of
+//! raw protocols, and sessions that record every response, so that two servers can be compared. It
+//! contains no tests of the product.
 
 mod certificates;
 mod file_activity;
@@ -30,8 +31,8 @@ pub use session::{Session, compare_transcripts, on_both, on_both_with};
 pub use unary::Unary;
 pub use watch::WatchStream;
 
-/// Limits so small that a member flushes, checkpoints and starts new log segments within a fraction of a second. They
-/// also keep the disk space per test small.
+/// Limits so small that a member flushes, checkpoints and starts new log segments within a fraction
+/// of a second. They also keep the disk space per test small.
 pub const TINY_LIMITS: [&str; 12] = [
     "--wal-segment-bytes",
     "65536",

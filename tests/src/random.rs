@@ -1,4 +1,5 @@
-//! A small deterministic random generator. The same seed produces the same test run on every machine.
+//! A small deterministic random generator. The same seed produces the same test run on every
+//! machine.
 
 /// The SplitMix64 generator.
 #[derive(Clone)]

@@ -1,5 +1,5 @@
-//! Transcripts of real etcd in tests/oracle/transcripts, with which a machine without etcd compares Keystead. Only a
-//! checksum of each line is recorded, because the text has megabytes.
+//! Transcripts of real etcd in tests/oracle/transcripts, with which a machine without etcd compares
+//! Keystead. Only a checksum of each line is recorded, because the text has megabytes.
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
@@ -13,7 +13,8 @@ const CHECKSUMS_PER_ROW: usize = 12;
 pub(crate) struct Recording(PathBuf);
 
 impl Recording {
-    /// The recording for the running test's next script. `None` in a run with other seeds than the recorded ones.
+    /// The recording for the running test's next script. `None` in a run with other seeds than the
+    /// recorded ones.
     pub(crate) fn next() -> Option<Recording> {
         thread_local!(static SCRIPTS: Cell<u32> = const { Cell::new(0) });
         if is_long() || env::var_os("KEYSTEAD_SEED").is_some() {

@@ -1,5 +1,6 @@
-//! Runs a script against one server and records every request and respond as a line of a transcript. Values that differ
-//! between any two servers are masked. A script passes if its transcripts on etcd and Keystead are equal.
+//! Runs a script against one server and records every request and respond as a line of a
+//! transcript. Values that differ between any two servers are masked. A script passes if its
+//! transcripts on etcd and Keystead are equal.
 
 use std::fmt::Debug;
 use std::future::Future;
@@ -111,7 +112,8 @@ impl Session {
 
 /// An error as the transcript shows it: code and text.
 fn refusal(status: &Status) -> String {
-    // A broken connection can interrupt any part of a response, so only the fact that it broke is recorded.
+    // A broken connection can interrupt any part of a response, so only the fact that it broke is
+    // recorded.
     let text = if status.code() == Code::Unknown && status.message().contains("transport") {
         "the connection broke"
     } else {
@@ -137,8 +139,8 @@ pub(crate) async fn within<T>(what: &str, step: impl Future<Output = T>) -> T {
         .unwrap_or_else(|_| panic!("no answer within {STEP_LIMIT:?}: {what}"))
 }
 
-/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Without etcd, its recorded
-/// transcript takes its place.
+/// Runs a script on a new etcd and on a new Keystead and compares the transcripts. Without etcd,
+/// its recorded transcript takes its place.
 ///
 /// # Panics
 /// If the transcripts differ. The message has the first difference and the lines before it.

@@ -1,5 +1,5 @@
-//! All unary RPCs. Each request type knows its service and its response type, and masks the fields of the response that
-//! differ between any two servers.
+//! All unary RPCs. Each request type knows its service and its response type, and masks the fields
+//! of the response that differ between any two servers.
 
 use keystead_proto::etcdserverpb::auth_client::AuthClient;
 use keystead_proto::etcdserverpb::cluster_client::ClusterClient;
@@ -34,7 +34,8 @@ pub trait Unary: std::fmt::Debug {
     {
         self.send_as(channel, None).await
     }
-    /// Replaces values that differ between any two servers with constants. Values that are not set stay unset.
+    /// Replaces values that differ between any two servers with constants. Values that are not set
+    /// stay unset.
     fn mask(response: &mut Self::Response);
 }
 

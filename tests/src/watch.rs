@@ -1,5 +1,5 @@
-//! A watch stream in a script. It records what is sent and received: either whole messages, or only the sequence of
-//! events where their grouping into messages depends on timing.
+//! A watch stream in a script. It records what is sent and received: either whole messages, or only
+//! the sequence of events where their grouping into messages depends on timing.
 
 use std::time::Duration;
 
@@ -23,7 +23,8 @@ pub struct WatchStream {
     responses: Responses,
 }
 
-/// etcd sends the response headers only with its first message, so opening the stream finishes only after a request.
+/// etcd sends the response headers only with its first message, so opening the stream finishes only
+/// after a request.
 enum Responses {
     Opening(JoinHandle<Result<Streaming<WatchResponse>, Status>>),
     Open(Box<Streaming<WatchResponse>>),
@@ -113,8 +114,8 @@ impl WatchStream {
         }
     }
 
-    /// Receives messages until there are `count` events, and records only the events. Checks that no revision is split
-    /// over two messages.
+    /// Receives messages until there are `count` events, and records only the events. Checks that
+    /// no revision is split over two messages.
     pub async fn events(&mut self, session: &mut Session, count: usize) -> Vec<Event> {
         let mut events: Vec<Event> = Vec::new();
         while events.len() < count {
@@ -148,7 +149,8 @@ impl WatchStream {
         events
     }
 
-    /// Receives messages until the event of `revision` has arrived. Returns at once if the store was never written to.
+    /// Receives messages until the event of `revision` has arrived. Returns at once if the store
+    /// was never written to.
     pub async fn events_until(&mut self, session: &mut Session, revision: i64) -> Vec<Event> {
         let mut all = Vec::new();
         while all

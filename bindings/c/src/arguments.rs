@@ -1,4 +1,5 @@
-//! Reads arguments: bytes, texts, key ranges and option structs. Every pointer that an application passes is read here.
+//! Reads arguments: bytes, texts, key ranges and option structs. Every pointer that an application
+//! passes is read here.
 
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
@@ -229,7 +230,8 @@ pub(crate) unsafe trait Options: Copy {
 pub(crate) unsafe fn options<T: Options>(given: *const T) -> Result<T> {
     let mut read = MaybeUninit::<T>::zeroed();
     if !given.is_null() {
-        // SAFETY: the struct begins with its size, as the trait promises, and the caller passes at least that.
+        // SAFETY: the struct begins with its size, as the trait promises, and the caller passes at
+        // least that.
         let size = unsafe { given.cast::<usize>().read_unaligned() };
         let known = size_of::<T>();
         if size < size_of::<usize>() || size > MAX_OPTIONS_BYTES {

@@ -1,4 +1,5 @@
-//! Notices a callback that keeps the others waiting. They may be the ones that would end its wait, or that report the loss of a lock.
+//! Notices a callback that keeps the others waiting. They may be the ones that would end its wait,
+//! or that report the loss of a lock.
 
 use std::cell::Cell;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! Calls: prepared by a function, then waited for, started with a callback, or submitted to a queue.
+//! Calls: prepared by a function, then waited for, started with a callback, or submitted to a
+//! queue.
 
 use std::ffi::c_void;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The two threads that run callbacks. Callbacks are the application's code, so none runs on the I/O thread.
+//! The two threads that run callbacks. Callbacks are the application's code, so none runs on the
+//! I/O thread.
 
 use std::cell::Cell;
 use std::ffi::c_void;

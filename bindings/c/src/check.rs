@@ -1,4 +1,5 @@
-//! Health checks, and the thread that runs a check's function. Each function has a thread of its own, because it may hang.
+//! Health checks, and the thread that runs a check's function. Each function has a thread of its
+//! own, because it may hang.
 
 use std::cell::Cell;
 use std::ffi::{CStr, c_char, c_void};

@@ -1,4 +1,5 @@
-//! Decides whether the result of a running call still reaches the application, or `ks_cancel` comes first.
+//! Decides whether the result of a running call still reaches the application, or `ks_cancel` comes
+//! first.
 
 use std::ffi::c_void;
 use std::mem::replace;

@@ -1,7 +1,9 @@
 //! The exit of the process, in two steps.
 //!
-//! 1. An `atexit` handler ends the callbacks that were set up before, because the application's globals are about to be destroyed.
-//! 2. After all exit handlers and static destructors, which may still make calls, the library releases the locks.
+//! 1. An `atexit` handler ends the callbacks that were set up before, because the application's
+//!    globals are about to be destroyed.
+//! 2. After all exit handlers and static destructors, which may still make calls, the library
+//!    releases the locks.
 
 use std::cell::Cell;
 use std::sync::Once;

@@ -1,5 +1,6 @@
-//! The objects that an application holds: clients, sessions, locks, calls. A handle is not an address but the key of a table, so a handle that was
-//! freed, or is of another kind, is an error and not a crash.
+//! The objects that an application holds: clients, sessions, locks, calls. A handle is not an
+//! address but the key of a table, so a handle that was freed, or is of another kind, is an error
+//! and not a crash.
 
 use std::any::Any;
 use std::ffi::c_void;

@@ -1,8 +1,9 @@
-//! Runs a function after the application's exit handlers and static destructors. Each system's loader offers another way.
+//! Runs a function after the application's exit handlers and static destructors. Each system's
+//! loader offers another way.
 //!
-//! It must run before the destructor of AWS-LC, after which a TLS handshake blocks for ever or aborts. On Linux that one
-//! has no priority, so it would precede `HOOK`. In the static library, packaging/seal gives it a lower number. In the
-//! shared library, `first_destructor.c` precedes it.
+//! It must run before the destructor of AWS-LC, after which a TLS handshake blocks for ever or
+//! aborts. On Linux that one has no priority, so it would precede `HOOK`. In the static library,
+//! packaging/seal gives it a lower number. In the shared library, `first_destructor.c` precedes it.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};

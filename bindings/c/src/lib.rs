@@ -1,4 +1,5 @@
-//! The C interface of the client. `include/keystead.h` is generated from this crate: the comments here are the user's manual.
+//! The C interface of the client. `include/keystead.h` is generated from this crate: the comments
+//! here are the user's manual.
 //!
 //! ```text
 //!   ks_get(client, key) ──► ks_call ─┬─ ks_wait ────► result, error
@@ -6,8 +7,9 @@
 //!                                    └─ ks_submit ──► ks_queue
 //! ```
 //!
-//! A function converts its arguments, takes a call from the facade and returns. Handles are keys of one table (`handles.rs`), so a freed one
-//! is an error. Results are plain structs in memory of their own (`memory.rs`). No panic leaves this crate.
+//! A function converts its arguments, takes a call from the facade and returns. Handles are keys of
+//! one table (`handles.rs`), so a freed one is an error. Results are plain structs in memory of
+//! their own (`memory.rs`). No panic leaves this crate.
 
 #![allow(unsafe_code, reason = "the boundary to C")]
 #![allow(non_camel_case_types, reason = "they are the names of C")]

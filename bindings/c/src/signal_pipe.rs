@@ -1,9 +1,11 @@
 //! Keeps tokio's signal pipe out of the application's file descriptors.
 //!
-//! The library handles no signals. But when any crate of a build enables tokio's feature `signal`, tokio opens one socket pair for the
-//! process, remembers its number for ever, and every new runtime reads from a duplicate of that number. After `fork` and `closefrom`, the
-//! number belongs to the application. tokio has no switch for this, so the linker redirects the library's own calls of two functions to this
-//! file (`--wrap` in build.rs and packaging/seal). The application's calls are not affected.
+//! The library handles no signals. But when any crate of a build enables tokio's feature `signal`,
+//! tokio opens one socket pair for the process, remembers its number for ever, and every new
+//! runtime reads from a duplicate of that number. After `fork` and `closefrom`, the number belongs
+//! to the application. tokio has no switch for this, so the linker redirects the library's own
+//! calls of two functions to this file (`--wrap` in build.rs and packaging/seal). The application's
+//! calls are not affected.
 
 use std::ffi::{c_int, c_long};
 
@@ -34,7 +36,8 @@ unsafe extern "C" fn __wrap_socketpair(
 /// Gives a runtime that duplicates the signal pipe a descriptor of its own, which never becomes readable.
 #[unsafe(no_mangle)]
 unsafe extern "C" fn __wrap_fcntl(descriptor: c_int, command: c_int, argument: c_long) -> c_int {
-    // SAFETY: the caller passes the arguments of `fcntl`. On 64-bit Linux its optional argument is passed like a fixed one.
+    // SAFETY: the caller passes the arguments of `fcntl`. On 64-bit Linux its optional argument is
+    // passed like a fixed one.
     unsafe {
         if descriptor == NO_DESCRIPTOR && command == libc::F_DUPFD_CLOEXEC {
             return libc::eventfd(0, libc::EFD_CLOEXEC | libc::EFD_NONBLOCK);

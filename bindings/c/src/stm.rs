@@ -1,4 +1,5 @@
-//! Software transactional memory: reads and writes that take effect together, as if no other client were there.
+//! Software transactional memory: reads and writes that take effect together, as if no other client
+//! were there.
 
 use std::ffi::c_int;
 

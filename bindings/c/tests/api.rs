@@ -1,4 +1,5 @@
-//! Every method of `bindings/api.toml` has a C function, which a scenario calls, and every scenario runs. Every function is misused, too.
+//! Every method of `bindings/api.toml` has a C function, which a scenario calls, and every scenario
+//! runs. Every function is misused, too.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,9 +1,10 @@
-//! The headers keystead.h and keystead/wait.h are made from the sources. `KEYSTEAD_UPDATE=1 cargo test -p keystead-c --test header`
-//! writes them.
+//! The headers keystead.h and keystead/wait.h are made from the sources.
+//! `KEYSTEAD_UPDATE=1 cargo test -p keystead-c --test header` writes them.
 
 use std::path::Path;
 
-/// The types with a definition in C. cbindgen finds only those that functions mention, and results are untyped pointers.
+/// The types with a definition in C. cbindgen finds only those that functions mention, and results
+/// are untyped pointers.
 fn types(sources: &Path) -> Vec<String> {
     let mut types = Vec::new();
     for file in std::fs::read_dir(sources).expect("it is a directory") {

@@ -1,4 +1,5 @@
-//! The calls that have another form than in the Rust client: an argument chooses between two of its methods, or one is left out.
+//! The calls that have another form than in the Rust client: an argument chooses between two of its
+//! methods, or one is left out.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -19,7 +20,8 @@ impl Client {
         })
     }
 
-    /// Lists the members. With `linearizable` a quorum confirms the list; otherwise one member returns what it knows.
+    /// Lists the members. With `linearizable` a quorum confirms the list; otherwise one member
+    /// returns what it knows.
     pub fn members(&self, linearizable: bool) -> Call<Members> {
         self.call(move |client| async move {
             if linearizable {
@@ -35,7 +37,8 @@ impl Client {
         self.call(move |client| async move { client.grant_with(Grant { ttl, lease }).await })
     }
 
-    /// Reads the remaining time of a lease and, if `keys` is true, the keys that are attached to it.
+    /// Reads the remaining time of a lease and, if `keys` is true, the keys that are attached to
+    /// it.
     pub fn time_to_live(&self, lease: i64, keys: bool) -> Call<TimeToLive> {
         self.call(move |client| async move {
             if keys {

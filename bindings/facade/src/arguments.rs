@@ -1,5 +1,5 @@
-//! The checks of arguments that are the same in every language. A binding calls them before it prepares a call, so that nothing is sent
-//! with a wrong argument.
+//! The checks of arguments that are the same in every language. A binding calls them before it
+//! prepares a call, so that nothing is sent with a wrong argument.
 
 use std::num::NonZeroU32;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -65,7 +65,8 @@ pub fn tick_time(ms: i64) -> Result<SystemTime> {
     })
 }
 
-/// The tick of a job. Times are milliseconds since 1970. Without either time, it is the tick of the host's clock.
+/// The tick of a job. Times are milliseconds since 1970. Without either time, it is the tick of the
+/// host's clock.
 pub fn tick(scheduled_ms: Option<i64>, fired_ms: Option<i64>, offset: Duration) -> Result<Tick> {
     match (scheduled_ms, fired_ms) {
         (None, None) => Ok(Tick::clock(offset)),
@@ -137,7 +138,8 @@ pub fn one_key(key: Bytes) -> Result<Bytes> {
     Ok(key)
 }
 
-/// The name of a lock, an election, a queue or a service. With an empty one, the prefix of its keys would contain every key.
+/// The name of a lock, an election, a queue or a service. With an empty one, the prefix of its keys
+/// would contain every key.
 pub fn name(name: Bytes) -> Result<Bytes> {
     if name.is_empty() {
         return Err(Refused::Value("a name must not be empty".into()));
@@ -257,7 +259,8 @@ pub fn tagged(endpoint: Endpoint, tags: Vec<String>) -> Result<Endpoint> {
     tagged.map_err(|error| Refused::Value(error.message))
 }
 
-/// The tags that a resolver asks for. An empty one comes from an unset variable, and would match nothing.
+/// The tags that a resolver asks for. An empty one comes from an unset variable, and would match
+/// nothing.
 pub fn tags(tags: Vec<String>) -> Result<Vec<String>> {
     match tags.iter().any(String::is_empty) {
         true => Err(Refused::Value("a tag must not be empty".into())),
@@ -265,7 +268,8 @@ pub fn tags(tags: Vec<String>) -> Result<Vec<String>> {
     }
 }
 
-/// What a resolver follows and prefers. Without `avoid_for` it avoids a reported address for the client's default time.
+/// What a resolver follows and prefers. Without `avoid_for` it avoids a reported address for the
+/// client's default time.
 pub fn resolve(
     service: Bytes,
     exact: bool,

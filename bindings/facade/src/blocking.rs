@@ -1,9 +1,11 @@
 //! Requests that run on the thread that waits for them. Once their rate has earned a second
-//! connection, the thread sends the request and reads the response itself, so no other thread wakes.
+//! connection, the thread sends the request and reads the response itself, so no other thread
+//! wakes.
 //!
-//! Each client has one small runtime for this, which runs only while a thread waits. If another thread uses it, a request runs on the I/O
-//! thread instead. A client has this runtime only while it makes many requests, because a server that stops or pings would otherwise wait for
-//! a response of the second connection.
+//! Each client has one small runtime for this, which runs only while a thread waits. If another
+//! thread uses it, a request runs on the I/O thread instead. A client has this runtime only while
+//! it makes many requests, because a server that stops or pings would otherwise wait for a response
+//! of the second connection.
 
 use std::future::poll_fn;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -23,12 +25,14 @@ use crate::runtime::{Inbox, WaitingThread};
 use crate::task::{Op, Value, Work};
 use crate::wait_limit::WaitLimit;
 
-/// A client's first blocking requests run on the I/O thread, so a client that makes only a few needs no small runtime. After two threads
-/// have made requests at the same time, the next ones run there too, because requests of several threads cost less CPU together.
+/// A client's first blocking requests run on the I/O thread, so a client that makes only a few
+/// needs no small runtime. After two threads have made requests at the same time, the next ones run
+/// there too, because requests of several threads cost less CPU together.
 const FIRST_REQUESTS: u32 = 16;
 /// The runtime and its connection are closed after one or two of these intervals without a request.
 const IDLE_CHECK: Duration = Duration::from_millis(250);
-/// How often a thread that runs its request checks whether the process exits. The exit waits for it for a second.
+/// How often a thread that runs its request checks whether the process exits. The exit waits for it
+/// for a second.
 const END_CHECK: Duration = Duration::from_millis(500);
 
 /// The small runtime of one client.
@@ -65,7 +69,8 @@ impl Default for BlockingRuntime {
 impl BlockingRuntime {
     /// Takes the runtime for one request. `None` if the request must run on the I/O thread.
     pub(crate) fn take(self: &Arc<Self>, inbox: &Inbox) -> Option<SmallRuntime> {
-        // tokio needs its thread-local data, which are destroyed before exit handlers and static destructors run.
+        // tokio needs its thread-local data, which are destroyed before exit handlers and static
+        // destructors run.
         if Handle::try_current().is_err_and(|error| error.is_thread_local_destroyed()) {
             return None;
         }
@@ -112,7 +117,8 @@ impl BlockingRuntime {
         }
     }
 
-    /// Drops the runtime if there was no request since the last check. Returns whether there is one left to check.
+    /// Drops the runtime if there was no request since the last check. Returns whether there is one
+    /// left to check.
     fn check(&self) -> bool {
         let mut shared = self.0.lock();
         match &mut shared.state {
@@ -166,7 +172,8 @@ impl SmallRuntime {
     /// Runs `work` on this thread until `wait_limit` ends the wait.
     ///
     /// # Errors
-    /// `Forked`: the check for an interrupt forked, and this is the child process. The runtime belongs to the parent.
+    /// `Forked`: the check for an interrupt forked, and this is the child process. The runtime
+    /// belongs to the parent.
     pub(crate) fn run(
         self,
         inbox: &Arc<Inbox>,
@@ -210,7 +217,8 @@ impl SmallRuntime {
 impl Drop for SmallRuntime {
     fn drop(&mut self) {
         if let Some(tokio) = self.0.take() {
-            // Does not block, because the last reference to a client may be dropped on the I/O thread.
+            // Does not block, because the last reference to a client may be dropped on the I/O
+            // thread.
             tokio.shutdown_background();
         }
     }
@@ -250,7 +258,8 @@ pub(crate) mod tests {
     use crate::client::Client;
     use keystead_client::Kind as ErrorKind;
 
-    /// A client that has made its first requests. These requests use no connection, so no server is necessary.
+    /// A client that has made its first requests. These requests use no connection, so no server is
+    /// necessary.
     fn client() -> Client {
         let options = ConnectOptions::new(["http://127.0.0.1:1"]);
         let opened =

@@ -14,7 +14,8 @@ use crate::error::{Error, Result};
 use crate::fork::ProcessLocal;
 use crate::prefetch::{Prefetch, Reservation};
 
-/// A copy of a key range in memory. It ends when it is closed or its last clone is dropped. A forked child cannot use it.
+/// A copy of a key range in memory. It ends when it is closed or its last clone is dropped. A
+/// forked child cannot use it.
 #[derive(Clone)]
 pub struct Cache(Arc<ProcessLocal<client::Cache>>);
 
@@ -37,8 +38,8 @@ impl Cache {
     /// Reads one key from memory.
     ///
     /// # Errors
-    /// `Closed`: the cache was closed. `InvalidArgument`: the key is outside the cache's range. If the cache has failed, the error that
-    /// ended it.
+    /// `Closed`: the cache was closed. `InvalidArgument`: the key is outside the cache's range. If
+    /// the cache has failed, the error that ended it.
     pub fn get(&self, key: Bytes) -> Result<Option<KeyValue>> {
         Ok(self.inner()?.get(key)?)
     }
@@ -96,7 +97,8 @@ impl Cache {
         Call::new(async move { Ok(this.inner()?.sync().await?) })
     }
 
-    /// Reads one key including every write that finished before this call: [`Cache::sync`], then [`Cache::get`].
+    /// Reads one key including every write that finished before this call: [`Cache::sync`], then
+    /// [`Cache::get`].
     pub fn get_linearizable(&self, key: Bytes) -> Call<Option<KeyValue>> {
         let this = self.clone();
         Call::new(async move {
@@ -123,7 +125,8 @@ impl Cache {
         Ok(CacheSubscription(Arc::new(ProcessLocal::new(parts))))
     }
 
-    /// Closes the cache; later calls fail with `Closed`. Does nothing if the cache is closed already or belongs to the parent process.
+    /// Closes the cache; later calls fail with `Closed`. Does nothing if the cache is closed
+    /// already or belongs to the parent process.
     pub fn close(&self) {
         if let Some(cache) = self.0.get() {
             cache.close();
@@ -136,10 +139,12 @@ impl Cache {
 }
 
 impl CacheSubscription {
-    /// Waits for the next notices and reserves them, up to `most` changes or slightly more. Cancelling the call loses no notice.
+    /// Waits for the next notices and reserves them, up to `most` changes or slightly more.
+    /// Cancelling the call loses no notice.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: there was no notice within `limit`. If the cache has failed, the error that ended it.
+    /// `DeadlineExceeded`: there was no notice within `limit`. If the cache has failed, the error
+    /// that ended it.
     pub fn next_batch(
         &self,
         most: usize,

@@ -20,10 +20,11 @@ use crate::untyped_call::{StartRequest, UntypedCall};
 use crate::view::View;
 use crate::wait_limit::WaitLimit;
 
-/// A call that has not started, with a result of type `T`. Nothing is sent until it runs. Dropping it does nothing.
+/// A call that has not started, with a result of type `T`. Nothing is sent until it runs. Dropping
+/// it does nothing.
 ///
-/// Run it in one of four ways: [`Call::wait`] blocks a thread, `.await` serves a task of any async runtime, [`Call::submit`] serves an event
-/// loop, and [`Call::start`] calls a function.
+/// Run it in one of four ways: [`Call::wait`] blocks a thread, `.await` serves a task of any async
+/// runtime, [`Call::submit`] serves an event loop, and [`Call::start`] calls a function.
 #[must_use = "a call does nothing until it is run"]
 pub struct Call<T>(ProcessLocal<UntypedCall>, PhantomData<fn() -> T>);
 
@@ -54,7 +55,8 @@ impl<T: Send + 'static> Call<T> {
         Call::new(async { Err(error) })
     }
 
-    /// The same call with what `convert` makes of its result. `convert` runs on the I/O thread and must not block.
+    /// The same call with what `convert` makes of its result. `convert` runs on the I/O thread and
+    /// must not block.
     pub fn map<U: Send + 'static>(self, convert: impl FnOnce(T) -> U + Send + 'static) -> Call<U> {
         self.try_map(|value| Ok(convert(value)))
     }
@@ -71,7 +73,8 @@ impl<T: Send + 'static> Call<T> {
         Call::new(async { convert(restore(work.await?)) })
     }
 
-    /// Starts the call now, and returns a call that waits for its result. Cancelling or dropping that one does not cancel this one.
+    /// Starts the call now, and returns a call that waits for its result. Cancelling or dropping
+    /// that one does not cancel this one.
     pub fn detach(self) -> Call<T> {
         let (sender, result) = oneshot::channel();
         // The receiver is gone if no code waits for the result.
@@ -81,7 +84,8 @@ impl<T: Send + 'static> Call<T> {
         }
     }
 
-    /// The same call with a time limit: after `limit` it is cancelled and fails with the error that `late` returns.
+    /// The same call with a time limit: after `limit` it is cancelled and fails with the error that
+    /// `late` returns.
     pub(crate) fn within(
         self,
         limit: Option<Duration>,
@@ -98,19 +102,21 @@ impl<T: Send + 'static> Call<T> {
         })))
     }
 
-    /// Runs the call and blocks until it has ended, for `limit` at most. Calls `interrupted` about every 20 ms on this thread, and cancels
-    /// the call when it returns true.
+    /// Runs the call and blocks until it has ended, for `limit` at most. Calls `interrupted` about
+    /// every 20 ms on this thread, and cancels the call when it returns true.
     ///
     /// # Errors
-    /// The call's own errors. `DeadlineExceeded`: `limit` passed. `Interrupted`: `interrupted` returned true. After both, a write may have
-    /// been applied. `Forked`: `interrupted` forked, and this is the child process.
+    /// The call's own errors. `DeadlineExceeded`: `limit` passed. `Interrupted`: `interrupted`
+    /// returned true. After both, a write may have been applied. `Forked`: `interrupted` forked,
+    /// and this is the child process.
     pub fn wait(self, limit: Option<Duration>, mut interrupted: impl FnMut() -> bool) -> Result<T> {
         let call = self.0.take().ok_or_else(Error::forked)?;
         call.wait(WaitLimit::new(limit, Op::default(), Some(&mut interrupted)))
             .map(restore)
     }
 
-    /// Like [`Call::wait`], but the thread sleeps until the call ends, `limit` passes or another thread cancels `op`.
+    /// Like [`Call::wait`], but the thread sleeps until the call ends, `limit` passes or another
+    /// thread cancels `op`.
     ///
     /// # Errors
     /// As for [`Call::wait`]. `Interrupted`: `op` was cancelled.
@@ -119,8 +125,8 @@ impl<T: Send + 'static> Call<T> {
         call.wait(WaitLimit::new(limit, op, None)).map(restore)
     }
 
-    /// Starts the call. `completions` receives what `settled` makes of its result, unless the call is cancelled first. `settled` runs on the
-    /// I/O thread and must not block.
+    /// Starts the call. `completions` receives what `settled` makes of its result, unless the call
+    /// is cancelled first. `settled` runs on the I/O thread and must not block.
     ///
     /// # Errors
     /// `Closed`: the runtime has shut down. `Forked`: the parent process created the call.
@@ -133,7 +139,8 @@ impl<T: Send + 'static> Call<T> {
         self.run(move |result| completions.push(settled(result)))
     }
 
-    /// Starts the call. `settled` receives its result on the I/O thread, where it must not block, unless the call is cancelled first.
+    /// Starts the call. `settled` receives its result on the I/O thread, where it must not block,
+    /// unless the call is cancelled first.
     ///
     /// # Errors
     /// As for [`Call::submit`].
@@ -284,7 +291,8 @@ mod tests {
         }
     }
 
-    /// Forks while a thread waits for the call. The child must get `Forked` and must not drop the call; the parent must get `Interrupted`.
+    /// Forks while a thread waits for the call. The child must get `Forked` and must not drop the
+    /// call; the parent must get `Interrupted`.
     #[cfg(unix)]
     fn forks_while_it_waits(call: impl FnOnce(BoxFuture<'static, Result<()>>) -> Call<()>) {
         let held = Arc::new(());

@@ -1,4 +1,5 @@
-//! The health check of a registration: a URL that the I/O thread asks, or a function that the language runs.
+//! The health check of a registration: a URL that the I/O thread asks, or a function that the
+//! language runs.
 //!
 //! ```text
 //!   the I/O thread                          a thread or task of the language
@@ -6,7 +7,8 @@
 //!   timeout  ◄─ passed, or the reason ◄──── runner.answer(function())
 //! ```
 //!
-//! The I/O thread keeps the time. So a check also fails if the language never gets to it, as with a blocked event loop.
+//! The I/O thread keeps the time. So a check also fails if the language never gets to it, as with a
+//! blocked event loop.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -52,7 +54,8 @@ pub struct CheckOptions {
 }
 
 impl Check {
-    /// A check that asks a server at an `http://`, `https://`, `tcp://`, `grpc://` or `grpcs://` URL.
+    /// A check that asks a server at an `http://`, `https://`, `tcp://`, `grpc://` or `grpcs://`
+    /// URL.
     ///
     /// # Errors
     /// The URL or an option is wrong, or a TLS file cannot be used.
@@ -62,7 +65,8 @@ impl Check {
         options.apply(probe.into_check())
     }
 
-    /// A check that the language runs. Its loop must have started before the registration, which waits for the first response.
+    /// A check that the language runs. Its loop must have started before the registration, which
+    /// waits for the first response.
     ///
     /// # Errors
     /// An option is wrong.
@@ -133,8 +137,9 @@ fn threshold(runs: Option<i64>, name: &str) -> Result<Option<u32>, Refused> {
     checked.transpose()
 }
 
-/// The language's side of [`Check::function`]. One loop waits for `next`, runs the function and calls `response`. So a function that hangs
-/// is not started again, while the runs that become due meanwhile fail by their timeout.
+/// The language's side of [`Check::function`]. One loop waits for `next`, runs the function and
+/// calls `response`. So a function that hangs is not started again, while the runs that become due
+/// meanwhile fail by their timeout.
 #[derive(Clone)]
 pub struct CheckRunner(Arc<ProcessLocal<Runs>>);
 
@@ -146,8 +151,9 @@ struct Runs {
 }
 
 impl CheckRunner {
-    /// Waits until a run is due, and returns the check's timeout, after which the language should cancel the function if it can. `None`
-    /// once the registration has ended or failed, or its call was dropped.
+    /// Waits until a run is due, and returns the check's timeout, after which the language should
+    /// cancel the function if it can. `None` once the registration has ended or failed, or its call
+    /// was dropped.
     pub fn next(&self) -> Call<Option<Duration>> {
         let this = self.clone();
         Call::new(async move {
@@ -163,7 +169,8 @@ impl CheckRunner {
         })
     }
 
-    /// Reports the result of the run that `next` returned last, with the reason if it has failed. A response after the timeout is ignored. Never waits.
+    /// Reports the result of the run that `next` returned last, with the reason if it has failed. A
+    /// response after the timeout is ignored. Never waits.
     pub fn respond(&self, result: Result<(), String>) {
         if let Some(reply) = self.0.get().and_then(|runs| runs.current.lock().take()) {
             let _ = reply.send(result);

@@ -1,4 +1,5 @@
-//! The client. It keeps its connect options, so that a forked child can open a connection of its own.
+//! The client. It keeps its connect options, so that a forked child can open a connection of its
+//! own.
 
 use std::fmt;
 use std::sync::Arc;
@@ -19,8 +20,8 @@ const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A client of one cluster. Clones share its connections.
 ///
-/// It may be used from any thread. In a forked child the client opens a new connection with its first call. Locks, sessions and watches
-/// stay with the parent process; the child cannot use them.
+/// It may be used from any thread. In a forked child the client opens a new connection with its
+/// first call. Locks, sessions and watches stay with the parent process; the child cannot use them.
 #[derive(Clone)]
 pub struct Client(pub(crate) Arc<View>);
 
@@ -148,8 +149,8 @@ impl Client {
         self.0.origin.closed.load(Ordering::Relaxed)
     }
 
-    /// Closes the client. Revokes the leases of its sessions, which takes one second at most. Later calls fail with `Closed`. Closing it
-    /// again does nothing.
+    /// Closes the client. Revokes the leases of its sessions, which takes one second at most. Later
+    /// calls fail with `Closed`. Closing it again does nothing.
     pub fn close(&self) -> Call<()> {
         let origin = self.0.origin.clone();
         Call::new(async move {

@@ -1,5 +1,5 @@
-//! The results of an event loop's calls: a queue with a file descriptor that is readable while the queue has results, so the loop wakes up
-//! once for many of them.
+//! The results of an event loop's calls: a queue with a file descriptor that is readable while the
+//! queue has results, so the loop wakes up once for many of them.
 
 use std::ffi::c_int;
 use std::fmt;
@@ -10,9 +10,11 @@ use keystead_client::mutex::Mutex;
 
 use crate::notifier::Notifier;
 
-/// A queue for one event loop. The binding chooses the type of its entries, usually a token and a converted result.
+/// A queue for one event loop. The binding chooses the type of its entries, usually a token and a
+/// converted result.
 ///
-/// It holds at most one entry for each call under way. A loop that takes no results delays only its own calls.
+/// It holds at most one entry for each call under way. A loop that takes no results delays only its
+/// own calls.
 pub struct Completions<C> {
     settled: Mutex<Vec<C>>,
     notifier: Arc<Notifier>,
@@ -30,20 +32,23 @@ impl<C> Completions<C> {
         })
     }
 
-    /// The descriptor that is readable while there are results. It is closed when this is dropped. Never read from it. On Windows it is
-    /// a socket.
+    /// The descriptor that is readable while there are results. It is closed when this is dropped.
+    /// Never read from it. On Windows it is a socket.
     pub fn descriptor(&self) -> c_int {
         self.notifier.descriptor()
     }
 
-    /// Blocks until the descriptor is readable, for a thread without an event loop. A signal may end the wait early.
+    /// Blocks until the descriptor is readable, for a thread without an event loop. A signal may
+    /// end the wait early.
     pub fn wait(&self) {
         self.notifier.wait();
     }
 
-    /// Takes all results, without blocking. Afterwards the descriptor is not readable until there are new ones.
+    /// Takes all results, without blocking. Afterwards the descriptor is not readable until there
+    /// are new ones.
     pub fn take(&self) -> Vec<C> {
-        // Clear the signal before taking the results: a result that arrives in between signals again.
+        // Clear the signal before taking the results: a result that arrives in between signals
+        // again.
         self.notifier.reset();
         std::mem::take(&mut *self.settled.lock())
     }
@@ -53,7 +58,8 @@ impl<C> Completions<C> {
         self.notifier.notify();
     }
 
-    /// Adds a result. Returns the notifier if the queue was empty, which means that the caller must notify it.
+    /// Adds a result. Returns the notifier if the queue was empty, which means that the caller must
+    /// notify it.
     pub(crate) fn push(&self, settled: C) -> Option<Arc<Notifier>> {
         let mut queue = self.settled.lock();
         queue.push(settled);

@@ -11,8 +11,8 @@ use keystead_client::{
 
 use crate::refused::Refused;
 
-/// What an application says about its connection. The rest has the client's defaults, or the values of the `ETCDCTL_*` variables.
-/// It has no `Debug`, which would show the password.
+/// What an application says about its connection. The rest has the client's defaults, or the values
+/// of the `ETCDCTL_*` variables. It has no `Debug`, which would show the password.
 #[derive(Clone, Default)]
 #[allow(
     missing_docs,
@@ -23,7 +23,8 @@ pub struct Connect {
     pub endpoints: Option<Vec<String>>,
     /// Takes what is missing here from `KEYSTEAD_PROFILE` and the variables that etcdctl reads.
     pub from_env: bool,
-    /// A directory with endpoints and certificates, for what is missing here. With it, no variable is read.
+    /// A directory with endpoints and certificates, for what is missing here. With it, no variable
+    /// is read.
     pub profile: Option<PathBuf>,
     pub user: Option<String>,
     pub password: Option<String>,

@@ -25,7 +25,8 @@ pub struct Election {
 }
 
 impl Client {
-    /// An election by name. Candidates use `session`, or the client's shared session with this `ttl`. Sends no request.
+    /// An election by name. Candidates use `session`, or the client's shared session with this
+    /// `ttl`. Sends no request.
     pub fn election(
         &self,
         name: Bytes,
@@ -46,10 +47,12 @@ impl Election {
         &self.name
     }
 
-    /// Campaigns and waits until this candidate is elected. Cancelling the call withdraws the candidate.
+    /// Campaigns and waits until this candidate is elected. Cancelling the call withdraws the
+    /// candidate.
     ///
     /// # Errors
-    /// `LockTimeout`: another candidate still led after `limit`. A limit of zero tries once. See [`client::Election::campaign`].
+    /// `LockTimeout`: another candidate still led after `limit`. A limit of zero tries once. See
+    /// [`client::Election::campaign`].
     pub fn campaign(&self, value: Bytes, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
         Call::new(async move {
@@ -103,7 +106,8 @@ impl LeaderObserver {
     /// Waits for the next change of leader or value. Cancelling the call loses no change.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: there was no change within `limit`. `Closed`: the observer was closed. See [`client::Observer::next`].
+    /// `DeadlineExceeded`: there was no change within `limit`. `Closed`: the observer was closed.
+    /// See [`client::Observer::next`].
     pub fn next(&self, limit: Option<Duration>) -> Call<Reservation<LeaderEvent>> {
         let this = self.clone();
         Call::new(async move {
@@ -135,7 +139,8 @@ impl LeaderObserver {
         })
     }
 
-    /// Closes the observer. Waiting and later calls fail with `Closed`. Does nothing in a forked child.
+    /// Closes the observer. Waiting and later calls fail with `Closed`. Does nothing in a forked
+    /// child.
     pub fn close(&self) {
         if let Some((begun, is_closed)) = self.begun.get() {
             is_closed.send_replace(true);

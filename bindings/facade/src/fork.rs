@@ -1,6 +1,7 @@
-//! Protection against `fork`. A forked child has a copy of its parent's memory but none of its threads: locks may be held and data half
-//! changed, and the sockets are the parent's.
-//! So a child must never use or even drop an object of the parent's runtime. [`ProcessLocal`] enforces this.
+//! Protection against `fork`. A forked child has a copy of its parent's memory but none of its
+//! threads: locks may be held and data half changed, and the sockets are the parent's.
+//! So a child must never use or even drop an object of the parent's runtime. [`ProcessLocal`]
+//! enforces this.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Once, OnceLock};
@@ -17,7 +18,8 @@ extern "C" fn in_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
 }
 
-/// A number that is higher in a forked child than in its parent. Objects with another generation belong to a parent process.
+/// A number that is higher in a forked child than in its parent. Objects with another generation
+/// belong to a parent process.
 pub fn generation() -> u64 {
     install_handlers();
     GENERATION.load(Ordering::Relaxed)
@@ -31,7 +33,8 @@ pub fn call_once(once: &Once, work: impl FnOnce()) {
     }
 }
 
-/// Nothing protects this from a fork yet, so it must not wait. Threads that race install the handlers twice, which is harmless.
+/// Nothing protects this from a fork yet, so it must not wait. Threads that race install the
+/// handlers twice, which is harmless.
 fn install_handlers() {
     static INSTALLED: AtomicBool = AtomicBool::new(false);
     if !INSTALLED.load(Ordering::Acquire) {
@@ -43,8 +46,8 @@ fn install_handlers() {
     }
 }
 
-/// Keeps the value of a [`ProcessLocal`] that is dropped while `exiting` returns true. This is for a language that frees its objects just
-/// before it shuts the runtime down. Later calls do nothing.
+/// Keeps the value of a [`ProcessLocal`] that is dropped while `exiting` returns true. This is for
+/// a language that frees its objects just before it shuts the runtime down. Later calls do nothing.
 pub fn keep_values_while(exiting: fn() -> bool) {
     KEEPS_VALUES.get_or_init(|| exiting);
 }
@@ -53,7 +56,8 @@ fn keeps_values() -> bool {
     KEEPS_VALUES.get().is_some_and(|exiting| exiting())
 }
 
-/// A value that only the process that created it may use. In a forked child it is neither accessible nor dropped.
+/// A value that only the process that created it may use. In a forked child it is neither
+/// accessible nor dropped.
 #[derive(Debug)]
 pub struct ProcessLocal<T> {
     generation: u64,
@@ -96,8 +100,8 @@ impl<T> Drop for ProcessLocal<T> {
     }
 }
 
-/// A value that each process creates when it first needs it. A forked child gets a new one, because threads that no longer exist may hold
-/// locks in the parent's copy.
+/// A value that each process creates when it first needs it. A forked child gets a new one, because
+/// threads that no longer exist may hold locks in the parent's copy.
 #[derive(Debug)]
 pub struct OnePerProcess<T>(ArcSwapOption<ProcessLocal<T>>);
 

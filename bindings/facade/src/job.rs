@@ -38,8 +38,8 @@ pub struct StartJob {
     pub ttl: Option<Duration>,
 }
 
-/// A run of a job that this process has to itself. If its last clone is dropped without a result, the job counts as died. A forked child
-/// cannot finish it.
+/// A run of a job that this process has to itself. If its last clone is dropped without a result,
+/// the job counts as died. A forked child cannot finish it.
 #[derive(Clone)]
 pub struct JobRun {
     /// Keeps the client alive, which keeps the run alive.
@@ -87,7 +87,8 @@ impl JobRun {
         self.tick
     }
 
-    /// Whether this process still has the job to itself, according to the local clock. Sends no request.
+    /// Whether this process still has the job to itself, according to the local clock. Sends no
+    /// request.
     pub fn state(&self) -> SessionState {
         let forked = SessionState::Lost(Loss::Forked);
         self.inner.get().map_or(forked, |it| it.run.state())
@@ -114,7 +115,8 @@ impl JobRun {
         })
     }
 
-    /// Ends the calls of [`JobRun::lost`], which would keep the run alive. Call it before dropping the last clone.
+    /// Ends the calls of [`JobRun::lost`], which would keep the run alive. Call it before dropping
+    /// the last clone.
     pub fn close(&self) {
         if let Some(run) = self.inner.get() {
             run.closed.send_replace(true);

@@ -19,7 +19,8 @@ impl Client {
 
     /// Reads a range of keys, all at one revision.
     pub fn range(&self, range: Range) -> Call<RangeResult> {
-        // Always on the I/O thread, which reads a large response in less than half the time that a thread of Python needs.
+        // Always on the I/O thread, which reads a large response in less than half the time that a
+        // thread of Python needs.
         self.call(|client| async move { client.range(range).await })
     }
 
@@ -53,7 +54,8 @@ impl Client {
     /// Deletes one key if `expected` holds.
     ///
     /// # Errors
-    /// `CompareFailed`: it did not hold. The error has the current key. `InvalidArgument`: the range has more than one key.
+    /// `CompareFailed`: it did not hold. The error has the current key. `InvalidArgument`: the
+    /// range has more than one key.
     pub fn delete_if(&self, delete: Delete, expected: Expected) -> Call<DeleteResult> {
         let key = delete.keys.key.clone();
         self.change_if(
@@ -67,7 +69,8 @@ impl Client {
         )
     }
 
-    /// Runs `change` if `expected` holds, and reads the key otherwise. `done` takes the result of the change.
+    /// Runs `change` if `expected` holds, and reads the key otherwise. `done` takes the result of
+    /// the change.
     fn change_if<T: Send + 'static>(
         &self,
         key: Bytes,

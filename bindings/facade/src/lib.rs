@@ -1,5 +1,6 @@
-//! The part that the bindings of all languages share. A binding converts its values to the plain structs used here, gets a [`Call`] from a
-//! [`Client`] or another object, runs it, and converts the result.
+//! The part that the bindings of all languages share. A binding converts its values to the plain
+//! structs used here, gets a [`Call`] from a [`Client`] or another object, runs it, and converts
+//! the result.
 //!
 //! ```text
 //!   a thread of the language                     the I/O thread
@@ -8,13 +9,15 @@
 //!   waiter, or Completions: one wake for many ◄── result ┘
 //! ```
 //!
-//! A thread that waits for a single request usually runs it itself, without the I/O thread (`blocking.rs`).
+//! A thread that waits for a single request usually runs it itself, without the I/O thread
+//! (`blocking.rs`).
 //!
-//! [`runtime`] holds the process's one runtime, [`fork`] keeps forked children away from it, and [`logs`] holds the client's log records.
-//! [`platform`] has what differs between operating systems.
-//! Each other file covers one subject, such as locks; each method creates a call. `forwarded.rs` is generated: it has the
-//! methods that add nothing to the client's, and `adapted.rs` those that add little.
-//! This crate never touches an interpreter, a callback or a lock of a language.
+//! [`runtime`] holds the process's one runtime, [`fork`] keeps forked children away from it, and
+//! [`logs`] holds the client's log records. [`platform`] has what differs between operating
+//! systems.
+//! Each other file covers one subject, such as locks; each method creates a call. `forwarded.rs` is
+//! generated: it has the methods that add nothing to the client's, and `adapted.rs` those that add
+//! little. This crate never touches an interpreter, a callback or a lock of a language.
 
 #![allow(unsafe_code, reason = "system calls and the language boundaries")]
 

@@ -59,7 +59,8 @@ macro_rules! with_session_choice {
 pub(crate) use with_session_choice;
 
 impl Client {
-    /// A lock by name, owned by `session` or by the client's shared session with this `ttl`. Sends no request.
+    /// A lock by name, owned by `session` or by the client's shared session with this `ttl`. Sends
+    /// no request.
     pub fn lock(&self, name: Bytes, session: Option<Session>, ttl: Option<Duration>) -> Lock {
         Lock {
             client: self.clone(),
@@ -75,11 +76,13 @@ impl Lock {
         &self.name
     }
 
-    /// Waits for the lock and takes it. Cancelling the call leaves no key behind that could own the lock.
+    /// Waits for the lock and takes it. Cancelling the call leaves no key behind that could own the
+    /// lock.
     ///
     /// # Errors
-    /// `LockTimeout`: another client still held the lock after `limit`. A limit of zero tries once, without waiting. `Unavailable`: the
-    /// cluster did not respond. See [`client::Lock::try_lock_for`].
+    /// `LockTimeout`: another client still held the lock after `limit`. A limit of zero tries once,
+    /// without waiting. `Unavailable`: the cluster did not respond. See
+    /// [`client::Lock::try_lock_for`].
     pub fn lock(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
         Call::new(async move {
@@ -131,7 +134,8 @@ pub(crate) fn held_if_free(client: &Client, guard: Option<LockGuard>) -> Option<
     guard.map(|guard| Guard::new(client, Held::Lock(guard)))
 }
 
-/// A held lock, leadership or claim on a queue item. Dropping the last clone releases it in the background. In a forked child it is lost.
+/// A held lock, leadership or claim on a queue item. Dropping the last clone releases it in the
+/// background. In a forked child it is lost.
 #[derive(Clone)]
 pub struct Guard {
     facts: Arc<Facts>,
@@ -269,7 +273,8 @@ impl Guard {
     /// Changes the value that observers of the election see.
     ///
     /// # Errors
-    /// `LockLost`: this candidate no longer leads. `InvalidArgument`: this guard is a lock's, not a leadership's.
+    /// `LockLost`: this candidate no longer leads. `InvalidArgument`: this guard is a lock's, not a
+    /// leadership's.
     pub fn proclaim(&self, value: Bytes) -> Call<()> {
         let this = self.clone();
         Call::new(async move {
@@ -305,8 +310,8 @@ impl Guard {
         Ok(self.item_facts()?.deliveries)
     }
 
-    /// Says whether a claimed item has reached the application. Only then does the claim count as an
-    /// attempt. A cancellation can cross a call's result, so only the binding knows.
+    /// Says whether a claimed item has reached the application. Only then does the claim count as
+    /// an attempt. A cancellation can cross a call's result, so only the binding knows.
     pub fn set_delivered(&self, is_delivered: bool) {
         if let Some(Held::Item(item)) = self.held.get() {
             item.set_delivered(is_delivered);
@@ -326,7 +331,8 @@ impl Guard {
         Call::new(async move { Ok(this.end_claim()?.ack().await?) })
     }
 
-    /// Ends the claim. The item returns after `delay`, or moves to the dead-letter queue after its last attempt.
+    /// Ends the claim. The item returns after `delay`, or moves to the dead-letter queue after its
+    /// last attempt.
     ///
     /// # Errors
     /// `InvalidArgument`: this guard is not a claim. Otherwise see [`ClaimedItem::retry`].
@@ -343,11 +349,12 @@ impl Guard {
         Ok(item)
     }
 
-    /// Releases the lock or resigns the leadership. Releasing it again does nothing. If the call is cancelled or dropped, the release
-    /// continues in the background.
+    /// Releases the lock or resigns the leadership. Releasing it again does nothing. If the call is
+    /// cancelled or dropped, the release continues in the background.
     ///
     /// # Errors
-    /// `LockLost`: it had been lost before. `DeadlineExceeded`: the server has not responded yet; the release continues in the background.
+    /// `LockLost`: it had been lost before. `DeadlineExceeded`: the server has not responded yet;
+    /// the release continues in the background.
     pub fn release(&self) -> Call<()> {
         let releasing = ReleaseOnDrop(self.clone());
         Call::new(async move {
@@ -364,7 +371,8 @@ impl Guard {
         })
     }
 
-    /// Releases the lock or resigns the leadership without waiting. Releasing it again does nothing.
+    /// Releases the lock or resigns the leadership without waiting. Releasing it again does
+    /// nothing.
     pub fn release_in_background(&self) {
         if let Some(held) = self.held.get()
             && !self.facts.released.swap(true, Ordering::Relaxed)

@@ -1,5 +1,5 @@
-//! The client's log records. The I/O thread puts them into a bounded queue and never blocks; a thread of the language takes them and passes
-//! them to the language's own logging.
+//! The client's log records. The I/O thread puts them into a bounded queue and never blocks; a
+//! thread of the language takes them and passes them to the language's own logging.
 
 use std::collections::VecDeque;
 use std::ffi::c_int;
@@ -21,7 +21,8 @@ use crate::mistakes;
 pub use crate::mistakes::is_new_mistake;
 use crate::notifier::Notifier;
 
-/// The queue's limit. Connections that open and close log a few records a second, so this lasts for minutes.
+/// The queue's limit. Connections that open and close log a few records a second, so this lasts for
+/// minutes.
 const MAX_RECORDS: usize = 1000;
 
 /// One log record.
@@ -73,15 +74,15 @@ struct Queue {
     notifier: Option<Notifier>,
 }
 
-/// Starts to collect the client's log records for [`next`]. Calling it again does nothing. If the process already has a global `tracing`
-/// subscriber, that one stays and no records are collected.
+/// Starts to collect the client's log records for [`next`]. Calling it again does nothing. If the
+/// process already has a global `tracing` subscriber, that one stays and no records are collected.
 pub fn collect() {
     IS_COLLECTING.store(true, Ordering::Relaxed);
     subscribe();
 }
 
-/// Starts to receive the client's log records. Until [`collect`] or [`silence`] is called, programming mistakes go to stderr and other
-/// records are dropped.
+/// Starts to receive the client's log records. Until [`collect`] or [`silence`] is called,
+/// programming mistakes go to stderr and other records are dropped.
 pub fn subscribe() {
     static SET: Once = Once::new();
     fork::call_once(&SET, || {
@@ -94,7 +95,8 @@ pub fn silence() {
     IS_SILENCED.store(true, Ordering::Relaxed);
 }
 
-/// Blocks until there is a record and returns it. After [`end`] it returns the remaining records, then `None`.
+/// Blocks until there is a record and returns it. After [`end`] it returns the remaining records,
+/// then `None`.
 pub fn next() -> Option<LogRecord> {
     WAITING.with(|waiting| {
         let nothing_yet = |queue: &mut Queue| queue.records.is_empty() && !queue.ended;
@@ -104,8 +106,9 @@ pub fn next() -> Option<LogRecord> {
     })
 }
 
-/// A descriptor for event loops, which cannot block in [`next`]. It is readable from the next record on, until [`try_next`] has returned
-/// `None`. It stays open as long as the process runs. Never read from it.
+/// A descriptor for event loops, which cannot block in [`next`]. It is readable from the next
+/// record on, until [`try_next`] has returned `None`. It stays open as long as the process runs.
+/// Never read from it.
 ///
 /// # Errors
 /// The process has no free file descriptor.

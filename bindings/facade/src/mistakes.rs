@@ -16,7 +16,8 @@ const MAX_SHOWN: usize = 256;
 const MAX_ALIKE: usize = 8;
 /// Messages are alike if they begin with this many equal bytes.
 const ALIKE_BYTES: usize = 12;
-/// Long enough for a message to precede an immediate exit, and too short to cost a lease if stderr is a full pipe.
+/// Long enough for a message to precede an immediate exit, and too short to cost a lease if stderr
+/// is a full pipe.
 const WRITE_LIMIT: Duration = Duration::from_millis(20);
 
 static SHOWN: OnePerProcess<Mutex<HashSet<String>>> = OnePerProcess::new();

@@ -1,5 +1,5 @@
-//! A file descriptor that becomes readable when it is signalled, so that a thread or an event loop can wait for it
-//! together with other descriptors.
+//! A file descriptor that becomes readable when it is signalled, so that a thread or an event loop
+//! can wait for it together with other descriptors.
 
 use std::ffi::c_int;
 use std::io;
@@ -29,8 +29,8 @@ impl Notifier {
         })
     }
 
-    /// Makes the descriptor readable. A thread that calls [`Notifier::reset`] afterwards sees everything written before this
-    /// call.
+    /// Makes the descriptor readable. A thread that calls [`Notifier::reset`] afterwards sees
+    /// everything written before this call.
     pub(crate) fn notify(&self) {
         if !self.notified.swap(true, Ordering::AcqRel) {
             self.wake_fd.write();
@@ -39,8 +39,8 @@ impl Notifier {
 
     /// Resets the descriptor: it is not readable until the next [`Notifier::notify`].
     pub(crate) fn reset(&self) {
-        // A concurrent `notify` may have set the flag but not written yet. The descriptor then becomes readable later,
-        // and that signal is reset by the next call.
+        // A concurrent `notify` may have set the flag but not written yet. The descriptor then
+        // becomes readable later, and that signal is reset by the next call.
         if self.notified.load(Ordering::Acquire) && self.wake_fd.read() {
             self.notified.swap(false, Ordering::AcqRel);
         }

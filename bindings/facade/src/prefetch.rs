@@ -1,7 +1,8 @@
 //! Keeps the notices of a stream until the application really receives them.
 //!
-//! A cancellation or a timeout can cross a call's result, which is then dropped. So the result of a call that reads a stream is only a
-//! [`Reservation`], and the binding takes the notices once the result can no longer be dropped. The pages of a scan count as notices.
+//! A cancellation or a timeout can cross a call's result, which is then dropped. So the result of a
+//! call that reads a stream is only a [`Reservation`], and the binding takes the notices once the
+//! result can no longer be dropped. The pages of a scan count as notices.
 
 use std::collections::VecDeque;
 use std::pin::pin;
@@ -13,8 +14,8 @@ use tokio::sync::Notify;
 use crate::error::Result;
 use crate::fork::ProcessLocal;
 
-/// The notices and errors that were fetched from the client and not taken yet. It fetches only while all of them are reserved, which
-/// bounds it.
+/// The notices and errors that were fetched from the client and not taken yet. It fetches only
+/// while all of them are reserved, which bounds it.
 pub(crate) struct Prefetch<T> {
     state: Mutex<Prefetched<T>>,
     /// Held by the one call that may fetch, so that batches keep their order.
@@ -30,7 +31,8 @@ struct Prefetched<T> {
     is_cancelled: bool,
 }
 
-/// The right to take at least one notice, the oldest first. Dropping it leaves the notices for the next reader.
+/// The right to take at least one notice, the oldest first. Dropping it leaves the notices for the
+/// next reader.
 pub struct Reservation<T> {
     /// `None` once it was used.
     prefetch: Option<Arc<Prefetch<T>>>,
@@ -53,8 +55,8 @@ impl<T> Prefetch<T> {
         })
     }
 
-    /// Waits until a notice can be reserved. `None` at the end of the stream. `fetch` must lose nothing when it is dropped, and must not
-    /// return an empty batch.
+    /// Waits until a notice can be reserved. `None` at the end of the stream. `fetch` must lose
+    /// nothing when it is dropped, and must not return an empty batch.
     pub(crate) async fn reserve(
         self: &Arc<Self>,
         most: usize,
@@ -70,7 +72,8 @@ impl<T> Prefetch<T> {
                 if state.has_spare() {
                     return Some(self.reservation(&mut state, most));
                 }
-                // Report the end of the stream only after the last notice: a dropped reservation gives its notice back.
+                // Report the end of the stream only after the last notice: a dropped reservation
+                // gives its notice back.
                 if has_ended && (state.reserved == 0 || state.is_cancelled) {
                     return None;
                 }

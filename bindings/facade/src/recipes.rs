@@ -102,7 +102,8 @@ impl RwLock {
     /// Waits for the lock and takes it for reading, which other readers may do at the same time.
     ///
     /// # Errors
-    /// `LockTimeout`: a writer held it for all of `limit`. A limit of zero tries once, without waiting.
+    /// `LockTimeout`: a writer held it for all of `limit`. A limit of zero tries once, without
+    /// waiting.
     pub fn read(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
         Call::new(async move {
@@ -162,7 +163,8 @@ impl Semaphore {
     /// Waits for a permit and takes it.
     ///
     /// # Errors
-    /// `LockTimeout`: no permit was free within `limit`. A limit of zero tries once, without waiting.
+    /// `LockTimeout`: no permit was free within `limit`. A limit of zero tries once, without
+    /// waiting.
     pub fn acquire(&self, limit: Option<Duration>) -> Call<Guard> {
         let this = self.clone();
         Call::new(async move {
@@ -213,7 +215,8 @@ impl Barrier {
     /// Waits until the barrier is released. A limit of zero only checks.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: it was still held after `limit`. `Unavailable`: the cluster did not respond.
+    /// `DeadlineExceeded`: it was still held after `limit`. `Unavailable`: the cluster did not
+    /// respond.
     pub fn wait(&self, limit: Option<Duration>) -> Call<()> {
         let this = self.clone();
         Call::new(async move {
@@ -235,7 +238,8 @@ impl Queue {
         &self.name
     }
 
-    /// The same queue, whose claims move an item to a dead-letter queue after `max_attempts` deliveries.
+    /// The same queue, whose claims move an item to a dead-letter queue after `max_attempts`
+    /// deliveries.
     pub fn with_attempts(
         self,
         max_attempts: Option<NonZeroU32>,
@@ -262,11 +266,13 @@ impl Queue {
             .call(|client| async move { client.queue(name).enqueue(item).await })
     }
 
-    /// Removes the first unclaimed item, and waits for one if necessary. A limit of zero does not wait. A timeout or a
-    /// cancellation loses no item if the client stays open and reaches the cluster again. `claim` has no such condition.
+    /// Removes the first unclaimed item, and waits for one if necessary. A limit of zero does not
+    /// wait. A timeout or a cancellation loses no item if the client stays open and reaches the
+    /// cluster again. `claim` has no such condition.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the queue was empty after `limit`. `Unavailable`: the cluster did not respond.
+    /// `DeadlineExceeded`: the queue was empty after `limit`. `Unavailable`: the cluster did not
+    /// respond.
     pub fn dequeue(&self, limit: Option<Duration>) -> Call<Delivery> {
         let this = self.clone();
         Call::new(async move {
@@ -279,9 +285,9 @@ impl Queue {
         })
     }
 
-    /// Claims the first unclaimed item with `session`, or with the client's shared session of this `ttl`. The item
-    /// returns to the queue unless the guard [acknowledges](Guard::ack) it. The binding must
-    /// [report its delivery](Guard::set_delivered).
+    /// Claims the first unclaimed item with `session`, or with the client's shared session of this
+    /// `ttl`. The item returns to the queue unless the guard [acknowledges](Guard::ack) it. The
+    /// binding must [report its delivery](Guard::set_delivered).
     ///
     /// # Errors
     /// See [`Queue::dequeue`].
@@ -317,8 +323,9 @@ fn empty(limit: Option<Duration>) -> Error {
     Error::deadline_exceeded(format!("no item within {:?}", limit.unwrap_or_default()))
 }
 
-/// A dequeued item. A cancellation can cross a call's result, so the binding accepts it only when the result can no longer be dropped.
-/// Dropping the last clone before that returns the item to its queue.
+/// A dequeued item. A cancellation can cross a call's result, so the binding accepts it only when
+/// the result can no longer be dropped. Dropping the last clone before that returns the item to its
+/// queue.
 #[derive(Clone)]
 pub struct Delivery {
     item: Bytes,

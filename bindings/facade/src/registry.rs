@@ -54,7 +54,8 @@ impl Client {
         self.start_registration(register, None)
     }
 
-    /// Registers an endpoint for as long as `check` passes. Waits for the check's first run, which decides the first state.
+    /// Registers an endpoint for as long as `check` passes. Waits for the check's first run, which
+    /// decides the first state.
     pub fn register_checked(&self, register: Register, check: Check) -> Call<Registration> {
         self.start_registration(register, Some(check))
     }
@@ -82,7 +83,9 @@ impl Client {
         self.resolve_with(Resolve::new(service), Vec::new())
     }
 
-    /// Like [`Client::resolve`], with the options of [`arguments::resolve`](crate::arguments::resolve). It has only the endpoints with all `tags`.
+    /// Like [`Client::resolve`], with the options of
+    /// [`arguments::resolve`](crate::arguments::resolve). It has only the endpoints with all
+    /// `tags`.
     pub fn resolve_with(&self, resolve: Resolve, tags: Vec<String>) -> Call<Resolver> {
         self.call(|client| async move {
             Ok(Resolver(Arc::new(ProcessLocal::new(
@@ -104,7 +107,8 @@ impl Registration {
         self.inner.get().map_or(forked, client::Registration::state)
     }
 
-    /// Why the check fails; `None` while the endpoint counts as healthy, and in a forked child. Sends no request.
+    /// Why the check fails; `None` while the endpoint counts as healthy, and in a forked child.
+    /// Sends no request.
     pub fn failure(&self) -> Option<CheckFailure> {
         self.inner.get()?.failure()
     }
@@ -122,7 +126,8 @@ impl Registration {
             .within(limit, no_change)
     }
 
-    /// Waits until what `view` makes of the state differs from `seen`, for a language whose type does not distinguish all states.
+    /// Waits until what `view` makes of the state differs from `seen`, for a language whose type
+    /// does not distinguish all states.
     pub fn changed_as<T: PartialEq + Send + 'static>(
         &self,
         seen: T,
@@ -139,13 +144,15 @@ impl Registration {
         })
     }
 
-    /// Removes the endpoint from the registry and ends its check. Fails with `Closed` if it was withdrawn or drained before.
+    /// Removes the endpoint from the registry and ends its check. Fails with `Closed` if it was
+    /// withdrawn or drained before.
     pub fn withdraw(&self) -> Call<()> {
         let this = self.clone();
         Call::new(async move { Ok(this.get()?.withdraw().await?) })
     }
 
-    /// Like [`Registration::withdraw`], and then waits for `wait`, so that callers learn of it and finish their requests.
+    /// Like [`Registration::withdraw`], and then waits for `wait`, so that callers learn of it and
+    /// finish their requests.
     pub fn drain(&self, wait: Duration) -> Call<()> {
         let this = self.clone();
         Call::new(async move { Ok(this.get()?.drain(wait).await?) })
@@ -164,7 +171,8 @@ impl fmt::Debug for Registration {
     }
 }
 
-/// The current endpoints of a service. It ends when it is closed or its last clone is dropped. A forked child cannot use it.
+/// The current endpoints of a service. It ends when it is closed or its last clone is dropped. A
+/// forked child cannot use it.
 #[derive(Clone)]
 pub struct Resolver(Arc<ProcessLocal<client::Resolver>>);
 
@@ -193,7 +201,8 @@ impl Resolver {
         Ok(self.get()?.raw_pick(pick)?)
     }
 
-    /// Makes `pick` avoid `address` for a while. Does nothing for an unknown address, on a closed resolver and in a forked child.
+    /// Makes `pick` avoid `address` for a while. Does nothing for an unknown address, on a closed
+    /// resolver and in a forked child.
     pub fn report_failure(&self, address: &str) {
         if let Some(resolver) = self.0.get() {
             resolver.report_failure(address);
@@ -209,7 +218,8 @@ impl Resolver {
     /// Waits until the endpoints differ from `seen`.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: they did not change within `limit`. If the resolver is stale then, the cause of that instead.
+    /// `DeadlineExceeded`: they did not change within `limit`. If the resolver is stale then, the
+    /// cause of that instead.
     pub fn changed(&self, seen: Vec<Endpoint>, limit: Option<Duration>) -> Call<Arc<[Endpoint]>> {
         let (this, late) = (self.clone(), self.clone());
         let call = Call::new(async move { Ok(this.get()?.raw_changed(&seen).await?) });
@@ -223,8 +233,8 @@ impl Resolver {
         })
     }
 
-    /// Waits until the endpoints differ from `seen`, or the message of [`Resolver::error`] from `seen_error`. It fails
-    /// when the resolver has ended.
+    /// Waits until the endpoints differ from `seen`, or the message of [`Resolver::error`] from
+    /// `seen_error`. It fails when the resolver has ended.
     pub fn update(&self, seen: Vec<Endpoint>, seen_error: Option<String>) -> Call<ResolverUpdate> {
         let this = self.clone();
         Call::new(async move {
@@ -260,7 +270,8 @@ impl Resolver {
         Call::new(async move { Ok(this.get()?.cache().sync().await?) })
     }
 
-    /// Closes the resolver; later calls fail with `Closed`. Does nothing if it is closed already or belongs to the parent process.
+    /// Closes the resolver; later calls fail with `Closed`. Does nothing if it is closed already or
+    /// belongs to the parent process.
     pub fn close(&self) {
         if let Some(resolver) = self.0.get() {
             resolver.close();

@@ -1,5 +1,5 @@
-//! The one runtime of the process: an I/O thread with a resident task that polls every running call. Threads of the language put calls into
-//! its inbox, and many calls wake it only once.
+//! The one runtime of the process: an I/O thread with a resident task that polls every running
+//! call. Threads of the language put calls into its inbox, and many calls wake it only once.
 //! Threads that wait for a single request may run it themselves instead (`blocking.rs`).
 
 use std::pin::Pin;
@@ -39,16 +39,16 @@ struct Current {
     making: Mutex<()>,
 }
 
-/// Sets the number of I/O threads, at least one. The default is one. It applies to a runtime that has not started yet, also in forked
-/// children.
+/// Sets the number of I/O threads, at least one. The default is one. It applies to a runtime that
+/// has not started yet, also in forked children.
 /// Returns false if the runtime is already running, which keeps its threads.
 pub fn set_threads(threads: usize) -> bool {
     THREADS.store(threads.max(1), Ordering::Relaxed);
     CURRENT.with(|current| current.runtime.load().is_none())
 }
 
-/// Shuts the runtime down for good. Running and later calls fail with `Closed`. Waits about one second at most while leases are revoked.
-/// Call it before the interpreter exits.
+/// Shuts the runtime down for good. Running and later calls fail with `Closed`. Waits about one
+/// second at most while leases are revoked. Call it before the interpreter exits.
 pub fn shut_down() {
     ENDED.store(true, Ordering::Relaxed);
     CURRENT.with(|current| {
@@ -60,8 +60,9 @@ pub fn shut_down() {
     });
 }
 
-/// Ends the runtime and its threads, for a language that has closed its last client. Running calls fail with `Closed`. The next call
-/// starts a new runtime. Always logs a record, which wakes a thread in [`crate::logs::next`].
+/// Ends the runtime and its threads, for a language that has closed its last client. Running calls
+/// fail with `Closed`. The next call starts a new runtime. Always logs a record, which wakes a
+/// thread in [`crate::logs::next`].
 pub fn stop() {
     CURRENT.with(|current| {
         let _making = current.making.lock();
@@ -73,7 +74,8 @@ pub fn stop() {
     tracing::debug!("the I/O thread has stopped");
 }
 
-/// Shuts the runtime down when the process exits normally, for languages that have no hook of their own.
+/// Shuts the runtime down when the process exits normally, for languages that have no hook of their
+/// own.
 pub fn shut_down_at_exit() {
     extern "C" fn at_exit() {
         if !platform::exit_has_ended_threads() {
@@ -241,7 +243,8 @@ pub fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<()> {
     spawned.map(drop).map_err(|error| Error::no_runtime(&error))
 }
 
-/// Calls `step` after each `pause` until it returns false or the runtime ends. It runs on the I/O thread and must not block.
+/// Calls `step` after each `pause` until it returns false or the runtime ends. It runs on the I/O
+/// thread and must not block.
 pub fn repeat(pause: Duration, mut step: impl FnMut() -> bool + Send + 'static) {
     let Ok(inbox) = current() else { return };
     inbox.executor.runtime().spawn(async move {

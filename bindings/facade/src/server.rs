@@ -1,4 +1,5 @@
-//! A Keystead member for scripts and tests. This file makes the client's launcher safe for threads and forks.
+//! A Keystead member for scripts and tests. This file makes the client's launcher safe for threads
+//! and forks.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,8 +14,9 @@ use crate::fork::ProcessLocal;
 
 /// A Keystead member: a process on two free ports of the loopback interface.
 ///
-/// It also stops when this process exits, crashes or is killed. It keeps its ports until it is closed, so after [`Server::kill`] and
-/// [`Server::start`] it has the same address. In a forked child its endpoint is known, but the child cannot stop it.
+/// It also stops when this process exits, crashes or is killed. It keeps its ports until it is
+/// closed, so after [`Server::kill`] and [`Server::start`] it has the same address. In a forked
+/// child its endpoint is known, but the child cannot stop it.
 #[derive(Debug)]
 pub struct Server {
     options: ServerOptions,
@@ -39,8 +41,9 @@ impl Server {
         }
     }
 
-    /// Starts the member and returns when it serves clients. Later starts use the same ports and data. Does nothing if the member is running.
-    /// Calls `interrupted` about every 50 ms, and ends the start when it returns true.
+    /// Starts the member and returns when it serves clients. Later starts use the same ports and
+    /// data. Does nothing if the member is running. Calls `interrupted` about every 50 ms, and ends
+    /// the start when it returns true.
     ///
     /// # Errors
     /// See [`StartError`].
@@ -60,7 +63,8 @@ impl Server {
         held.start(&self.options, interrupted)
     }
 
-    /// Stops the member and waits until it has exited. After 20 s it is killed. Data and ports are kept.
+    /// Stops the member and waits until it has exited. After 20 s it is killed. Data and ports are
+    /// kept.
     pub fn stop(&self) {
         self.end(Launcher::stop);
     }
@@ -78,8 +82,8 @@ impl Server {
         }
     }
 
-    /// Kills the member if it is running, releases its ports, and deletes a temporary directory. Call [`Server::stop`] before for an orderly
-    /// end.
+    /// Kills the member if it is running, releases its ports, and deletes a temporary directory.
+    /// Call [`Server::stop`] before for an orderly end.
     pub fn close(&self) {
         if let Some(held) = self.held.get() {
             self.location.store(None);
@@ -87,7 +91,8 @@ impl Server {
         }
     }
 
-    /// The member's client URL, which stays the same until it is closed. `None` before the first start and after the end.
+    /// The member's client URL, which stays the same until it is closed. `None` before the first
+    /// start and after the end.
     pub fn endpoint(&self) -> Option<String> {
         Some(self.location.load().as_ref()?.endpoint.clone())
     }

@@ -1,6 +1,7 @@
-//! Software transactional memory: a function of the language reads and writes keys as if it were the only client.
-//! The facade buffers its writes and commits them when the function returns. If a key that it read has changed, the function runs again. It
-//! always runs on a thread of the language, between two calls.
+//! Software transactional memory: a function of the language reads and writes keys as if it were
+//! the only client. The facade buffers its writes and commits them when the function returns. If a
+//! key that it read has changed, the function runs again. It always runs on a thread of the
+//! language, between two calls.
 
 use std::fmt;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ pub struct Stm {
     runs: Arc<ProcessLocal<Mutex<Option<StmRuns>>>>,
 }
 
-/// One run of the function, which ends with a commit or when it is dropped. A forked child cannot use it.
+/// One run of the function, which ends with a commit or when it is dropped. A forked child cannot
+/// use it.
 #[derive(Clone)]
 pub struct StmRun {
     runs: Stm,
@@ -94,16 +96,18 @@ impl StmRun {
         Ok(())
     }
 
-    /// Whether a compaction has made a read fail. The function must then run again, whatever it did: call
-    /// [`StmRun::commit`], which returns false.
+    /// Whether a compaction has made a read fail. The function must then run again, whatever it
+    /// did: call [`StmRun::commit`], which returns false.
     pub fn is_outdated(&self) -> bool {
         self.run().is_ok_and(|run| run.is_outdated())
     }
 
-    /// Commits the writes if nothing that the run read has changed, and ends the run. If the result is false, begin another run.
+    /// Commits the writes if nothing that the run read has changed, and ends the run. If the result
+    /// is false, begin another run.
     ///
     /// # Errors
-    /// `CompareFailed`: all commits until the deadline met changed keys. `InvalidArgument`: the run had ended before.
+    /// `CompareFailed`: all commits until the deadline met changed keys. `InvalidArgument`: the run
+    /// had ended before.
     pub fn commit(&self) -> Call<bool> {
         let this = self.clone();
         Call::new(async move {

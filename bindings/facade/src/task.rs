@@ -23,8 +23,8 @@ pub(crate) trait Task: Future<Output = Option<Arc<Notifier>>> + Send {
     fn fail(self: Pin<Box<Self>>, error: Error) -> Option<Arc<Notifier>>;
 }
 
-/// Prepares `work` for the I/O thread. `settle` receives its result there, and returns the notifier to signal. A cancelled call drops
-/// `settle`.
+/// Prepares `work` for the I/O thread. `settle` receives its result there, and returns the notifier
+/// to signal. A cancelled call drops `settle`.
 pub(crate) fn task(
     work: Work,
     op: Op,
@@ -87,7 +87,8 @@ struct Cancel {
 }
 
 impl Op {
-    /// Cancels the call. A write may have been applied already, or may still be applied. The result may already be in the queue.
+    /// Cancels the call. A write may have been applied already, or may still be applied. The result
+    /// may already be in the queue.
     pub fn cancel(&self) {
         self.0.wanted.store(true, Ordering::Release);
         self.0.waker.wake();

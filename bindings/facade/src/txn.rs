@@ -11,7 +11,8 @@ impl Client {
         self.request(|client| async move { client.txn(txn).await })
     }
 
-    /// Runs a transaction exactly once, even if connections break. It is sent again until its result is known or the deadline passes.
+    /// Runs a transaction exactly once, even if connections break. It is sent again until its
+    /// result is known or the deadline passes.
     pub fn once(&self, txn: Txn) -> Call<OnceResult> {
         self.call(|client| async move { client.once(txn).run().await })
     }

@@ -1,5 +1,5 @@
-//! Runs a call without knowing the type of its result. `Call<T>` adds the type; this code is compiled once, not for each of some fifty
-//! types in each binding.
+//! Runs a call without knowing the type of its result. `Call<T>` adds the type; this code is
+//! compiled once, not for each of some fifty types in each binding.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,8 @@ use crate::wait_limit::WaitLimit;
 pub(crate) enum UntypedCall {
     /// Runs on the I/O thread.
     Work(Work),
-    /// A single request of a client, which is sent at once and ends with its response. A thread that waits for it may run it itself.
+    /// A single request of a client, which is sent at once and ends with its response. A thread
+    /// that waits for it may run it itself.
     Request(Arc<View>, StartRequest),
 }
 
@@ -82,7 +83,8 @@ fn wait_for_io_thread(inbox: &Inbox, work: Work, mut wait_limit: WaitLimit<'_>) 
     }
 }
 
-/// A thread that is blocked until its call ends. It uses no thread-local data, which are gone while the thread exits.
+/// A thread that is blocked until its call ends. It uses no thread-local data, which are gone while
+/// the thread exits.
 #[derive(Default)]
 struct Waiter {
     result: Mutex<Option<Result<Value>>>,

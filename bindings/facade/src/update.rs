@@ -1,5 +1,6 @@
-//! Read-modify-write of one key. The language computes the new value on its own thread, between two calls.
-//! If another client changed the key meanwhile, the language decides again with the new state, after a growing delay.
+//! Read-modify-write of one key. The language computes the new value on its own thread, between two
+//! calls. If another client changed the key meanwhile, the language decides again with the new
+//! state, after a growing delay.
 
 use std::sync::Arc;
 
@@ -44,10 +45,12 @@ impl Update {
         })
     }
 
-    /// Writes the change if the key is as it was read. If that is `None`, compute the change again from [`Update::current`].
+    /// Writes the change if the key is as it was read. If that is `None`, compute the change again
+    /// from [`Update::current`].
     ///
     /// # Errors
-    /// `CompareFailed`: other clients changed the key first until the deadline. `InvalidArgument`: the key was not read before.
+    /// `CompareFailed`: other clients changed the key first until the deadline. `InvalidArgument`:
+    /// the key was not read before.
     pub fn write(&self, change: Change) -> Call<Option<Header>> {
         let this = self.clone();
         Call::new(async move {

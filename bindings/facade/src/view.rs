@@ -1,4 +1,5 @@
-//! What stands behind a client: its options, and the connection of this process, which a forked child opens anew.
+//! What stands behind a client: its options, and the connection of this process, which a forked
+//! child opens anew.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use crate::error::{Error, Result};
 use crate::task::Op;
 
-/// How often a waiting thread checks for an interrupt. The promised reaction time is 50 ms, which leaves time for two checks.
+/// How often a waiting thread checks for an interrupt. The promised reaction time is 50 ms, which
+/// leaves time for two checks.
 const TICK: Duration = Duration::from_millis(20);
 
 /// How long a thread waits for its call.
@@ -31,7 +32,8 @@ impl<'a> WaitLimit<'a> {
         }
     }
 
-    /// How long the thread may sleep before it checks again whether it has timed out or was interrupted.
+    /// How long the thread may sleep before it checks again whether it has timed out or was
+    /// interrupted.
     pub(crate) fn tick(&self) -> Duration {
         let tick = self.interrupted.as_ref().map_or(Duration::MAX, |_| TICK);
         self.limit.map_or(tick, |(_, until)| {

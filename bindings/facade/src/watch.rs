@@ -29,11 +29,12 @@ impl Client {
 }
 
 impl Watcher {
-    /// Waits for the next notices and reserves those that have arrived, up to `most` changes or slightly more. Cancelling the call loses no
-    /// notice.
+    /// Waits for the next notices and reserves those that have arrived, up to `most` changes or
+    /// slightly more. Cancelling the call loses no notice.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: there was no notice within `limit`. If the watch has failed, the error that ended it, once.
+    /// `DeadlineExceeded`: there was no notice within `limit`. If the watch has failed, the error
+    /// that ended it, once.
     pub fn next_batch(
         &self,
         most: usize,
@@ -59,7 +60,8 @@ impl Watcher {
         prefetch.try_take()
     }
 
-    /// Requests a progress notice and returns the store's revision. Another call may be reading the watch.
+    /// Requests a progress notice and returns the store's revision. Another call may be reading the
+    /// watch.
     ///
     /// # Errors
     /// See [`client::Watcher::request_progress`].

@@ -1,7 +1,9 @@
-//! The memory in which packed bytes cross the boundary. This side owns each block and lends it to the JVM by its address; it does not touch
-//! the bytes until it takes the block back. `Blocks.kt` is the other side.
+//! The memory in which packed bytes cross the boundary. This side owns each block and lends it to
+//! the JVM by its address; it does not touch the bytes until it takes the block back. `Blocks.kt`
+//! is the other side.
 //!
-//! uniffi's own buffers are structs, and each struct that JNA passes by value causes a warning of `-Xcheck:jni`.
+//! uniffi's own buffers are structs, and each struct that JNA passes by value causes a warning of
+//! `-Xcheck:jni`.
 
 use std::collections::HashMap;
 use std::sync::LazyLock;

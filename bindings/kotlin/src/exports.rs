@@ -1,5 +1,5 @@
-//! The functions with which the JVM makes calls. Each takes its block of requests back, and lends a block of replies, which the caller must
-//! free. uniffi generates their Kotlin side.
+//! The functions with which the JVM makes calls. Each takes its block of requests back, and lends a
+//! block of replies, which the caller must free. uniffi generates their Kotlin side.
 
 use crate::arguments::Arguments;
 use crate::blocks;

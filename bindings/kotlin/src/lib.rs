@@ -1,14 +1,17 @@
-//! The native half of the Kotlin and Java client. The public API is written in Kotlin, in `src/main/kotlin`.
+//! The native half of the Kotlin and Java client. The public API is written in Kotlin, in
+//! `src/main/kotlin`.
 //!
-//! A crossing from the JVM to native code costs more than most calls, so requests and replies cross packed, many at a time:
+//! A crossing from the JVM to native code costs more than most calls, so requests and replies cross
+//! packed, many at a time:
 //!
 //! ```text
 //!   coroutines ─► requests ─► submit ─► facade
 //!   coroutines ◄─ one thread ◄─ wait ◄─ replies
 //! ```
 //!
-//! A request names its method, such as `Kv.put`, which is in `forwarded.rs` or in the file of its subject. Both sides spell each name
-//! out, so that the build can compare them (`bindgen/src/names.rs`). `arguments.rs` reads what `Request.kt` writes, and `Reply.kt` reads
+//! A request names its method, such as `Kv.put`, which is in `forwarded.rs` or in the file of its
+//! subject. Both sides spell each name out, so that the build can compare them
+//! (`bindgen/src/names.rs`). `arguments.rs` reads what `Request.kt` writes, and `Reply.kt` reads
 //! what `reply.rs` and `records.rs` write.
 
 mod arguments;

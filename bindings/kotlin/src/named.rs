@@ -1,4 +1,5 @@
-//! Reads the objects that a name stands for. Kotlin holds no handle for them: each request describes its object anew.
+//! Reads the objects that a name stands for. Kotlin holds no handle for them: each request
+//! describes its object anew.
 
 use std::time::Duration;
 

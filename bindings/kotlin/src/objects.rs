@@ -1,4 +1,5 @@
-//! The objects that an application holds, such as clients and locks, by their handles. The handle of a closed object is an error and not a crash.
+//! The objects that an application holds, such as clients and locks, by their handles. The handle
+//! of a closed object is an error and not a crash.
 
 use std::any::Any;
 use std::sync::LazyLock;

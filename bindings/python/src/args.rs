@@ -1,5 +1,5 @@
-//! Converts arguments from Python. Each type accepts every sensible form of a value and raises `TypeError` or `ValueError` for others,
-//! before anything is sent.
+//! Converts arguments from Python. Each type accepts every sensible form of a value and raises
+//! `TypeError` or `ValueError` for others, before anything is sent.
 
 use std::num::NonZeroU32;
 use std::time::Duration;

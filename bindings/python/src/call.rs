@@ -1,4 +1,5 @@
-//! A call that has not started. The sync client waits for it; the asyncio client submits it to its event loop.
+//! A call that has not started. The sync client waits for it; the asyncio client submits it to its
+//! event loop.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! Methods whose cleanup no signal handler can skip.
 //!
-//! Python runs signal handlers when a function begins, before its first `try`. So only native code can notice every exception of a method
-//! such as `__exit__`.
+//! Python runs signal handlers when a function begins, before its first `try`. So only native code
+//! can notice every exception of a method such as `__exit__`.
 
 use std::hint::black_box;
 
@@ -94,7 +94,8 @@ fn call<'py>(
         }
     }
 
-    // SAFETY: the two types have the same calling convention. `black_box` keeps the compiler from concluding that it cannot unwind.
+    // SAFETY: the two types have the same calling convention. `black_box` keeps the compiler from
+    // concluding that it cannot unwind.
     let unwinding = unsafe { std::mem::transmute::<Declared, Unwinding>(ffi::PyObject_Call) };
     let stop = StopsThread;
     let keywords = std::ptr::null_mut();

@@ -1,4 +1,5 @@
-//! Converts errors to exceptions. The exception classes are written in Python; the error's number selects one.
+//! Converts errors to exceptions. The exception classes are written in Python; the error's number
+//! selects one.
 
 use keystead_facade::Error;
 use keystead_facade::enum_names::EnumName as _;

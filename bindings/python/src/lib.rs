@@ -1,8 +1,8 @@
-//! The native half of the Python package `keystead`: it converts values between Python and the facade, and runs calls in both ways. The
-//! public API is written in Python, in `python/keystead`.
+//! The native half of the Python package `keystead`: it converts values between Python and the
+//! facade, and runs calls in both ways. The public API is written in Python, in `python/keystead`.
 //!
-//! Only threads of Python run this code. The facade's own threads never touch a Python object, so they never wait for the interpreter's
-//! lock and cannot use it while the interpreter exits.
+//! Only threads of Python run this code. The facade's own threads never touch a Python object, so
+//! they never wait for the interpreter's lock and cannot use it while the interpreter exits.
 
 #![allow(unsafe_code, reason = "Python's C API")]
 

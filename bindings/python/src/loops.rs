@@ -1,5 +1,5 @@
-//! Runs the calls of one event loop, of asyncio or of green threads. A file descriptor wakes the loop, which then completes the futures of
-//! all finished calls on its own thread.
+//! Runs the calls of one event loop, of asyncio or of green threads. A file descriptor wakes the
+//! loop, which then completes the futures of all finished calls on its own thread.
 
 use std::collections::HashMap;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The objects that a name stands for: locks, semaphores, elections, barriers and queues. Creating one sends nothing.
+//! The objects that a name stands for: locks, semaphores, elections, barriers and queues. Creating
+//! one sends nothing.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! The facade's objects as classes of Python. `forwarded.rs` and the file of each subject have their methods.
+//! The facade's objects as classes of Python. `forwarded.rs` and the file of each subject have
+//! their methods.
 
 use keystead_facade as facade;
 use pyo3::prelude::*;

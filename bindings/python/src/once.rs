@@ -1,5 +1,6 @@
-//! Python objects that are looked up once. This replaces `PyOnceLock` and pyo3's `intern!`, which wait for the GIL in
-//! the middle of their initialization. If another thread forks then, its child waits for that initialization for ever.
+//! Python objects that are looked up once. This replaces `PyOnceLock` and pyo3's `intern!`, which
+//! wait for the GIL in the middle of their initialization. If another thread forks then, its child
+//! waits for that initialization for ever.
 
 use std::path::Path;
 use std::sync::OnceLock;

@@ -1,5 +1,6 @@
-//! Converts the results of calls to Python values. The file of each subject converts its own results, with [`responses`]. Rare results become
-//! plain tuples, which the Python half turns into named tuples.
+//! Converts the results of calls to Python values. The file of each subject converts its own
+//! results, with [`responses`]. Rare results become plain tuples, which the Python half turns into
+//! named tuples.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 

@@ -1,4 +1,5 @@
-//! The most frequent responses as native classes, which copy their bytes to Python only when a field is read.
+//! The most frequent responses as native classes, which copy their bytes to Python only when a
+//! field is read.
 
 use std::ffi::CStr;
 
@@ -108,8 +109,9 @@ where
     T: pyo3::PyClass<BaseType = PyAny> + Into<PyClassInitializer<T>>,
 {
     let made = Py::new(py, record)?;
-    // SAFETY: the object was created just now and its type supports garbage collection. CPython allows untracking such an object at any
-    // time and frees it the same way. It cannot be part of a cycle, so the collector never needs it.
+    // SAFETY: the object was created just now and its type supports garbage collection. CPython
+    // allows untracking such an object at any time and frees it the same way. It cannot be part of
+    // a cycle, so the collector never needs it.
     unsafe { pyo3::ffi::PyObject_GC_UnTrack(made.as_ptr().cast()) };
     Ok(made)
 }

@@ -1,4 +1,5 @@
-//! The result of a call that reads a stream or a queue. Python takes the notices after its last `await`, where no cancellation can come.
+//! The result of a call that reads a stream or a queue. Python takes the notices after its last
+//! `await`, where no cancellation can come.
 
 use keystead_facade as facade;
 use keystead_facade::mutex::Mutex;

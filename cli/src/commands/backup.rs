@@ -1,4 +1,5 @@
-//! `backup`: keeps a continuous backup, and restores past states from it. Only `run` needs a server.
+//! `backup`: keeps a continuous backup, and restores past states from it. Only `run` needs a
+//! server.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -24,7 +25,8 @@ use crate::service_log;
 use crate::terminal::report;
 use crate::timestamp::{self, ParsedTime};
 
-/// A restored state that is known only for a time this much before the wanted one is worth a warning.
+/// A restored state that is known only for a time this much before the wanted one is worth a
+/// warning.
 const TIME_TOLERANCE: Duration = Duration::from_secs(5);
 
 /// Backs up every change to a directory or a bucket, for point-in-time recovery
@@ -44,10 +46,11 @@ pub enum Backup {
 /// Where the backup is.
 #[derive(Args)]
 pub struct Location {
-    /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX. A bucket is configured with the
-    /// environment variables AWS_*, AZURE_* or GOOGLE_*
+    /// A directory, s3://BUCKET/PREFIX, az://CONTAINER/PREFIX or gs://BUCKET/PREFIX. A bucket is
+    /// configured with the environment variables AWS_*, AZURE_* or GOOGLE_*
     url: String,
-    /// If no environment variable has credentials for the bucket, get this virtual machine's from the cloud metadata service
+    /// If no environment variable has credentials for the bucket, get this virtual machine's from
+    /// the cloud metadata service
     #[arg(long)]
     instance_credentials: bool,
 }
@@ -76,7 +79,8 @@ pub struct Run {
     /// Interval between snapshots. A restore replays at most the changes of one interval
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "6h")]
     snapshot_interval: Duration,
-    /// How long to batch changes before writing them. A longer interval creates fewer objects but increases the lag
+    /// How long to batch changes before writing them. A longer interval creates fewer objects but
+    /// increases the lag
     #[arg(long, value_name = "DURATION", value_parser = positive, default_value = "1s")]
     write_interval: Duration,
     /// Encrypt the data to this age public key, which begins with age1. May be repeated
@@ -98,10 +102,12 @@ pub struct Restore {
     /// Restore the last state that had this revision
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(i64).range(1..), conflicts_with = "time")]
     revision: Option<i64>,
-    /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04, '10m ago', or the output of `date`
+    /// Restore the state at this time: 2026-01-02T15:04:05Z, the local '2026-01-02 15:04' or 15:04,
+    /// '10m ago', or the output of `date`
     #[arg(long, value_name = "TIME", value_parser = timestamp::parse)]
     time: Option<ParsedTime>,
-    /// Use only this backup chain. Required if the cluster lost its data, or has reused a revision number after a restore
+    /// Use only this backup chain. Required if the cluster lost its data, or has reused a revision
+    /// number after a restore
     #[arg(long, value_name = "ID")]
     chain: Option<ChainId>,
     /// Write a snapshot file instead of a data directory. Keystead and etcd can be restored from it
@@ -112,7 +118,8 @@ pub struct Restore {
 }
 
 impl Backup {
-    /// Only `run` uses the connection options. The other subcommands must not prompt for a password.
+    /// Only `run` uses the connection options. The other subcommands must not prompt for a
+    /// password.
     pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         let printer = Printer::new(&globals.write_out, globals.hex)?;
         match self {

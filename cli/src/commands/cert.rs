@@ -1,4 +1,5 @@
-//! `cert`: issues, renews, revokes and lists the certificates of users and members, in a directory created by `init`.
+//! `cert`: issues, renews, revokes and lists the certificates of users and members, in a directory
+//! created by `init`.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -27,7 +28,8 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// How long each endpoint may take when they are compared. Those of dead members take all of it.
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Adds users and members to a cluster created by `keystead init`, and renews and revokes its certificates
+/// Adds users and members to a cluster created by `keystead init`, and renews and revokes its
+/// certificates
 #[derive(Subcommand)]
 #[command(after_help = "Example: keystead cert user cluster worker --prefix app/")]
 pub enum Cert {
@@ -49,7 +51,8 @@ pub enum Cert {
         /// Grant this role. May be repeated
         #[arg(long, value_name = "ROLE")]
         role: Vec<String>,
-        /// For a client of the JSON gateway, such as Patroni or APISIX: the user logs in with a generated password
+        /// For a client of the JSON gateway, such as Patroni or APISIX: the user logs in with a
+        /// generated password
         #[arg(long)]
         gateway: bool,
         #[command(flatten)]
@@ -63,7 +66,8 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Adds a member as a learner, and writes its directory. Once started, it is promoted when it has caught up
+    /// Adds a member as a learner, and writes its directory. Once started, it is promoted when it
+    /// has caught up
     #[command(after_help = "Example: keystead cert member cluster 10.0.0.4 --replace m3")]
     Member {
         /// The directory created by `keystead init`
@@ -86,7 +90,8 @@ pub enum Cert {
     Standby {
         /// The directory created by `keystead init`
         directory: PathBuf,
-        /// The name of the site and of its administrator's profile. The site of `keystead init` is admin
+        /// The name of the site and of its administrator's profile. The site of `keystead init` is
+        /// admin
         site: String,
         /// The name or address of each member's host, as [NAME=]HOST[:PORT]
         #[arg(
@@ -95,7 +100,8 @@ pub enum Cert {
             required_unless_present = "remove"
         )]
         hosts: Vec<Host>,
-        /// Rebuild an existing site as a standby with new, empty members, and revoke its old members
+        /// Rebuild an existing site as a standby with new, empty members, and revoke its old
+        /// members
         #[arg(long)]
         replace: bool,
         /// Remove the site, and revoke its members
@@ -104,7 +110,8 @@ pub enum Cert {
         #[command(flatten)]
         validity: ValidityOption,
     },
-    /// Gives members new addresses, to restore or recover the cluster on other hosts. Does not need a running member
+    /// Gives members new addresses, to restore or recover the cluster on other hosts. Does not need
+    /// a running member
     #[command(
         after_help = "Example: keystead cert relocate cluster m1=10.0.0.11 m2=10.0.0.12 m3=10.0.0.13"
     )]
@@ -115,7 +122,8 @@ pub enum Cert {
         #[arg(value_name = "HOST", value_delimiter = ',', required = true)]
         hosts: Vec<Host>,
     },
-    /// Renews the certificates in the directory. Copy them to the hosts afterwards; no restart is needed
+    /// Renews the certificates in the directory. Copy them to the hosts afterwards; no restart is
+    /// needed
     // These abbreviations are older than `revoke` and `rotate-ca`.
     #[command(after_help = "Example: keystead cert renew cluster", aliases = ["r", "re"])]
     Renew {
@@ -127,7 +135,8 @@ pub enum Cert {
         /// How long the certificates are valid [default: as long as before]
         #[arg(long, value_name = "DURATION", value_parser = validity)]
         validity: Option<Duration>,
-        /// Also replace the private keys. The old ones stay valid until `keystead cert revoke --superseded`
+        /// Also replace the private keys. The old ones stay valid until
+        /// `keystead cert revoke --superseded`
         #[arg(long)]
         new_keys: bool,
     },
@@ -136,7 +145,8 @@ pub enum Cert {
     Revoke {
         /// The directory created by `keystead init`
         directory: PathBuf,
-        /// The users and members [default: repeat all earlier revocations, as needed after a restore]
+        /// The users and members [default: repeat all earlier revocations, as needed after a
+        /// restore]
         #[arg(value_name = "NAME")]
         names: Vec<String>,
         /// Keep the key in DIRECTORY/NAME valid, and revoke only the earlier ones
@@ -146,7 +156,8 @@ pub enum Cert {
         #[arg(long, requires = "names")]
         force: bool,
     },
-    /// Rotates the certificate authorities (CAs) in three steps. Copy the files to all hosts after each step
+    /// Rotates the certificate authorities (CAs) in three steps. Copy the files to all hosts after
+    /// each step
     #[command(after_help = "Example: keystead cert rotate-ca cluster prepare")]
     RotateCa {
         /// The directory created by `keystead init`
@@ -372,7 +383,8 @@ async fn add_member(
     ))
 }
 
-/// After a forced recovery, the dropped members may still run as a cluster. A change must not go to that one by chance.
+/// After a forced recovery, the dropped members may still run as a cluster. A change must not go to
+/// that one by chance.
 async fn refuse_split_brain(mut options: ConnectOptions) -> Result<()> {
     (options.wait_for_server, options.call.deadline) = (false, COMPARISON_TIMEOUT);
     options.dial_timeout = COMPARISON_TIMEOUT;

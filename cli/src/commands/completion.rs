@@ -6,7 +6,8 @@ use clap_complete::Shell;
 
 use crate::pflag::plain_switch;
 
-/// The values of options. The commands check them themselves, because a wrong one must end as in etcd's programs.
+/// The values of options. The commands check them themselves, because a wrong one must end as in
+/// etcd's programs.
 const VALUES: &[(&str, &str)] = &[
     ("auto-compaction-mode", "periodic revision"),
     ("consistency", "l s"),

@@ -69,7 +69,8 @@ impl Defrag {
     }
 }
 
-/// Defragments a data directory, and returns its new size in bytes. As in etcdutl, the standard output stays empty.
+/// Defragments a data directory, and returns its new size in bytes. As in etcdutl, the standard
+/// output stays empty.
 pub fn of_stopped_member(dir: &Path, timeout: Option<Duration>) -> Result<u64> {
     let _owner = OwnerGuard::new(dir, None);
     let name = dir.display().to_string();

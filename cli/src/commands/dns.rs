@@ -32,16 +32,19 @@ pub struct Dns {
     /// TTL of the DNS records, in whole seconds
     #[arg(long, value_name = "DURATION", value_parser = crate::seconds::duration, default_value = "0s")]
     ttl: Duration,
-    /// Maximum number of addresses in an A or AAAA response. Use 1 to balance clients that sort addresses, as glibc does
+    /// Maximum number of addresses in an A or AAAA response. Use 1 to balance clients that sort
+    /// addresses, as glibc does
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(u16).range(1..))]
     max_addresses: Option<u16>,
-    /// The name servers that resolve endpoints registered by host name [default: those of this machine]
+    /// The name servers that resolve endpoints registered by host name
+    /// [default: those of this machine]
     #[arg(long, value_name = "IP[:PORT]", value_parser = upstream, value_delimiter = ',')]
     upstream: Vec<SocketAddr>,
     /// Do not resolve host names: respond with only an alias (CNAME)
     #[arg(long, conflicts_with = "upstream")]
     no_lookups: bool,
-    /// The IP address and port for /targets (Prometheus service discovery), /metrics, /health and /problems
+    /// The IP address and port for /targets (Prometheus service discovery), /metrics, /health and
+    /// /problems
     #[arg(long, value_name = "ADDRESS")]
     http: Option<SocketAddr>,
 }

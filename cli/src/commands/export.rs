@@ -12,7 +12,8 @@ use crate::context::{Context, bytes};
 use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::{Output, report};
 
-/// Prints the keys under a prefix as JSON that can be edited and imported. Keys with leases are omitted
+/// Prints the keys under a prefix as JSON that can be edited and imported. Keys with leases are
+/// omitted
 #[derive(Args)]
 #[command(after_help = "Example: keystead export config/ > config.json")]
 pub struct Export {

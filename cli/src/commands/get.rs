@@ -53,7 +53,8 @@ pub struct Get {
     /// Print only the values. Needs --write-out=simple
     #[arg(long)]
     print_value_only: bool,
-    /// Read the keys in chunks, for a range of any size. Allows no other sort order and no revision filters
+    /// Read the keys in chunks, for a range of any size. Allows no other sort order and no revision
+    /// filters
     #[arg(long)]
     stream: bool,
     /// Only keys created at or after this revision or time
@@ -194,8 +195,8 @@ impl Get {
     }
 }
 
-/// Reads the keys that `result` has counted. The simple format prints them as they arrive. The others print one message, so
-/// the keys are added to `result`.
+/// Reads the keys that `result` has counted. The simple format prints them as they arrive. The
+/// others print one message, so the keys are added to `result`.
 async fn stream(context: &Context, range: Range, result: &mut RangeResult) -> Result<()> {
     result.more = (1..result.count).contains(&range.limit);
     let wanted = if result.more {

@@ -1,5 +1,5 @@
-//! `hashkv`: hashes the history in a snapshot file or of a stopped member, as in etcdutl. `endpoint hashkv` asks running
-//! members.
+//! `hashkv`: hashes the history in a snapshot file or of a stopped member, as in etcdutl.
+//! `endpoint hashkv` asks running members.
 
 use std::path::PathBuf;
 use std::time::Duration;

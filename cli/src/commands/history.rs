@@ -32,10 +32,12 @@ pub struct History {
     /// Maximum number of changes. 0 means no limit
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: usize,
-    /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data, also without a quorum)
+    /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data, also without
+    /// a quorum)
     #[arg(long, value_name = "l|s", default_value = "l")]
     consistency: String,
-    /// Enable storing times and authors on an upgraded cluster. This prevents a downgrade to older releases
+    /// Enable storing times and authors on an upgraded cluster. This prevents a downgrade to older
+    /// releases
     #[arg(long, conflicts_with = "name")]
     enable: bool,
 }

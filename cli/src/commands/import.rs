@@ -13,7 +13,8 @@ use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
 use crate::terminal::notice;
 
-/// Imports a configuration file or an export: writes the keys that differ, in one revision if they fit
+/// Imports a configuration file or an export: writes the keys that differ, in one revision if they
+/// fit
 #[derive(Args)]
 #[command(after_help = "\
 It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. Nested maps become paths, such as db/hosts[0].
@@ -22,7 +23,8 @@ Example: keystead import application.yml --prefix config/app/ --prune --dry-run"
 pub struct Import {
     /// The file, or - for stdin
     file: PathBuf,
-    /// json, yaml, toml, env, properties, consul, etcdctl or export [default: by the file's name and shape]
+    /// json, yaml, toml, env, properties, consul, etcdctl or export
+    /// [default: by the file's name and shape]
     #[arg(long, value_name = "NAME")]
     format: Option<Format>,
     /// Put this before each key. It replaces the prefix in a file of `keystead export`

@@ -1,4 +1,5 @@
-//! `init`: writes the directories of a new cluster with mTLS and RBAC, and prints the commands that start it.
+//! `init`: writes the directories of a new cluster with mTLS and RBAC, and prints the commands that
+//! start it.
 
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
@@ -12,13 +13,16 @@ use crate::command_error::Result;
 use crate::output::Printer;
 use crate::terminal::report;
 
-/// Generates the certificates and configuration files for a new cluster with mutual TLS (mTLS) and RBAC
+/// Generates the certificates and configuration files for a new cluster with mutual TLS (mTLS) and
+/// RBAC
 #[derive(Args)]
 #[command(after_help = "Example: keystead init cluster 10.0.0.1 10.0.0.2 10.0.0.3")]
 pub struct Init {
-    /// The directory to create. It will contain a directory for each member, the `admin` profile, and the certificate authorities
+    /// The directory to create. It will contain a directory for each member, the `admin` profile,
+    /// and the certificate authorities
     directory: PathBuf,
-    /// The name or address of each member's host, as [NAME=]HOST[:PORT]. A member uses PORT (default 2379) and the next two ports
+    /// The name or address of each member's host, as [NAME=]HOST[:PORT]. A member uses PORT
+    /// (default 2379) and the next two ports
     #[arg(value_name = "HOST", required = true, value_delimiter = ',')]
     hosts: Vec<Host>,
     #[command(flatten)]

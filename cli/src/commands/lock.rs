@@ -1,5 +1,5 @@
-//! `lock`: holds a lock while a program runs, or until the command is stopped. It also lists locks, and takes
-//! them away.
+//! `lock`: holds a lock while a program runs, or until the command is stopped. It also lists locks,
+//! and takes them away.
 
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
@@ -18,11 +18,12 @@ use crate::output::coordination::text;
 use crate::output::response::Response;
 use crate::terminal::notice;
 
-/// By default a program may take this part of the TTL to stop. That leaves the client the time to replace a silent member,
-/// which it notices before half of the TTL has passed.
+/// By default a program may take this part of the TTL to stop. That leaves the client the time to
+/// replace a silent member, which it notices before half of the TTL has passed.
 const DEFAULT_GRACE_DIVISOR: u32 = 5;
 
-/// A program may take at most this part of the TTL to stop, because renewals come only every third of it.
+/// A program may take at most this part of the TTL to stop, because renewals come only every third
+/// of it.
 const MAX_GRACE_DIVISOR: u32 = 3;
 
 /// Holds a lock while a program runs, or until the command is stopped
@@ -33,7 +34,8 @@ If the lock is lost, the program and its process group are stopped before the le
 
 Example: keystead lock --timeout 10s locks/report -- make report")]
 pub struct Lock {
-    /// The lock, and the program to run while holding it. With --list, the beginning of the locks' names
+    /// The lock, and the program to run while holding it. With --list, the beginning of the locks'
+    /// names
     #[arg(value_names = ["NAME", "PROGRAM"], num_args = 0..)]
     args: Vec<OsString>,
     /// Seconds until the lock of a dead holder is released
@@ -51,7 +53,8 @@ pub struct Lock {
     /// Take the lock NAME away: notify the holder, and wait for the release or the grace period
     #[arg(long, conflicts_with_all = ["list", "no_wait", "timeout", "ttl"])]
     release: bool,
-    /// The holder's time to stop [default: a fifth of --ttl; with --release, twice the holder's TTL]
+    /// The holder's time to stop [default: a fifth of --ttl; with --release, twice the holder's
+    /// TTL]
     #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse_with_days)]
     grace: Option<Duration>,
 }
@@ -121,7 +124,8 @@ impl Lock {
         let Some(limit) = self.no_wait.then_some(Duration::ZERO).or(self.timeout) else {
             return Ok(Some(lock.lock().await?));
         };
-        // The first attempt has all of --command-timeout, so that a short limit gets a free lock from a slow server.
+        // The first attempt has all of --command-timeout, so that a short limit gets a free lock
+        // from a slow server.
         let began = Instant::now();
         let guard = lock.try_lock().await?;
         let left = limit.saturating_sub(began.elapsed());
@@ -132,7 +136,8 @@ impl Lock {
     }
 }
 
-/// The error for a lock that is held. It has a message only on a terminal, because cron would send it by mail.
+/// The error for a lock that is held. It has a message only on a terminal, because cron would send
+/// it by mail.
 fn not_free(name: &OsStr) -> CommandError {
     let message = match io::stderr().is_terminal() {
         true => format!("the lock {:?} is not free", name.to_string_lossy()),

@@ -1,4 +1,5 @@
-//! `maintenance`: takes an instance or a host out of rotation, puts it back, and lists those in maintenance.
+//! `maintenance`: takes an instance or a host out of rotation, puts it back, and lists those in
+//! maintenance.
 
 use std::ffi::OsString;
 
@@ -46,7 +47,8 @@ pub struct Target {
     service: Option<OsString>,
     /// The address of the instance as it is registered, such as 10.0.0.1:8080
     address: Option<String>,
-    /// All instances whose address contains this host, or whose process runs on a host with this name
+    /// All instances whose address contains this host, or whose process runs on a host with this
+    /// name
     #[arg(long, conflicts_with = "service")]
     host: Option<String>,
     /// With --host, only services whose names have this prefix

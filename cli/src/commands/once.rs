@@ -1,4 +1,5 @@
-//! `once`: runs a scheduled command on exactly one of the hosts that start it. It also lists such jobs.
+//! `once`: runs a scheduled command on exactly one of the hosts that start it. It also lists such
+//! jobs.
 
 use std::convert::Infallible;
 use std::ffi::{OsStr, OsString};
@@ -25,7 +26,8 @@ use crate::output::response::Response;
 use crate::terminal::{notice, report};
 use crate::timestamp;
 
-/// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then it is killed.
+/// When another run may begin, the program gets a fifth of the TTL to stop, and at most this. Then
+/// it is killed.
 const MAX_GRACE: Duration = Duration::from_secs(5);
 
 /// The environment variable in which the program gets its scheduled time.
@@ -63,13 +65,15 @@ pub struct Once {
     /// Instead of --cron: the length of a period, such as 10m, 1h or 7d
     #[arg(long, value_name = "DURATION", value_parser = period)]
     every: Option<Duration>,
-    /// Align periods to multiples of --every in UTC, using this host's clock, instead of the start of the last run
+    /// Align periods to multiples of --every in UTC, using this host's clock, instead of the start
+    /// of the last run
     #[arg(long)]
     tick: bool,
     /// With --tick, the offset from those multiples at which the scheduler fires, such as 30m
     #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse_with_days, requires = "tick")]
     offset: Option<Duration>,
-    /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, regardless of the current time
+    /// Run once for the tick at exactly this time, such as 2026-01-05T02:00:00Z, regardless of the
+    /// current time
     #[arg(long, value_name = "TIME", value_parser = scheduled, conflicts_with = "offset")]
     scheduled: Option<SystemTime>,
     /// Run again for the same scheduled time or period if the last run failed or its host died
@@ -119,7 +123,8 @@ impl Once {
             started = &mut start => started?,
             never = explain_outage(&client, name) => match never {},
             () = signals.next() => {
-                // Later ticks would wait behind this one's place in the queue until its lease expires.
+                // Later ticks would wait behind this one's place in the queue until its lease
+                // expires.
                 client.end_sessions().await.ok();
                 let message = "interrupted while waiting for the cluster, another run or the end of the period";
                 return Err(CommandError::new(Exit::Error, message));
@@ -191,7 +196,8 @@ fn period(text: &str) -> Result<Duration, &'static str> {
     period.ok_or("expected a second or more, such as 30s, 10m, 1h30m or 7d")
 }
 
-/// Warns if the job waits for the cluster, because a wrong endpoint would otherwise look like a hang.
+/// Warns if the job waits for the cluster, because a wrong endpoint would otherwise look like a
+/// hang.
 async fn explain_outage(client: &Client, name: &OsStr) -> Infallible {
     sleep(EXPLAIN_AFTER).await;
     if let Err(error) = client.jobs(bytes(name)).await
@@ -220,7 +226,8 @@ struct RunOutcome {
     code: u8,
     /// The end of its output.
     output: Vec<u8>,
-    /// What to tell the user. Empty unless `once` itself failed, because a program reports its own errors.
+    /// What to tell the user. Empty unless `once` itself failed, because a program reports its own
+    /// errors.
     message: String,
 }
 
@@ -234,8 +241,8 @@ impl RunOutcome {
     }
 }
 
-/// Runs the program and passes its output on. A run whose output was lost has failed, and so has one that was
-/// stopped because another run may begin.
+/// Runs the program and passes its output on. A run whose output was lost has failed, and so has
+/// one that was stopped because another run may begin.
 async fn execute(
     mut command: Command,
     run: &JobRun,

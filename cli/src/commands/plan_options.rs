@@ -14,16 +14,19 @@ pub struct PlanOptions {
     /// Only print what would be done
     #[arg(long)]
     dry_run: bool,
-    /// Use several revisions for more than one request can hold, even if existing keys change. Readers may then see a partial result
+    /// Use several revisions for more than one request can hold, even if existing keys change.
+    /// Readers may then see a partial result
     #[arg(long)]
     split: bool,
-    /// Allow a prefix without a trailing slash to change keys under similar prefixes: `app` also matches `app2/db`
+    /// Allow a prefix without a trailing slash to change keys under similar prefixes: `app` also
+    /// matches `app2/db`
     #[arg(long)]
     pub raw_prefix: bool,
 }
 
 impl PlanOptions {
-    /// Applies or previews a plan, and prints its report. A format that cannot show it is refused before any write.
+    /// Applies or previews a plan, and prints its report. A format that cannot show it is refused
+    /// before any write.
     pub async fn apply(&self, context: &Context, plan: Plan) -> Result<Report> {
         if !matches!(context.printer.format, Format::Simple | Format::Json) {
             return Err(context.printer.unsupported());

@@ -16,7 +16,8 @@ use crate::output::Format;
 use crate::output::response::Response;
 use crate::terminal::notice;
 
-/// How often a watch looks at what its resolver does not report: the connection, and the failing endpoints.
+/// How often a watch looks at what its resolver does not report: the connection, and the failing
+/// endpoints.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Prints the healthy addresses of a service, one a line
@@ -34,7 +35,8 @@ pub struct ResolveCommand {
     /// Print the list again after every change. An empty line ends each list
     #[arg(long)]
     watch: bool,
-    /// Also show the endpoints that fail or are in maintenance with their reasons, and the process of each endpoint
+    /// Also show the endpoints that fail or are in maintenance with their reasons, and the process
+    /// of each endpoint
     #[arg(long)]
     all: bool,
     /// Include the services below this one, such as api/admin for api, as Go's resolver does
@@ -177,7 +179,8 @@ impl ResolveCommand {
     }
 }
 
-/// Prints one list of a watch. Lines need a mark at their end, or a list that has become empty would not show.
+/// Prints one list of a watch. Lines need a mark at their end, or a list that has become empty
+/// would not show.
 fn print_list(context: &Context, list: &Response) -> Result<()> {
     context.print(list)?;
     match context.printer.format {

@@ -1,4 +1,5 @@
-//! `services`: lists the services in the registry, with the numbers of their healthy and failing endpoints.
+//! `services`: lists the services in the registry, with the numbers of their healthy and failing
+//! endpoints.
 
 use std::ffi::OsString;
 

@@ -1,5 +1,5 @@
-//! `snapshot`: saves a member's data to a file, and restores members from one. `status` and `restore` work on files without
-//! any server, as in etcdutl.
+//! `snapshot`: saves a member's data to a file, and restores members from one. `status` and
+//! `restore` work on files without any server, as in etcdutl.
 
 use std::cell::RefCell;
 use std::ffi::OsString;
@@ -90,13 +90,16 @@ pub struct NewMember {
     /// Do nothing if the data directory has been used, as an init container must
     #[arg(long)]
     skip_if_exists: bool,
-    /// Wait until all initial members report that they have no cluster, and do nothing if one has a leader. Needs the start mode auto and the peer settings, in --config-file or ETCD_* environment variables
+    /// Wait until all initial members report that they have no cluster, and do nothing if one has a
+    /// leader. Needs the start mode auto and the peer settings, in --config-file or ETCD_*
+    /// environment variables
     #[arg(long, env = "KEYSTEAD_SKIP_IF_CLUSTER_EXISTS")]
     skip_if_cluster_exists: bool,
     /// The member's name
     #[arg(long, value_name = "NAME", default_value_t = Config::default().name)]
     name: String,
-    /// The new data directory [default: NAME.keystead, or NAME.etcd if the binary is invoked under the name of an etcd tool]
+    /// The new data directory [default: NAME.keystead, or NAME.etcd if the binary is invoked under
+    /// the name of an etcd tool]
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<OsString>,
     /// The directory in which the member will keep its log. It must be missing or empty
@@ -111,22 +114,26 @@ pub struct NewMember {
     /// The URLs at which the other members reach this one, separated by commas
     #[arg(long, value_name = "URLS", default_value = DEFAULT_PEER_URL)]
     initial_advertise_peer_urls: String,
-    /// Increase the revision by this much, so that clients notice that writes were lost. Needs --mark-compacted
+    /// Increase the revision by this much, so that clients notice that writes were lost. Needs
+    /// --mark-compacted
     #[arg(long, value_name = "N", default_value_t = 0)]
     bump_revision: u64,
     /// Compact all revisions before the increased one. Needs --bump-revision
     #[arg(long)]
     mark_compacted: bool,
-    /// Continue at this revision, and compact all earlier ones. Give all members one result of `date +%s0000`, so that fencing tokens rise with every restore
+    /// Continue at this revision, and compact all earlier ones. Give all members one result of
+    /// `date +%s0000`, so that fencing tokens rise with every restore
     #[arg(long, value_name = "N", conflicts_with = "bump_revision", value_parser = clap::value_parser!(i64).range(2..1 << 62))]
     bump_to_revision: Option<i64>,
-    /// Let clients continue to renew their leases. Only safe if nothing was written after the restored state
+    /// Let clients continue to renew their leases. Only safe if nothing was written after the
+    /// restored state
     #[arg(long)]
     pub(super) keep_leases: bool,
 }
 
 impl Snapshot {
-    /// Only `save` uses the connection options. The other subcommands must not prompt for a password.
+    /// Only `save` uses the connection options. The other subcommands must not prompt for a
+    /// password.
     pub async fn run(self, program: &str, globals: GlobalOptions) -> Result<()> {
         match self {
             Snapshot::Save { args } => save(&args, Context::new(globals).await?).await,
@@ -221,7 +228,8 @@ impl Status {
     }
 }
 
-/// Runs `work` on a snapshot file. A snapshot is not read in order, so stdin is first copied to a temporary file.
+/// Runs `work` on a snapshot file. A snapshot is not read in order, so stdin is first copied to a
+/// temporary file.
 async fn with_input(path: PathBuf, work: impl AsyncFnOnce(PathBuf) -> Result<()>) -> Result<()> {
     if path.as_os_str() != STREAM {
         return work(path).await;
@@ -276,7 +284,8 @@ impl Restore {
     /// `program` is the name by which this program was called.
     pub async fn run(self, program: &str) -> Result<()> {
         if self.member.skip_if_cluster_exists {
-            // It may wait indefinitely, and the first process of a container ignores signals that it does not handle.
+            // It may wait indefinitely, and the first process of a container ignores signals that
+            // it does not handle.
             return interruptible(self.restore(program)).await;
         }
         self.restore(program).await
@@ -397,7 +406,8 @@ impl NewMember {
         Ok(())
     }
 
-    /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no restore.
+    /// The member as `keystead serve` would start it in a new cluster. `None` if it needs no
+    /// restore.
     pub async fn config(&self, program: &str) -> Result<Option<(Config, Option<RestoreGuard>)>> {
         let failed = |message| CommandError::new(Exit::Error, message);
         let config = match &self.config_file {

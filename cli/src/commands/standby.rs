@@ -1,4 +1,5 @@
-//! `standby`: shows how far a standby is behind its source, and changes which of the two clusters serves clients.
+//! `standby`: shows how far a standby is behind its source, and changes which of the two clusters
+//! serves clients.
 
 use std::time::Duration;
 
@@ -23,7 +24,8 @@ const DEMOTE: &str = "/keystead.replication.Replication/Demote";
 const ABORT: &str = "/keystead.replication.Replication/Abort";
 const RESUME: &str = "/keystead.replication.Replication/Resume";
 
-/// The default time limit of a promotion. It exceeds the member's limit for a stalled step, whose error has the cause.
+/// The default time limit of a promotion. It exceeds the member's limit for a stalled step, whose
+/// error has the cause.
 const PROMOTION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// The same for an abort, which calls the source a few times.
 const ABORT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -38,17 +40,19 @@ pub enum Standby {
     /// Shows the cluster's role and its lag. Fails if there is a problem
     #[command(after_help = "Example: keystead standby status -w json")]
     Status,
-    /// Performs a switchover: stops writes on the source, waits for its last change, and makes the standby the primary
+    /// Performs a switchover: stops writes on the source, waits for its last change, and makes the
+    /// standby the primary
     #[command(after_help = "\
 The command is safe to repeat, and waits up to 15 minutes unless --command-timeout is given.
 
 Example: keystead --endpoints 10.0.1.1:2379 standby promote")]
     Promote {
-        /// Fail over without waiting for the source, which must be down. Its last writes may be lost, and existing
-        /// leases cannot be renewed
+        /// Fail over without waiting for the source, which must be down. Its last writes may be
+        /// lost, and existing leases cannot be renewed
         #[arg(long)]
         force: bool,
-        /// With --force: add this to the revision, and compact all earlier ones. It must exceed the number of lost writes
+        /// With --force: add this to the revision, and compact all earlier ones. It must exceed the
+        /// number of lost writes
         #[arg(
             long,
             value_name = "N",
@@ -63,10 +67,12 @@ If no other cluster has taken over, `keystead standby promote --force --bump-rev
 
 Example: keystead --endpoints 10.0.0.1:2379 standby demote")]
     Demote,
-    /// Aborts a promotion that is in progress or was interrupted, and lets the source accept writes again
+    /// Aborts a promotion that is in progress or was interrupted, and lets the source accept writes
+    /// again
     #[command(after_help = "Example: keystead --endpoints 10.0.1.1:2379 standby abort")]
     Abort,
-    /// Resumes replication from a source that has lost data, or lets a superseded primary pass its health check again
+    /// Resumes replication from a source that has lost data, or lets a superseded primary pass its
+    /// health check again
     #[command(after_help = "\
 The standby compares itself with a new snapshot, and may then delete the keys that the source lacks. Save a snapshot first.
 
@@ -94,7 +100,8 @@ impl Standby {
                 force,
                 bump_revision,
             } => {
-                // A cluster that cannot be reached or has no leader fails here, within the usual time limit.
+                // A cluster that cannot be reached or has no leader fails here, within the usual
+                // time limit.
                 status(&context.client).await?;
                 let request = PromoteRequest {
                     force,

@@ -21,7 +21,8 @@ use crate::{service_log, terminal};
 /// Far more than people write.
 const MAX_TEMPLATE_BYTES: u64 = 4 << 20;
 
-/// Renders a file from services and keys, keeps it up to date, and reloads the application that reads it
+/// Renders a file from services and keys, keeps it up to date, and reloads the application that
+/// reads it
 #[derive(Args)]
 #[command(after_help = "\
 The template uses Jinja syntax, with the functions service(NAME), services(PREFIX), key(NAME) and keys(PREFIX). The filters nginx, haproxy, yaml and shell quote a value. SIGHUP reloads the template.
@@ -35,7 +36,8 @@ pub struct TemplateCommand {
     /// The command to run after the file has changed, and its arguments. It is run without a shell
     #[arg(last = true, requires = "file")]
     reload: Vec<OsString>,
-    /// A shell command that must succeed before the file is replaced. $1 is a temporary file with the new text
+    /// A shell command that must succeed before the file is replaced. $1 is a temporary file with
+    /// the new text
     #[arg(long, value_name = "SCRIPT", value_parser = check_script, requires = "file")]
     check_command: Option<String>,
     /// Bring the file up to date once, and exit

@@ -1,4 +1,5 @@
-//! `ui`: serves the web UI on this machine for the cluster at the endpoints, until it is interrupted.
+//! `ui`: serves the web UI on this machine for the cluster at the endpoints, until it is
+//! interrupted.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ use crate::command_error::{CommandError, Exit, Result};
 use crate::context::Context;
 use crate::terminal::report;
 
-/// The default time limit of the web UI's calls. Counting a million keys can take etcd longer than a command may.
+/// The default time limit of the web UI's calls. Counting a million keys can take etcd longer than
+/// a command may.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves the web UI locally, using these endpoints and credentials

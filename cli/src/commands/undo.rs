@@ -26,7 +26,8 @@ pub struct Undo {
     /// The revision to revert. With --prefix, the revision or time to restore
     #[arg(value_name = "REVISION|TIME")]
     when: RevisionOrTime,
-    /// Restore all keys with this prefix to their state at that point. Without --force, only deleted keys are restored
+    /// Restore all keys with this prefix to their state at that point. Without --force, only
+    /// deleted keys are restored
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
     /// Revert only the revision's changes to keys with this prefix
@@ -37,7 +38,8 @@ pub struct Undo {
     force: bool,
     #[command(flatten)]
     options: PlanOptions,
-    /// The continuous backup to read if the cluster no longer has the state: a directory or the URL of a bucket
+    /// The continuous backup to read if the cluster no longer has the state: a directory or the URL
+    /// of a bucket
     #[arg(long, value_name = "URL")]
     backup: Option<String>,
     /// A file with a private key for an encrypted backup. May be repeated
@@ -46,7 +48,8 @@ pub struct Undo {
     /// Use only this chain of the backup
     #[arg(long, value_name = "ID", requires = "backup")]
     chain: Option<ChainId>,
-    /// If no environment variable has credentials for the bucket, get this virtual machine's from the cloud metadata service
+    /// If no environment variable has credentials for the bucket, get this virtual machine's from
+    /// the cloud metadata service
     #[arg(long, requires = "backup")]
     instance_credentials: bool,
 }

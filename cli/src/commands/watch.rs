@@ -34,8 +34,8 @@ const RESTORED: &str = "the cluster was restored from a snapshot: events printed
 
 /// The most input lines that wait to be processed.
 const MAX_QUEUED_LINES: usize = 64;
-/// How long to wait until a watch has reached the newest revision. A server may respond to a progress
-/// request only after the stream was silent for a while.
+/// How long to wait until a watch has reached the newest revision. A server may respond to a
+/// progress request only after the stream was silent for a while.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often to check the progress of a watch.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(20);

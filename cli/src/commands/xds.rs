@@ -34,7 +34,8 @@ pub struct Xds {
     /// Require xDS clients to have a certificate from one of these CAs
     #[arg(long, value_name = "FILE", requires = "cert_file")]
     trusted_ca_file: Option<PathBuf>,
-    /// The name servers that resolve endpoints registered by host name [default: those of this machine]
+    /// The name servers that resolve endpoints registered by host name
+    /// [default: those of this machine]
     #[arg(long, value_name = "IP[:PORT]", value_parser = upstream, value_delimiter = ',')]
     upstream: Vec<SocketAddr>,
     /// The IP address and port for /metrics, /health and /problems

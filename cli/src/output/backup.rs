@@ -1,4 +1,5 @@
-//! Formats the restorable ranges of a continuous backup as lines, table rows and JSON. etcdctl has no equivalent.
+//! Formats the restorable ranges of a continuous backup as lines, table rows and JSON. etcdctl has
+//! no equivalent.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,5 @@
-//! Formats the expiry dates of certificates as lines, table rows and JSON. etcdctl has no equivalent.
+//! Formats the expiry dates of certificates as lines, table rows and JSON. etcdctl has no
+//! equivalent.
 
 use std::time::SystemTime;
 

@@ -1,5 +1,5 @@
-//! The results about locks, jobs and queues, which etcdctl does not have: rows for lines and tables, and JSON with texts instead
-//! of base64.
+//! The results about locks, jobs and queues, which etcdctl does not have: rows for lines and
+//! tables, and JSON with texts instead of base64.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -15,8 +15,8 @@ use crate::timestamp;
 /// What is printed for holders that do not say who they are, such as users of Go's packages.
 const UNKNOWN: &str = "unknown";
 
-/// A row for each key that blocks a lock, for each holder, and for each waiter. A candidate's value, which is usually its
-/// address, takes the place of the host.
+/// A row for each key that blocks a lock, for each holder, and for each waiter. A candidate's
+/// value, which is usually its address, takes the place of the host.
 pub(super) fn lock_rows(locks: &[LockQueue], hex: bool) -> Table {
     let rows = locks.iter().flat_map(|lock| {
         let holders = lock

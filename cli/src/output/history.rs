@@ -1,4 +1,5 @@
-//! The results of `history`, `undo` and `import`, which etcdctl does not have: lines, rows for tables, and JSON.
+//! The results of `history`, `undo` and `import`, which etcdctl does not have: lines, rows for
+//! tables, and JSON.
 
 use std::io::{self, Write};
 

@@ -1,4 +1,5 @@
-//! The results of `maintenance start` and `end`, which etcdctl does not have: lines or JSON, and warnings on stderr.
+//! The results of `maintenance start` and `end`, which etcdctl does not have: lines or JSON, and
+//! warnings on stderr.
 
 use keystead_client::{MaintenanceEnded, MaintenanceStarted, MaintenanceTarget, RegistryEntry};
 use serde_json::Value;

@@ -1,8 +1,9 @@
-//! Prints the results of commands. There is one file per output format, and `response.rs` defines the
-//! results.
+//! Prints the results of commands. There is one file per output format, and `response.rs` defines
+//! the results.
 //!
-//! In a pipe or a file, the output of etcdctl's commands is identical to etcdctl's. All other output has its control
-//! characters escaped. On a terminal, `simple` and `table` use colours and other tables.
+//! In a pipe or a file, the output of etcdctl's commands is identical to etcdctl's. All other
+//! output has its control characters escaped. On a terminal, `simple` and `table` use colours and
+//! other tables.
 
 mod backup;
 mod certificates;

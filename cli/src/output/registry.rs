@@ -1,4 +1,5 @@
-//! The results about the service registry, which etcdctl does not have: rows for lines and tables, and JSON.
+//! The results about the service registry, which etcdctl does not have: rows for lines and tables,
+//! and JSON.
 
 use std::io::{self, Write};
 
@@ -29,7 +30,8 @@ pub(super) fn endpoint_rows(endpoints: &[Endpoint]) -> Table {
     }
 }
 
-/// One row for each healthy endpoint, followed by those of the failing ones. The reason may contain commas, so it is last.
+/// One row for each healthy endpoint, followed by those of the failing ones. The reason may contain
+/// commas, so it is last.
 pub(super) fn entry_rows(service: &Service) -> Table {
     let rows = entries(service).map(|entry| {
         let mut row = vec![cell(&entry.endpoint.address), state(entry).to_owned()];

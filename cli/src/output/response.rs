@@ -1,5 +1,5 @@
-//! The results that commands print: one variant for each kind of output that etcdctl has, and those about locks,
-//! jobs and services. The commands create them, and the output formats write them.
+//! The results that commands print: one variant for each kind of output that etcdctl has, and those
+//! about locks, jobs and services. The commands create them, and the output formats write them.
 
 use std::time::Duration;
 
@@ -176,7 +176,8 @@ pub enum Response<'a> {
 }
 
 impl Response<'_> {
-    /// Whether this is a result of etcdctl that can contain stored text, which scripts expect byte for byte.
+    /// Whether this is a result of etcdctl that can contain stored text, which scripts expect byte
+    /// for byte.
     pub(super) fn is_exact_in_pipes(&self) -> bool {
         use Response::*;
         let has_keys = matches!(

@@ -1,6 +1,6 @@
-//! The output format `table`, for results about members, locks, jobs and services. In a pipe it looks like etcdctl's.
-//! On a terminal that is too narrow for the table, each row becomes a block of lines, because wrapped
-//! cells cannot be copied.
+//! The output format `table`, for results about members, locks, jobs and services. In a pipe it
+//! looks like etcdctl's. On a terminal that is too narrow for the table, each row becomes a block
+//! of lines, because wrapped cells cannot be copied.
 
 use std::io::{self, Write};
 

@@ -1,5 +1,6 @@
-//! The startup message of a member that runs in a terminal: where it listens, where its data is, and what to try next.
-//! `serve` prints it instead of the startup log entries. Tools that parse the log never see it.
+//! The startup message of a member that runs in a terminal: where it listens, where its data is,
+//! and what to try next. `serve` prints it instead of the startup log entries. Tools that parse the
+//! log never see it.
 
 use std::io::{self, Write as _};
 use std::path::{self, Path, PathBuf};
@@ -67,8 +68,9 @@ impl WebUi {
 }
 
 impl Banner {
-    /// Describes the member that `config` starts. Returns `None` if no person reads its messages: outside of a terminal, and if
-    /// it is called as `etcd`, because programs may read etcd's log even there.
+    /// Describes the member that `config` starts. Returns `None` if no person reads its messages:
+    /// outside of a terminal, and if it is called as `etcd`, because programs may read etcd's log
+    /// even there.
     pub fn of(program: &str, flags: &FlagSet, config: &Config, in_terminal: bool) -> Option<Self> {
         if !in_terminal || program == "etcd" {
             return None;
@@ -150,7 +152,8 @@ impl Banner {
         format!("Open the web UI: {way}\n")
     }
 
-    /// The beginning of a command that works as it is printed, except for the names of a user's certificate.
+    /// The beginning of a command that works as it is printed, except for the names of a user's
+    /// certificate.
     fn command(&self, addresses: &[ListenAddress]) -> String {
         if self.needs_profile {
             return "keystead --profile YOUR_PROFILE".to_owned();
@@ -173,8 +176,8 @@ impl Banner {
     }
 }
 
-/// The options for the certificates. Clients can trust a generated certificate itself. Of others, the CA is known only if
-/// it also signs the clients' certificates.
+/// The options for the certificates. Clients can trust a generated certificate itself. Of others,
+/// the CA is known only if it also signs the clients' certificates.
 fn tls_options(config: &Config, tls: &Settings) -> String {
     let generated = config.self_signed.iter().any(|it| it.pair == tls.identity);
     let ca = match &tls.trusted_ca {

@@ -1,6 +1,7 @@
-//! The health check of the container image. A container engine runs it with the member's environment, but without the
-//! member's flags and without credentials. So the member also serves `/readyz` on the Unix socket that
-//! `KEYSTEAD_HEALTH_SOCKET` specifies, whatever TLS and authentication it requires elsewhere.
+//! The health check of the container image. A container engine runs it with the member's
+//! environment, but without the member's flags and without credentials. So the member also serves
+//! `/readyz` on the Unix socket that `KEYSTEAD_HEALTH_SOCKET` specifies, whatever TLS and
+//! authentication it requires elsewhere.
 
 use std::io::{self, Read, Write};
 use std::os::unix::fs::FileTypeExt;
@@ -23,8 +24,8 @@ const SOCKET_VARIABLE: &str = "KEYSTEAD_HEALTH_SOCKET";
 /// Below Docker's default timeout of 30 s, so that the engine records the cause of a failure.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Adds the socket to the member's metrics listeners. The image sets the variable for every container, so a socket that
-/// cannot be used must not keep the member from starting.
+/// Adds the socket to the member's metrics listeners. The image sets the variable for every
+/// container, so a socket that cannot be used must not keep the member from starting.
 pub(super) fn listen(config: &mut Config) {
     let Some(path) = env::var_os(SOCKET_VARIABLE).filter(|path| !path.is_empty()) else {
         return;

@@ -1,5 +1,5 @@
-//! Reads a date, a time of day and a zone from words in any order. Each word must be understood, and each field may be
-//! given once, so nothing is guessed.
+//! Reads a date, a time of day and a zone from words in any order. Each word must be understood,
+//! and each field may be given once, so nothing is guessed.
 
 use std::str::FromStr;
 
@@ -64,7 +64,8 @@ impl Fields {
 
     fn word(&mut self, word: &str) -> Option<()> {
         if let Some(offset) = zones::offset(word) {
-            // `UTC +01:00` is one offset, and Go prints the offset twice for a zone without an abbreviation.
+            // `UTC +01:00` is one offset, and Go prints the offset twice for a zone without an
+            // abbreviation.
             self.zone.take_if(|zone| zone.is_base_of_offsets());
             return (*self.offset.get_or_insert(offset) == offset).then_some(());
         }
@@ -159,7 +160,8 @@ impl Fields {
         }
     }
 
-    /// The point in time. The defaults are the zone of `now`, today in the text's zone, and midnight.
+    /// The point in time. The defaults are the zone of `now`, today in the text's zone, and
+    /// midnight.
     pub(super) fn time(&self, now: &ZonedDateTime) -> Result<Timestamp, String> {
         let Some(region) = &self.region else {
             return self.time_at(now);
@@ -243,8 +245,8 @@ fn contradiction(offset: Offset) -> String {
     )
 }
 
-/// JavaScript spells out the zone after its offset, in the user's language: `GMT+0100 (Central European Time)`.
-/// Mail does so in English: `-0500 (Eastern Standard Time)`.
+/// JavaScript spells out the zone after its offset, in the user's language:
+/// `GMT+0100 (Central European Time)`. Mail does so in English: `-0500 (Eastern Standard Time)`.
 fn without_zone_name(text: &str) -> &str {
     let Some((rest, name)) = text.strip_suffix(')').and_then(|it| it.split_once(" (")) else {
         return text;

@@ -25,10 +25,12 @@ pub struct ParsedTime {
     pub is_universal: bool,
 }
 
-/// Parses a time with or without a date and a zone, a Unix time, or a duration before now. The defaults are today and the local zone.
+/// Parses a time with or without a date and a zone, a Unix time, or a duration before now. The
+/// defaults are today and the local zone.
 ///
 /// # Errors
-/// The text has none of these forms, or its date, its zone or daylight saving time makes it ambiguous.
+/// The text has none of these forms, or its date, its zone or daylight saving time makes it
+/// ambiguous.
 pub fn parse(text: &str) -> Result<ParsedTime, String> {
     let time = parse_at(text, &ZonedDateTime::new(Timestamp::now(), local_zone()))?;
     let is_universal = parse_universal(text).is_some();
@@ -85,7 +87,8 @@ fn before(now: &ZonedDateTime, age: &str) -> Option<Timestamp> {
     now.timestamp().checked_sub(age).ok()
 }
 
-/// Seconds since 1970 after `@`. Without it, ten digits are seconds, and 13, 16 or 19 have their fraction too.
+/// Seconds since 1970 after `@`. Without it, ten digits are seconds, and 13, 16 or 19 have their
+/// fraction too.
 fn unix_time(text: &str) -> Option<Timestamp> {
     let number = text.strip_prefix('@').unwrap_or(text);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
@@ -162,7 +165,8 @@ mod tests {
             place in any::<Index>(),
         ) {
             let mut words = Vec::from_iter(text.split_whitespace());
-            // Only what follows JavaScript's offset in parentheses is taken for the name of the zone.
+            // Only what follows JavaScript's offset in parentheses is taken for the name of the
+            // zone.
             let places = words.len() + usize::from(!text.contains(" GMT"));
             words.insert(place.index(places), word);
             let text = words.join(" ");

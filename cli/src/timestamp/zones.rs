@@ -15,7 +15,8 @@ const ZONES: &[(&str, &[i32])] = &[
     ("pst", &[-480, 480]), ("pdt", &[-420]), ("akst", &[-540]), ("akdt", &[-480]), ("hst", &[-600]),
 ];
 
-/// RFC 2822 gives these the first of their offsets, which holds unless the local zone has another of them.
+/// RFC 2822 gives these the first of their offsets, which holds unless the local zone has another
+/// of them.
 const USUAL: [&str; 2] = ["pst", "cdt"];
 
 /// The abbreviation of a zone.
@@ -33,7 +34,8 @@ impl Abbreviation {
         matches!(self.0, "utc" | "gmt")
     }
 
-    /// Its offset. Of several, the local one is meant, because the text most likely comes from this machine.
+    /// Its offset. Of several, the local one is meant, because the text most likely comes from this
+    /// machine.
     pub(super) fn offset(self, local: Option<Offset>) -> Result<Offset, String> {
         let Self(name, minutes) = self;
         let offsets = minutes

@@ -16,7 +16,8 @@ use crate::reason;
 
 /// A flag for compression and the length precede each message.
 const PREFIX_BYTES: usize = 5;
-/// A valid response has seven bytes. The limit must stay below HTTP/2's window, which the probe never extends.
+/// A valid response has seven bytes. The limit must stay below HTTP/2's window, which the probe
+/// never extends.
 const RESPONSE_LIMIT_BYTES: usize = 4 << 10;
 
 const NOT_GRPC: &str = "the response is not valid gRPC; the port may need another scheme";

@@ -1,5 +1,5 @@
-//! One GET over HTTP/1.1. It reads responses as leniently as curl, because health pages are often small scripts: they
-//! respond before they have read the request, and their headers have mistakes.
+//! One GET over HTTP/1.1. It reads responses as leniently as curl, because health pages are often
+//! small scripts: they respond before they have read the request, and their headers have mistakes.
 
 use http::StatusCode;
 use httparse::{EMPTY_HEADER, ParserConfig, Response, Status, parse_chunk_size};
@@ -37,7 +37,8 @@ pub(crate) async fn ask(
         .iter()
         .map(|(name, value)| format!("{name}: {value}\r\n"));
     let request = format!("GET {path} HTTP/1.1\r\n{}\r\n", String::from_iter(lines));
-    // A server that has responded and left already makes these fail. The read tells what has happened.
+    // A server that has responded and left already makes these fail. The read tells what has
+    // happened.
     let _ = socket.write_all(request.as_bytes()).await;
     let _ = socket.flush().await;
     let mut bytes = Vec::new();

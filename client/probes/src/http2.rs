@@ -1,4 +1,5 @@
-//! One GET over HTTP/2, for a server that has chosen it in the TLS handshake. Some speak nothing else.
+//! One GET over HTTP/2, for a server that has chosen it in the TLS handshake. Some speak nothing
+//! else.
 
 use bytes::Bytes;
 use h2::RecvStream;

@@ -1,4 +1,5 @@
-//! Health checks for the service registry that ask a server: over HTTP, over TCP or with gRPC's health service.
+//! Health checks for the service registry that ask a server: over HTTP, over TCP or with gRPC's
+//! health service.
 //!
 //! ```no_run
 //! # async fn example(client: keystead_client::Client) -> Result<(), Box<dyn std::error::Error>> {
@@ -12,8 +13,8 @@
 //! # }
 //! ```
 //!
-//! The libraries for other languages contain this crate, so it runs inside other programs. It raises no SIGPIPE and
-//! spawns no task: dropping a probe's future closes its connection.
+//! The libraries for other languages contain this crate, so it runs inside other programs. It
+//! raises no SIGPIPE and spawns no task: dropping a probe's future closes its connection.
 
 mod error;
 mod grpc;

@@ -1,4 +1,5 @@
-//! A probe: connects to its target, asks, follows redirects, and says why the target is not healthy.
+//! A probe: connects to its target, asks, follows redirects, and says why the target is not
+//! healthy.
 
 use std::fmt;
 use std::io;
@@ -26,9 +27,9 @@ const MAX_REDIRECTS: usize = 10;
 /// | `tcp://HOST:PORT` | the port accepts a connection |
 /// | `grpc://HOST:PORT[/SERVICE]`, `grpcs://…` | `grpc.health.v1.Health/Check` returns `SERVING` |
 ///
-/// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not read. After a redirect
-/// to another server, the probe sends neither that password nor its headers, and its reason does not quote the
-/// response.
+/// `NAME:PASSWORD@` before an HTTP host is sent as basic authentication. Proxy variables are not
+/// read. After a redirect to another server, the probe sends neither that password nor its headers,
+/// and its reason does not quote the response.
 #[derive(Clone)]
 pub struct Probe {
     first: Arc<Request>,
@@ -50,7 +51,8 @@ struct Request {
 }
 
 impl Probe {
-    /// Creates the probe for a URL. With TLS it trusts the system's certificate authorities, which it reads now.
+    /// Creates the probe for a URL. With TLS it trusts the system's certificate authorities, which
+    /// it reads now.
     ///
     /// # Errors
     /// The URL is not valid.
@@ -58,11 +60,12 @@ impl Probe {
         Probe::with_tls(url, &Tls::default())
     }
 
-    /// Like [`Probe::new`], with a private authority, a client certificate or another server name. The files are read
-    /// now, and again when they change.
+    /// Like [`Probe::new`], with a private authority, a client certificate or another server name.
+    /// The files are read now, and again when they change.
     ///
     /// # Errors
-    /// The URL is not valid, a file cannot be used, or `tls` is not the default although the URL does not use TLS.
+    /// The URL is not valid, a file cannot be used, or `tls` is not the default although the URL
+    /// does not use TLS.
     pub fn with_tls(url: &str, tls: &Tls) -> Result<Probe, InvalidProbe> {
         let target = Target::parse(url)?;
         let connector = match target.is_encrypted {
@@ -83,8 +86,9 @@ impl Probe {
         })
     }
 
-    /// Adds a header to the request, which replaces the probe's own of that name. `Host` does not change where the probe
-    /// connects, not even after a redirect to that name. In gRPC it is the authority, and other headers are metadata.
+    /// Adds a header to the request, which replaces the probe's own of that name. `Host` does not
+    /// change where the probe connects, not even after a redirect to that name. In gRPC it is the
+    /// authority, and other headers are metadata.
     ///
     /// # Errors
     /// The header is not valid, or the probe only connects.
@@ -112,7 +116,8 @@ impl Probe {
     /// Asks the server once. It has no time limit of its own, and is safe to cancel.
     ///
     /// # Errors
-    /// Why the server is not healthy, in one line, such as `tcp://127.0.0.1:5432: connection refused`.
+    /// Why the server is not healthy, in one line, such as
+    /// `tcp://127.0.0.1:5432: connection refused`.
     pub async fn run(&self) -> Result<(), String> {
         let followed = self.follow_redirects().await;
         followed.map_err(|reason| format!("{}: {reason}", self.name()))
@@ -147,7 +152,8 @@ impl Probe {
             same.target.move_to(target);
             return Ok(same);
         }
-        // A server that insists on TLS names itself, and DNS may lead from that name to any instance.
+        // A server that insists on TLS names itself, and DNS may lead from that name to any
+        // instance.
         let tls_name = target.host.clone();
         let is_same_host = target.has_host_of(&named) || target.has_host_of(&last.target);
         if is_same_host {
@@ -232,7 +238,8 @@ impl Request {
         }
     }
 
-    /// The target with the authority of the header `Host`, from which a server builds its redirects.
+    /// The target with the authority of the header `Host`, from which a server builds its
+    /// redirects.
     fn url_as_the_server_sees_it(&self) -> Target {
         let (scheme, path) = (self.target.scheme(), self.target.path());
         let authority = self.headers.get(HOST).unwrap_or(&self.target.authority);

@@ -1,4 +1,5 @@
-//! Puts failures into words. A reason is stored in the registry and shown in tables, so it is one short line.
+//! Puts failures into words. A reason is stored in the registry and shown in tables, so it is one
+//! short line.
 
 use std::io::{self, ErrorKind};
 

@@ -1,4 +1,5 @@
-//! What a server has replied to a GET, in either version of HTTP. The status decides, and the body explains a failure.
+//! What a server has replied to a GET, in either version of HTTP. The status decides, and the body
+//! explains a failure.
 
 use std::time::Duration;
 
@@ -7,10 +8,11 @@ use tokio::time::timeout;
 
 use crate::reason;
 
-/// The probe reads a body even after a good status, because servers log an error if their client leaves early. It gives
-/// up after this many bytes.
+/// The probe reads a body even after a good status, because servers log an error if their client
+/// leaves early. It gives up after this many bytes.
 pub(crate) const BODY_LIMIT_BYTES: usize = 64 << 10;
-/// A body of unknown length may be a stream without an end. It must not hide the status behind the check's timeout.
+/// A body of unknown length may be a stream without an end. It must not hide the status behind the
+/// check's timeout.
 const BODY_TIME_LIMIT: Duration = Duration::from_millis(250);
 
 pub(crate) struct Reply {
@@ -54,7 +56,8 @@ impl Reply {
     }
 }
 
-/// Runs `reading`, which returns whether the body was cut off. A success that states its length must deliver it.
+/// Runs `reading`, which returns whether the body was cut off. A success that states its length
+/// must deliver it.
 pub(crate) async fn await_body(
     status: StatusCode,
     has_length: bool,

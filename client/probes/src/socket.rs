@@ -1,4 +1,5 @@
-//! The connection of one probe. It limits what a server can make the probe read, and never raises SIGPIPE.
+//! The connection of one probe. It limits what a server can make the probe read, and never raises
+//! SIGPIPE.
 
 use std::io;
 use std::pin::Pin;
@@ -13,10 +14,11 @@ use crate::reason;
 /// Room for a TLS handshake, the headers and the part of a body that a probe reads.
 const READ_LIMIT_BYTES: usize = 256 << 10;
 
-/// A TCP connection without vectored writes. Those raise SIGPIPE if the server has closed the connection, and that
-/// signal ends a host program in C.
+/// A TCP connection without vectored writes. Those raise SIGPIPE if the server has closed the
+/// connection, and that signal ends a host program in C.
 pub(crate) struct Socket {
-    /// Dropped before the stream, because the descriptor's number may be reused as soon as the stream is closed.
+    /// Dropped before the stream, because the descriptor's number may be reused as soon as the
+    /// stream is closed.
     _registered: RegisteredDescriptor,
     stream: TcpStream,
     read_bytes: usize,

@@ -11,7 +11,8 @@ use crate::error::InvalidProbe;
 /// The server that a probe asks, and how.
 #[derive(Clone)]
 pub(crate) struct Target {
-    /// The URL without its password and query, because every reader of the registry sees it in reasons.
+    /// The URL without its password and query, because every reader of the registry sees it in
+    /// reasons.
     pub(crate) name: String,
     /// A name or an IP address, without brackets.
     pub(crate) host: String,

@@ -257,7 +257,8 @@ async fn a_server_may_respond_before_the_request_but_must_finish_its_response() 
     }
 }
 
-/// A server whose pages redirect to the rest of their path after `/to/`. `/up` passes only with the test's headers.
+/// A server whose pages redirect to the rest of their path after `/to/`. `/up` passes only with the
+/// test's headers.
 async fn redirecting_server() -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("it is bound");

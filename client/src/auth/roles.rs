@@ -93,8 +93,8 @@ impl Client {
     /// Adds a role without permissions.
     ///
     /// # Errors
-    /// `FailedPrecondition`: the role already exists. With the outcome `Unknown`, it may have been added or may still
-    /// be.
+    /// `FailedPrecondition`: the role already exists. With the outcome `Unknown`, it may have been
+    /// added or may still be.
     pub async fn add_role(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthRoleAddRequest { name: name.into() };
         let response = self.call(&rpc::ROLE_ADD, &request).await?;
@@ -104,8 +104,8 @@ impl Client {
     /// Deletes a role and removes it from all users.
     ///
     /// # Errors
-    /// `NotFound`. `InvalidArgument`: the role is `root`, and authentication is enabled. See [`Client::add_role`] for
-    /// the rest.
+    /// `NotFound`. `InvalidArgument`: the role is `root`, and authentication is enabled. See
+    /// [`Client::add_role`] for the rest.
     pub async fn delete_role(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthRoleDeleteRequest { role: name.into() };
         let response = self.call(&rpc::ROLE_DELETE, &request).await?;
@@ -138,11 +138,12 @@ impl Client {
         })
     }
 
-    /// Grants a permission to a role. It replaces an earlier permission for exactly the same key range.
+    /// Grants a permission to a role. It replaces an earlier permission for exactly the same key
+    /// range.
     ///
     /// # Errors
-    /// `NotFound`: the role does not exist. `InvalidArgument`: the range is empty. See [`Client::add_role`] for the
-    /// rest.
+    /// `NotFound`: the role does not exist. `InvalidArgument`: the range is empty. See
+    /// [`Client::add_role`] for the rest.
     pub async fn grant_permission(
         &self,
         role: impl Into<String>,
@@ -156,11 +157,12 @@ impl Client {
         Ok(response.header.into())
     }
 
-    /// Revokes the permission of a role for `keys`, which must be exactly the range that was granted.
+    /// Revokes the permission of a role for `keys`, which must be exactly the range that was
+    /// granted.
     ///
     /// # Errors
-    /// `NotFound`: the role does not exist. `FailedPrecondition`: the role has no permission for this range. See
-    /// [`Client::add_role`] for the rest.
+    /// `NotFound`: the role does not exist. `FailedPrecondition`: the role has no permission for
+    /// this range. See [`Client::add_role`] for the rest.
     pub async fn revoke_permission(
         &self,
         role: impl Into<String>,

@@ -19,9 +19,10 @@ pub struct AuthStatus {
 }
 
 impl Client {
-    /// Enables authentication. A user `root` with the role `root` must exist; it has all permissions. From then on this
-    /// client needs credentials too, which are set in [`ConnectOptions`](crate::ConnectOptions). Has no effect if
-    /// authentication is already enabled.
+    /// Enables authentication. A user `root` with the role `root` must exist; it has all
+    /// permissions. From then on this client needs credentials too, which are set in
+    /// [`ConnectOptions`](crate::ConnectOptions). Has no effect if authentication is already
+    /// enabled.
     ///
     /// # Errors
     /// `FailedPrecondition`: the user `root` does not exist, or does not have the role `root`.
@@ -31,8 +32,8 @@ impl Client {
         Ok(response.header.into())
     }
 
-    /// Disables authentication, so that all clients have all permissions. Users and roles are kept. Has no effect if it
-    /// is already disabled.
+    /// Disables authentication, so that all clients have all permissions. Users and roles are kept.
+    /// Has no effect if it is already disabled.
     ///
     /// # Errors
     /// `PermissionDenied`: the user does not have the role `root`.
@@ -42,12 +43,12 @@ impl Client {
         Ok(response.header.into())
     }
 
-    /// Returns whether authentication is enabled. etcd supports this call since 3.5, and before 3.6 only for the role
-    /// `root`.
+    /// Returns whether authentication is enabled. etcd supports this call since 3.5, and before 3.6
+    /// only for the role `root`.
     ///
     /// # Errors
-    /// `Unimplemented`: the server is older than etcd 3.5. `PermissionDenied`: the server is older than etcd 3.6, and
-    /// the user does not have the role `root`.
+    /// `Unimplemented`: the server is older than etcd 3.5. `PermissionDenied`: the server is older
+    /// than etcd 3.6, and the user does not have the role `root`.
     pub async fn auth_status(&self) -> Result<AuthStatus> {
         let request = AuthStatusRequest {};
         let response = self.call(&rpc::AUTH_STATUS, &request).await?;

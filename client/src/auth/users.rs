@@ -33,8 +33,8 @@ impl Client {
     /// Adds a user without roles.
     ///
     /// # Errors
-    /// `FailedPrecondition`: the user already exists. `InvalidArgument`: the name is empty. With the outcome `Unknown`,
-    /// the user may have been added or may still be.
+    /// `FailedPrecondition`: the user already exists. `InvalidArgument`: the name is empty. With
+    /// the outcome `Unknown`, the user may have been added or may still be.
     pub async fn add_user(
         &self,
         name: impl Into<String>,
@@ -43,8 +43,8 @@ impl Client {
         self.add(name.into(), password.into(), false).await
     }
 
-    /// Adds a user without a password. It can authenticate only with a client certificate whose common name is `name`,
-    /// if the server supports that.
+    /// Adds a user without a password. It can authenticate only with a client certificate whose
+    /// common name is `name`, if the server supports that.
     ///
     /// # Errors
     /// See [`Client::add_user`].
@@ -66,8 +66,8 @@ impl Client {
     /// Deletes a user and invalidates its tokens.
     ///
     /// # Errors
-    /// `NotFound`. `InvalidArgument`: the user is `root`, and authentication is enabled. See [`Client::add_user`] for
-    /// the rest.
+    /// `NotFound`. `InvalidArgument`: the user is `root`, and authentication is enabled. See
+    /// [`Client::add_user`] for the rest.
     pub async fn delete_user(&self, name: impl Into<String>) -> Result<Header> {
         let request = AuthUserDeleteRequest { name: name.into() };
         let response = self.call(&rpc::USER_DELETE, &request).await?;
@@ -138,9 +138,9 @@ impl Client {
     /// Revokes a role from a user.
     ///
     /// # Errors
-    /// `NotFound`: the user does not exist. `FailedPrecondition`: the user does not have the role. `InvalidArgument`:
-    /// the role `root` cannot be revoked from the user `root` while authentication is enabled. See [`Client::add_user`]
-    /// for the rest.
+    /// `NotFound`: the user does not exist. `FailedPrecondition`: the user does not have the role.
+    /// `InvalidArgument`: the role `root` cannot be revoked from the user `root` while
+    /// authentication is enabled. See [`Client::add_user`] for the rest.
     pub async fn revoke_role(
         &self,
         user: impl Into<String>,

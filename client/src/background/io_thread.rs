@@ -20,11 +20,12 @@ const NAME: &str = "keystead-io";
 /// How long the thread may take to revoke leases. The others expire.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// How long it then waits for the threads of DNS lookups. Idle ones end at once; if the exit overtakes them, a leak
-/// checker reports the resolver's memory.
+/// How long it then waits for the threads of DNS lookups. Idle ones end at once; if the exit
+/// overtakes them, a leak checker reports the resolver's memory.
 const LOOKUP_TIMEOUT: Duration = Duration::from_millis(100);
 
-/// Only a thread that is stuck takes this long to end, for example in a logger whose lock the exiting thread holds.
+/// Only a thread that is stuck takes this long to end, for example in a logger whose lock the
+/// exiting thread holds.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 thread_local! {

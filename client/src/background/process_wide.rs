@@ -1,5 +1,5 @@
-//! The I/O thread that the clients of a Rust application share. It starts with the first call or task, and ends
-//! when the process exits.
+//! The I/O thread that the clients of a Rust application share. It starts with the first call or
+//! task, and ends when the process exits.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;

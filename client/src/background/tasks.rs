@@ -1,4 +1,5 @@
-//! The background tasks of one client. Only the tasks that dial and drive a connection start elsewhere.
+//! The background tasks of one client. Only the tasks that dial and drive a connection start
+//! elsewhere.
 
 use std::cell::Cell;
 use std::sync::OnceLock;
@@ -20,8 +21,9 @@ tokio::task_local! {
     static IN_BACKGROUND: ();
 }
 
-/// Makes the clients that this thread creates from now on use its runtime instead of an I/O thread. This is for the
-/// command line, which runs no other code there and releases its locks itself, and for tests with paused time.
+/// Makes the clients that this thread creates from now on use its runtime instead of an I/O thread.
+/// This is for the command line, which runs no other code there and releases its locks itself, and
+/// for tests with paused time.
 pub fn use_runtime_of_this_thread() {
     USES_OWN_RUNTIME.set(true);
 }
@@ -65,8 +67,8 @@ impl Tasks {
         Some(self.executor.get()?.runtime().id())
     }
 
-    /// Runs `task` until it completes or is [cancelled](Tasks::cancel), which yields `None`. If the runtime has ended,
-    /// `task` is dropped before this returns.
+    /// Runs `task` until it completes or is [cancelled](Tasks::cancel), which yields `None`. If the
+    /// runtime has ended, `task` is dropped before this returns.
     pub(crate) fn spawn<T: Send + 'static>(
         &self,
         task: impl Future<Output = T> + Send + 'static,

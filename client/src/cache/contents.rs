@@ -1,5 +1,6 @@
-//! The keys of a cache at one revision, and its subscribers. All changes are made under one lock: readers never see
-//! half a revision, and a subscriber's state and changes always fit together. This file does no I/O.
+//! The keys of a cache at one revision, and its subscribers. All changes are made under one lock:
+//! readers never see half a revision, and a subscriber's state and changes always fit together.
+//! This file does no I/O.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -149,8 +150,8 @@ impl Contents {
         state.observer = Some(observer);
     }
 
-    /// Registers `inbox` for all further changes and returns the current keys. Before they are loaded, it returns `None`
-    /// and wakes `inbox` later.
+    /// Registers `inbox` for all further changes and returns the current keys. Before they are
+    /// loaded, it returns `None` and wakes `inbox` later.
     pub(super) fn subscribe(&self, inbox: &Arc<Inbox>) -> Result<Option<CacheView>> {
         let mut state = self.state.write();
         if let Some(error) = &state.ended {
@@ -175,8 +176,8 @@ impl Contents {
         }))
     }
 
-    /// Applies the changes of one revision. Returns the size of the keys in bytes. Does nothing once the cache has
-    /// ended.
+    /// Applies the changes of one revision. Returns the size of the keys in bytes. Does nothing
+    /// once the cache has ended.
     pub(super) fn apply(&self, events: Vec<Event>, revision: i64) -> usize {
         let mut state = self.state.write();
         if state.ended.is_some() {
@@ -197,8 +198,8 @@ impl Contents {
         self.publish_position(&state, false, false);
     }
 
-    /// Replaces all keys with a newly read state, which may be older if the cluster was restored. Does nothing once the
-    /// cache has ended.
+    /// Replaces all keys with a newly read state, which may be older if the cluster was restored.
+    /// Does nothing once the cache has ended.
     pub(super) fn replace(&self, keys: Keys, revision: i64, restored: bool) {
         let mut state = self.state.write();
         if state.ended.is_some() {
@@ -221,7 +222,8 @@ impl Contents {
         self.publish_position(&state, changed, restored);
     }
 
-    /// Records the error that interrupts the watch, or that it is connected again, and wakes the waiting readers.
+    /// Records the error that interrupts the watch, or that it is connected again, and wakes the
+    /// waiting readers.
     pub(super) fn set_interruption(&self, error: Option<Error>) {
         self.state.write().set_interruption(error);
         self.position.send_modify(|_| {});
@@ -301,8 +303,8 @@ impl Keys {
         before
     }
 
-    /// Applies an event and returns it for the subscribers: with the previous value, and copied out of the received
-    /// message.
+    /// Applies an event and returns it for the subscribers: with the previous value, and copied out
+    /// of the received message.
     fn apply(&mut self, event: Event) -> Event {
         let kv = detached_copy(event.kv);
         let prev_kv = match event.kind {
@@ -354,8 +356,8 @@ pub(super) fn detached_copy(kv: KeyValue) -> KeyValue {
     }
 }
 
-/// Approximate overhead of a key besides its name and value: its entry in the tree, whose nodes are two thirds full,
-/// and the allocator's overhead.
+/// Approximate overhead of a key besides its name and value: its entry in the tree, whose nodes are
+/// two thirds full, and the allocator's overhead.
 const KEY_BYTES: usize = size_of::<(Bytes, KeyValue)>() * 3 / 2 + 16;
 
 fn size_bytes(kv: &KeyValue) -> usize {

@@ -1,4 +1,5 @@
-//! A cache keeps a set of keys in memory and in step with the store. Reads need no call to the server.
+//! A cache keeps a set of keys in memory and in step with the store. Reads need no call to the
+//! server.
 //!
 //! ```text
 //!   store ──watch──► Reflector (a task) ──► Contents: the keys at one revision ──► get, range, len
@@ -6,8 +7,8 @@
 //!   ReadIndex: one linearizable read for all concurrent callers ──► wait until Contents reach its revision
 //! ```
 //!
-//! `contents` holds the keys, `reflector` applies what the watch reports, `read_index` asks how far the store is, and
-//! `subscription` passes changes on to readers.
+//! `contents` holds the keys, `reflector` applies what the watch reports, `read_index` asks how far
+//! the store is, and `subscription` passes changes on to readers.
 
 mod contents;
 mod read_index;
@@ -49,9 +50,9 @@ const PROGRESS_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
 pub struct CacheOptions {
     /// The keys to cache.
     pub keys: KeyRange,
-    /// The size limit in bytes; 0 means 256 MiB. Each key counts with its name, its value and about 200 bytes. A cache
-    /// that exceeds the limit ends with an error of kind `TooLarge`. After a gap in the history the old and the new
-    /// state are in memory together, each within this limit.
+    /// The size limit in bytes; 0 means 256 MiB. Each key counts with its name, its value and about
+    /// 200 bytes. A cache that exceeds the limit ends with an error of kind `TooLarge`. After a gap
+    /// in the history the old and the new state are in memory together, each within this limit.
     pub most_bytes: usize,
 }
 
@@ -71,12 +72,13 @@ impl CacheOptions {
     }
 }
 
-/// A set of keys in memory. At any moment they are the keys of one revision. The cache follows the store and reconnects
-/// by itself, also after a permission was missing; [`Cache::error`] says why it is stale meanwhile.
-/// Clones share the same cache; [`Cache::close`], or dropping the last clone, ends it.
+/// A set of keys in memory. At any moment they are the keys of one revision. The cache follows the
+/// store and reconnects by itself, also after a permission was missing; [`Cache::error`] says why
+/// it is stale meanwhile. Clones share the same cache; [`Cache::close`], or dropping the last
+/// clone, ends it.
 ///
-/// Reads need no call to the server and are as old as [`Cache::lag`] says. To see all earlier writes, call
-/// [`Cache::sync`] first. To see a write of a known revision, call [`Cache::reach`].
+/// Reads need no call to the server and are as old as [`Cache::lag`] says. To see all earlier
+/// writes, call [`Cache::sync`] first. To see a write of a known revision, call [`Cache::reach`].
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -113,8 +115,8 @@ pub struct CacheView {
 }
 
 impl CacheView {
-    /// Returns the key, or `None` when this view does not have it. Unlike calls of [`Cache::get`], all calls see the
-    /// same revision.
+    /// Returns the key, or `None` when this view does not have it. Unlike calls of [`Cache::get`],
+    /// all calls see the same revision.
     pub fn get(&self, key: impl AsRef<[u8]>) -> Option<&KeyValue> {
         let found = self.kvs.binary_search_by(|kv| kv.key[..].cmp(key.as_ref()));
         self.kvs.get(found.ok()?)
@@ -123,11 +125,13 @@ impl CacheView {
 
 impl Client {
     /// Caches `keys`. They have been loaded when this method returns, except after an
-    /// [offline start](Client::with_offline_start): reads then fail with `Unavailable` until they are.
+    /// [offline start](Client::with_offline_start): reads then fail with `Unavailable` until they
+    /// are.
     ///
     /// # Errors
-    /// `PermissionDenied`: the user may not read the keys. `TooLarge`: they exceed 256 MiB. `Unavailable`,
-    /// `DeadlineExceeded`: they could not be loaded within the [deadline](crate::CallOptions::deadline).
+    /// `PermissionDenied`: the user may not read the keys. `TooLarge`: they exceed 256 MiB.
+    /// `Unavailable`, `DeadlineExceeded`: they could not be loaded within the
+    /// [deadline](crate::CallOptions::deadline).
     pub async fn cache(&self, keys: KeyRange) -> Result<Cache> {
         self.cache_with(CacheOptions::new(keys)).await
     }
@@ -166,7 +170,8 @@ impl Cache {
     /// Returns the key, or `None` when it does not exist. Makes no call to the server.
     ///
     /// # Errors
-    /// `InvalidArgument`: the cache does not cover this key. Otherwise the error with which the cache has ended.
+    /// `InvalidArgument`: the cache does not cover this key. Otherwise the error with which the
+    /// cache has ended.
     pub fn get(&self, key: impl Into<Bytes>) -> Result<Option<KeyValue>> {
         let key = KeyRange::key(key);
         self.check_covered(&key)?;
@@ -179,7 +184,8 @@ impl Cache {
     /// Returns the keys within `keys`. Makes no call to the server.
     ///
     /// # Errors
-    /// `InvalidArgument`: the cache does not cover all of `keys`. Otherwise the error with which the cache has ended.
+    /// `InvalidArgument`: the cache does not cover all of `keys`. Otherwise the error with which
+    /// the cache has ended.
     pub fn range(&self, keys: KeyRange) -> Result<CacheView> {
         self.check_covered(&keys)?;
         self.0.reflector.contents().read_loaded(|view| CacheView {
@@ -217,8 +223,8 @@ impl Cache {
         }
     }
 
-    /// Why the keys may be stale: the cluster is unreachable, the server refuses the user, or the cache has ended.
-    /// `None` while the cache follows the store. Makes no call to the server.
+    /// Why the keys may be stale: the cluster is unreachable, the server refuses the user, or the
+    /// cache has ended. `None` while the cache follows the store. Makes no call to the server.
     pub fn error(&self) -> Option<Error> {
         let contents = self.0.reflector.contents();
         contents
@@ -245,19 +251,20 @@ impl Cache {
         }
     }
 
-    /// Waits until the cache has every write that any client made before this call. Returns the revision reached; reads
-    /// that follow are linearizable. Concurrent calls share one read of a single key, and the server confirms on the
-    /// watch stream that there are no other changes. etcd before 3.4.25 and 3.5.8 cannot confirm that, so the cache
-    /// reads all its keys again.
+    /// Waits until the cache has every write that any client made before this call. Returns the
+    /// revision reached; reads that follow are linearizable. Concurrent calls share one read of a
+    /// single key, and the server confirms on the watch stream that there are no other changes.
+    /// etcd before 3.4.25 and 3.5.8 cannot confirm that, so the cache reads all its keys again.
     ///
     /// # Errors
-    /// `Unavailable`, `DeadlineExceeded`: the store did not respond, or the cache did not catch up, within the client's
-    /// deadline. Otherwise the error with which the cache has ended.
+    /// `Unavailable`, `DeadlineExceeded`: the store did not respond, or the cache did not catch up,
+    /// within the client's deadline. Otherwise the error with which the cache has ended.
     pub async fn sync(&self) -> Result<i64> {
         self.with_deadline(self.0.sync()).await
     }
 
-    /// Waits until the cache has all changes up to `revision`, for example the revision in the header of a write.
+    /// Waits until the cache has all changes up to `revision`, for example the revision in the
+    /// header of a write.
     ///
     /// # Errors
     /// See [`Cache::sync`].
@@ -272,8 +279,8 @@ impl Cache {
         Subscription::new(self.clone())
     }
 
-    /// Closes the cache with its clones and subscriptions, and frees its keys. Later calls fail with `Closed`. Closing
-    /// it again has no effect. Never waits.
+    /// Closes the cache with its clones and subscriptions, and frees its keys. Later calls fail
+    /// with `Closed`. Closing it again has no effect. Never waits.
     pub fn close(&self) {
         let closed = Error::local(Kind::Closed, Code::Cancelled, "the cache was closed");
         self.0.reflector.contents().end(closed);
@@ -289,7 +296,8 @@ impl Cache {
         &self.0.reflector
     }
 
-    /// The number of changes to the keys that readers could observe. Waits until the keys are loaded.
+    /// The number of changes to the keys that readers could observe. Waits until the keys are
+    /// loaded.
     ///
     /// # Errors
     /// The error with which the cache has ended.
@@ -360,7 +368,8 @@ impl Inner {
             let store = self.read_index.read(&self.client, &self.reflector).await?;
             let restored = |now: &Position| now.restores != store.restores;
             let now = if store.behind() {
-                // The store is behind the cache, so the cluster was restored. The watch will report that.
+                // The store is behind the cache, so the cluster was restored. The watch will report
+                // that.
                 self.wait(restored).await?
             } else {
                 let there = |now: &Position| restored(now) || now.revision >= store.revision;

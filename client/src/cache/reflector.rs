@@ -1,5 +1,5 @@
-//! The task of a cache. It receives notices from the watch and applies them to the cache's keys, a whole revision or a
-//! whole state at a time. It ends with the watch.
+//! The task of a cache. It receives notices from the watch and applies them to the cache's keys, a
+//! whole revision or a whole state at a time. It ends with the watch.
 
 use std::sync::Arc;
 
@@ -53,7 +53,8 @@ impl Reflector {
         &self.contents
     }
 
-    /// Runs until the watch ends or the keys exceed the size limit. Dropping the future ends the cache.
+    /// Runs until the watch ends or the keys exceed the size limit. Dropping the future ends the
+    /// cache.
     pub(super) fn run(self: Arc<Self>) -> impl Future<Output = ()> {
         let running = Running(self);
         async move { running.0.follow().await }

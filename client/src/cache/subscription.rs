@@ -1,5 +1,6 @@
-//! A subscription returns a cache's keys and then its changes to one reader, which may be slow. The queue of changes is
-//! bounded. When it is full it is discarded, and the reader gets the current keys again.
+//! A subscription returns a cache's keys and then its changes to one reader, which may be slow. The
+//! queue of changes is bounded. When it is full it is discarded, and the reader gets the current
+//! keys again.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,19 +19,22 @@ const MAX_QUEUED_EVENTS: usize = 10_000;
 #[derive(Clone, Debug, PartialEq)]
 #[non_exhaustive]
 pub enum CacheNotice {
-    /// All current keys: the first notice, and again after a reader was too slow to receive every change.
+    /// All current keys: the first notice, and again after a reader was too slow to receive every
+    /// change.
     State(CacheView),
     /// Changes since the previous notice.
     Changes {
-        /// The revision of the changes. After a compaction or a restore, the revision of the state that they lead to.
+        /// The revision of the changes. After a compaction or a restore, the revision of the state
+        /// that they lead to.
         revision: i64,
-        /// The changes, each with the key's previous value. After a gap there is one per key, in key order.
+        /// The changes, each with the key's previous value. After a gap there is one per key, in
+        /// key order.
         events: Vec<Event>,
     },
 }
 
-/// The changes of a cache. It keeps the cache alive; dropping it ends the subscription. Several tasks may call its
-/// methods; each notice goes to one of them.
+/// The changes of a cache. It keeps the cache alive; dropping it ends the subscription. Several
+/// tasks may call its methods; each notice goes to one of them.
 #[must_use = "dropping it ends the subscription"]
 pub struct Subscription {
     cache: Cache,
@@ -74,8 +78,8 @@ impl Subscription {
         }
     }
 
-    /// Waits for the next notice; `None` when the subscription was cancelled. No notice is lost when the future is
-    /// dropped.
+    /// Waits for the next notice; `None` when the subscription was cancelled. No notice is lost
+    /// when the future is dropped.
     ///
     /// # Errors
     /// The error with which the cache has ended.
@@ -90,8 +94,8 @@ impl Subscription {
         }
     }
 
-    /// Waits for the next notice and adds those that have already arrived, until they hold `most` changes or slightly
-    /// more.
+    /// Waits for the next notice and adds those that have already arrived, until they hold `most`
+    /// changes or slightly more.
     ///
     /// # Errors
     /// See [`Subscription::next`].
@@ -166,8 +170,8 @@ impl Inbox {
         (waiting.behind, waiting.cancelled)
     }
 
-    /// Queues the changes of a revision. If that exceeds the limit, the subscriber must start again with the current
-    /// keys.
+    /// Queues the changes of a revision. If that exceeds the limit, the subscriber must start again
+    /// with the current keys.
     pub(super) fn push(&self, revision: i64, events: &Arc<[Event]>) {
         let mut waiting = self.waiting.lock();
         if waiting.behind || waiting.cancelled {

@@ -52,8 +52,8 @@ impl Address {
         Ok(())
     }
 
-    /// Parses `https://host:port`, `http://host:port`, `host:port`, `:port` or `unix:///path`. A path after the port is
-    /// ignored, as in Go's client, because the URLs of proxies have one.
+    /// Parses `https://host:port`, `http://host:port`, `host:port`, `:port` or `unix:///path`. A
+    /// path after the port is ignored, as in Go's client, because the URLs of proxies have one.
     ///
     /// # Errors
     /// `InvalidArgument`: the endpoint has none of these forms.

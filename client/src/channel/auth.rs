@@ -1,5 +1,5 @@
-//! The authentication token of a client with user and password. All calls share it, and it is replaced when a server
-//! rejects it. This file makes no calls: `login.rs` requests the token.
+//! The authentication token of a client with user and password. All calls share it, and it is
+//! replaced when a server rejects it. This file makes no calls: `login.rs` requests the token.
 
 use std::sync::{Arc, Weak};
 
@@ -61,7 +61,8 @@ impl Auth {
             .filter(|token| !token.is_suspect)
     }
 
-    /// The token until a server rejects it. Calls also time out on a busy member, where a lease cannot wait for a login.
+    /// The token until a server rejects it. Calls also time out on a busy member, where a lease
+    /// cannot wait for a login.
     pub(super) fn token_for_keepalives(&self) -> Option<Token> {
         self.token.lock().clone()
     }
@@ -84,8 +85,9 @@ impl Auth {
         *self.issuer.lock() = Arc::downgrade(connection);
     }
 
-    /// A call on `connection` got no response. Later calls replace a token that came from another connection: a restored
-    /// etcd does not reject it, but waits until its log reaches the index in the token.
+    /// A call on `connection` got no response. Later calls replace a token that came from another
+    /// connection: a restored etcd does not reject it, but waits until its log reaches the index in
+    /// the token.
     pub(super) fn timed_out(&self, connection: &Arc<Connection>) {
         let is_issuer = self.issuer.lock().ptr_eq(&Arc::downgrade(connection));
         if !is_issuer && let Some(token) = &mut *self.token.lock() {

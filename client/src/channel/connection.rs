@@ -1,5 +1,5 @@
-//! One HTTP/2 connection to one endpoint, and single attempts at calls on it. It never retries or ejects an endpoint:
-//! it returns a [`Failure`], and `mod.rs` decides what to do.
+//! One HTTP/2 connection to one endpoint, and single attempts at calls on it. It never retries or
+//! ejects an endpoint: it returns a [`Failure`], and `mod.rs` decides what to do.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -21,8 +21,8 @@ use super::failure::Failure;
 use super::frame::{self, Deframer};
 use super::progress::Progress;
 
-/// The metadata key for the authentication token. etcd also accepts `authorization`, but its grpc-proxy forwards only
-/// this one.
+/// The metadata key for the authentication token. etcd also accepts `authorization`, but its
+/// grpc-proxy forwards only this one.
 const TOKEN: HeaderName = HeaderName::from_static("token");
 /// etcd's metadata key for calls that a member without a leader must refuse.
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
@@ -50,7 +50,8 @@ pub(super) struct Head {
     pub token: Option<HeaderValue>,
 }
 
-/// The header by which `keystead top` names an application. None if the name has control characters.
+/// The header by which `keystead top` names an application. None if the name has control
+/// characters.
 pub(super) fn user_agent(program: &str) -> Option<HeaderValue> {
     let (program, version) = (program.replace(' ', "_"), env!("CARGO_PKG_VERSION"));
     let text = format!("{program} keystead-client/{version}");
@@ -144,7 +145,8 @@ impl Connection {
         self.activity.reads()
     }
 
-    /// Sends one framed message and returns the response. `sent` is set once the server may have seen the request.
+    /// Sends one framed message and returns the response. `sent` is set once the server may have
+    /// seen the request.
     ///
     /// # Errors
     /// The [`Failure`] that ended the attempt.
@@ -266,7 +268,8 @@ enum ResponseState {
 }
 
 impl Responses {
-    /// The next message; `None` when the call ended with status OK. No message is lost when the future is dropped.
+    /// The next message; `None` when the call ended with status OK. No message is lost when the
+    /// future is dropped.
     ///
     /// # Errors
     /// The [`Failure`] that ended the stream. No messages follow.
@@ -294,8 +297,8 @@ impl Responses {
                     match poll_fn(|context| body.poll_data(context)).await {
                         Some(chunk) => {
                             let chunk = chunk.map_err(|error| Failure::of_stream(&error))?;
-                            // Flow control: data that the caller does not read keeps the window closed, which stops
-                            // this stream and no others.
+                            // Flow control: data that the caller does not read keeps the window
+                            // closed, which stops this stream and no others.
                             let _ = body.flow_control().release_capacity(chunk.len());
                             self.deframer.push(chunk);
                             if let Some(progress) = &self.progress {

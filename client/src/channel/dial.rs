@@ -1,5 +1,6 @@
-//! Establishes one connection to one address: TCP or Unix socket, TLS, HTTP/2 handshake, and the first data from the
-//! server. The balancer chooses the address, and decides about time limits and retries.
+//! Establishes one connection to one address: TCP or Unix socket, TLS, HTTP/2 handshake, and the
+//! first data from the server. The balancer chooses the address, and decides about time limits and
+//! retries.
 
 use std::future::poll_fn;
 use std::io;
@@ -24,8 +25,8 @@ const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 256 << 20;
 /// Larger frames need fewer wake-ups for a large response.
 const FRAME_BYTES: u32 = 256 << 10;
-/// The most cancelled calls whose late responses are ignored. On a slow link thousands may be on their way, and h2
-/// treats responses to calls that it has forgotten as connection errors.
+/// The most cancelled calls whose late responses are ignored. On a slow link thousands may be on
+/// their way, and h2 treats responses to calls that it has forgotten as connection errors.
 const RESET_STREAMS: usize = 1 << 20;
 
 /// A connected socket.
@@ -56,7 +57,8 @@ pub(super) struct Dialler {
 }
 
 impl Dialler {
-    /// Connects to `address` and spawns the task that drives the connection. Calls `accepted` before the handshakes.
+    /// Connects to `address` and spawns the task that drives the connection. Calls `accepted`
+    /// before the handshakes.
     pub(super) async fn dial(
         &self,
         address: &Address,
@@ -156,7 +158,8 @@ async fn handshake(
         keepalive,
         ping_backoff,
     );
-    // The kernel accepts connections even if the server process hangs, so wait for data from the server itself.
+    // The kernel accepts connections even if the server process hangs, so wait for data from the
+    // server itself.
     poll_fn(|context| match driver.poll_until_first_read(context) {
         Poll::Ready(Ok(())) => Poll::Ready(Ok(())),
         Poll::Ready(Err(error)) => Poll::Ready(Err(not_a_client_port(error))),
@@ -168,8 +171,9 @@ async fn handshake(
     Ok(Connection::new(requests, activity, address, user_agent))
 }
 
-/// The error for a port that serves something else. Keystead closes a client's connection to the peer port, etcd responds to it
-/// with HTTP/1.1, and TLS servers respond to plain text with an alert or close the connection.
+/// The error for a port that serves something else. Keystead closes a client's connection to the
+/// peer port, etcd responds to it with HTTP/1.1, and TLS servers respond to plain text with an
+/// alert or close the connection.
 fn not_a_client_port(error: h2::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset};
     let closed = [BrokenPipe, ConnectionAborted, ConnectionReset];

@@ -1,4 +1,5 @@
-//! The ways in which an attempt at a call can fail. `classification.rs` decides what each means for the call.
+//! The ways in which an attempt at a call can fail. `classification.rs` decides what each means for
+//! the call.
 
 use h2::Reason;
 use tonic::Code;
@@ -12,7 +13,8 @@ pub(crate) enum Failure {
     Unsent(String),
     /// The server reset the stream with REFUSED_STREAM: it did not process the request.
     Refused,
-    /// The server sent GOAWAY with a last stream id below this stream's: it did not process the request.
+    /// The server sent GOAWAY with a last stream id below this stream's: it did not process the
+    /// request.
     GoneAway,
     /// The connection or the stream broke after the request was sent.
     Broken(String),
@@ -36,8 +38,8 @@ pub(crate) enum Failure {
 impl Failure {
     /// The failure of a stream that was open.
     ///
-    /// h2 reports a received GOAWAY only on streams above its last stream id. The others continue, and end with an I/O
-    /// error if the connection closes first.
+    /// h2 reports a received GOAWAY only on streams above its last stream id. The others continue,
+    /// and end with an I/O error if the connection closes first.
     pub(super) fn of_stream(error: &h2::Error) -> Failure {
         if error.is_remote() && error.is_go_away() {
             Failure::GoneAway
@@ -48,7 +50,8 @@ impl Failure {
         }
     }
 
-    /// Distinguishes a request that is too large from a response that is. Their texts differ only in the length.
+    /// Distinguishes a request that is too large from a response that is. Their texts differ only
+    /// in the length.
     pub(super) fn of_request(self, request_bytes: usize) -> Failure {
         match self {
             Failure::Status {

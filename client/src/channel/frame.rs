@@ -1,4 +1,5 @@
-//! gRPC message framing: the five-byte prefix of each message, and the status in headers or trailers. It does no I/O.
+//! gRPC message framing: the five-byte prefix of each message, and the status in headers or
+//! trailers. It does no I/O.
 
 use std::collections::VecDeque;
 
@@ -150,7 +151,8 @@ pub(crate) const DEMOTED: &str =
 /// How the message for a response without a gRPC status begins.
 pub(super) const HTTP_STATUS: &str = "the server responded with HTTP";
 
-/// A cluster that is not a primary refuses with etcd's text for learners, and names its role in a trailer.
+/// A cluster that is not a primary refuses with etcd's text for learners, and names its role in a
+/// trailer.
 fn describe_role(role: &[u8]) -> &'static str {
     match role {
         b"STANDBY" => {

@@ -1,4 +1,5 @@
-//! Connects to an endpoint for HTTP/1.1, in which members serve `/metrics`, `/health` and `/version`.
+//! Connects to an endpoint for HTTP/1.1, in which members serve `/metrics`, `/health` and
+//! `/version`.
 
 use std::io;
 

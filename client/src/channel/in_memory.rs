@@ -1,4 +1,5 @@
-//! Lets a test replace the network of its thread with pipes in memory, so that the client runs in virtual time.
+//! Lets a test replace the network of its thread with pipes in memory, so that the client runs in
+//! virtual time.
 
 use std::cell::RefCell;
 use std::io;

@@ -2,7 +2,8 @@
 //! out again after a restart.
 //!
 //! The current connection serves everything until a new one has proved to lead to that member, and
-//! the member to serve. So a failed attempt costs only its dial, and the balancer never learns of it.
+//! the member to serve. So a failed attempt costs only its dial, and the balancer never learns of
+//! it.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;

@@ -1,5 +1,6 @@
-//! Tells a proxy's outage from a wrong address. A proxy that restarts may respond with 404 until it has loaded its
-//! routes, exactly like a web server that was never meant for this client. Only the past distinguishes them.
+//! Tells a proxy's outage from a wrong address. A proxy that restarts may respond with 404 until it
+//! has loaded its routes, exactly like a web server that was never meant for this client. Only the
+//! past distinguishes them.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -35,7 +36,8 @@ impl Routes {
         }
     }
 
-    /// Turns a proxy's error on a route that has worked into an outage. A denial of access stays one.
+    /// Turns a proxy's error on a route that has worked into an outage. A denial of access stays
+    /// one.
     pub(super) fn interpret(&self, path: &str, failure: Failure) -> Failure {
         let Failure::Status { code, message } = &failure else {
             return failure;
@@ -46,7 +48,8 @@ impl Routes {
         let is_http = message.starts_with(HTTP_STATUS);
         match code {
             Code::Unimplemented if is_http => Failure::Unreachable(message.clone()),
-            // Some proxies translate their 404 to gRPC. A member always names the method that it lacks.
+            // Some proxies translate their 404 to gRPC. A member always names the method that it
+            // lacks.
             Code::Unimplemented if message.is_empty() => {
                 Failure::Unreachable(format!("the proxy has no route for {path}"))
             }

@@ -1,5 +1,5 @@
-//! Finds members through DNS SRV records, under the service names that etcd uses. The records are looked up for every
-//! new connection, so a cluster can be moved by changing only its DNS records.
+//! Finds members through DNS SRV records, under the service names that etcd uses. The records are
+//! looked up for every new connection, so a cluster can be moved by changing only its DNS records.
 
 use std::io;
 use std::net::SocketAddr;
@@ -22,17 +22,18 @@ pub(super) struct Srv {
     /// The endpoint as the user wrote it.
     pub name: String,
     domain: String,
-    /// Distinguishes several clusters in one domain. It is appended to the service name after a dash.
+    /// Distinguishes several clusters in one domain. It is appended to the service name after a
+    /// dash.
     suffix: String,
 }
 
-/// Resolves every `srv://` endpoint in `options` and returns the resulting list, TLS endpoints first. Other endpoints
-/// are returned unchanged. A [`Client`](crate::Client) does this by itself; use this function to contact members one by
-/// one.
+/// Resolves every `srv://` endpoint in `options` and returns the resulting list, TLS endpoints
+/// first. Other endpoints are returned unchanged. A [`Client`](crate::Client) does this by itself;
+/// use this function to contact members one by one.
 ///
 /// # Errors
-/// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint, or did not respond
-/// within the dial timeout.
+/// `InvalidArgument`: an endpoint is not valid. `Unavailable`: DNS has no records for an endpoint,
+/// or did not respond within the dial timeout.
 pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> {
     let mut found = Vec::new();
     for name in &options.endpoints {
@@ -126,7 +127,8 @@ impl Srv {
 
     #[cfg(feature = "srv")]
     async fn resolve(&self, nameservers: &[SocketAddr]) -> io::Result<Vec<Address>> {
-        // Reads the system's configuration every time, because it may change while the process runs.
+        // Reads the system's configuration every time, because it may change while the process
+        // runs.
         let dns = Dns::new(nameservers).map_err(io::Error::other)?;
         let (mut found, mut errors) = (Vec::new(), Vec::new());
         let [encrypted, plain] = self.queries();

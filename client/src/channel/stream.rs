@@ -1,5 +1,5 @@
-//! A streaming call: watch, lease keepalive or snapshot. It stays on one connection and ends with it. This file never
-//! reopens a stream; the caller decides about that.
+//! A streaming call: watch, lease keepalive or snapshot. It stays on one connection and ends with
+//! it. This file never reopens a stream; the caller decides about that.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -28,8 +28,9 @@ pub(crate) struct Sender<Q> {
 }
 
 impl<Q: Message> Sender<Q> {
-    /// Sends a message without waiting. Messages that the server has not read yet stay in memory, so callers must limit
-    /// the number of unanswered ones. If the stream has ended, [`Receiver::next`] returns the reason.
+    /// Sends a message without waiting. Messages that the server has not read yet stay in memory,
+    /// so callers must limit the number of unanswered ones. If the stream has ended,
+    /// [`Receiver::next`] returns the reason.
     pub(crate) fn send(&mut self, message: &Q) {
         if let Ok(frame) = frame::encode(message) {
             let _ = self.send.send_data(frame, false);
@@ -51,12 +52,12 @@ pub(crate) struct Receiver<A> {
 }
 
 impl<A: Message + Default> Receiver<A> {
-    /// The next message; `None` when the server ended the call with status OK. No message is lost when the future is
-    /// dropped.
+    /// The next message; `None` when the server ended the call with status OK. No message is lost
+    /// when the future is dropped.
     ///
     /// # Errors
-    /// Why the stream ended. No messages follow. If the endpoint is at fault it has been ejected, so a new stream uses
-    /// another one.
+    /// Why the stream ended. No messages follow. If the endpoint is at fault it has been ejected,
+    /// so a new stream uses another one.
     pub(crate) async fn next(&mut self) -> Result<Option<A>> {
         let Origin {
             channel,
@@ -84,7 +85,8 @@ impl<A: Message + Default> Receiver<A> {
         }
     }
 
-    /// Like [`Receiver::next`], however long the message takes to arrive. `None` after silence for `limit`.
+    /// Like [`Receiver::next`], however long the message takes to arrive. `None` after silence for
+    /// `limit`.
     pub(crate) async fn next_within(&mut self, limit: Duration) -> Option<Result<Option<A>>> {
         let progress = self.origin.progress.clone();
         progress.within(limit, self.next()).await
@@ -97,13 +99,14 @@ impl<A> Receiver<A> {
         self.origin.progress.silent_since(start)
     }
 
-    /// Converts an error that the server reported inside a stream message. It does not eject the endpoint.
+    /// Converts an error that the server reported inside a stream message. It does not eject the
+    /// endpoint.
     pub(crate) fn refusal(&self, failure: Failure) -> Error {
         self.origin.refused(failure, self.effect)
     }
 
-    /// Drops the token that the stream was opened with, so that the next stream requests a new one. Returns false for a
-    /// client without a user.
+    /// Drops the token that the stream was opened with, so that the next stream requests a new one.
+    /// Returns false for a client without a user.
     pub(crate) fn forget_token(&self) -> bool {
         let token = self.origin.token.as_ref();
         token.is_some_and(|(auth, token)| {
@@ -148,15 +151,16 @@ impl<A> Receiver<A> {
         }
     }
 
-    /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it without notice.
-    /// They go to another endpoint if there is one.
+    /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it
+    /// without notice. They go to another endpoint if there is one.
     pub(crate) fn eject_endpoint(&self) {
         if !failpoint!(KeepDeadConnection) {
             self.origin.eject(Fault::Silent, "no response");
         }
     }
 
-    /// Undoes [`Receiver::eject_endpoint`] for a stream of a background task, which saves the member a handshake.
+    /// Undoes [`Receiver::eject_endpoint`] for a stream of a background task, which saves the
+    /// member a handshake.
     pub(crate) fn reinstate_endpoint(&self) {
         self.origin
             .channel
@@ -164,7 +168,8 @@ impl<A> Receiver<A> {
             .reinstate(&self.origin.slot.connection);
     }
 
-    /// Makes the next stream use another endpoint, because this one works but is the wrong one for it.
+    /// Makes the next stream use another endpoint, because this one works but is the wrong one for
+    /// it.
     pub(crate) fn skip_endpoint(&self) {
         self.origin
             .eject(Fault::Refused, "it belongs to another cluster");

@@ -1,5 +1,5 @@
-//! Updates the endpoints from the cluster's member list, periodically or on request. `balancer/` describes how they
-//! replace the configured endpoints.
+//! Updates the endpoints from the cluster's member list, periodically or on request. `balancer/`
+//! describes how they replace the configured endpoints.
 
 use std::time::Duration;
 
@@ -12,8 +12,8 @@ use crate::error::{Kind, Result};
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
 
-/// The task for periodic updates. It starts with the first call, and ends when this value is dropped or the client is
-/// closed.
+/// The task for periodic updates. It starts with the first call, and ends when this value is
+/// dropped or the client is closed.
 pub(super) struct MemberSync {
     interval: Duration,
     options: CallOptions,
@@ -67,8 +67,8 @@ impl Drop for MemberSync {
     }
 }
 
-/// Reads the member list and uses the members' client URLs for later connections. A list without valid URLs changes
-/// nothing.
+/// Reads the member list and uses the members' client URLs for later connections. A list without
+/// valid URLs changes nothing.
 ///
 /// # Errors
 /// See [`Channel::call`].

@@ -1,6 +1,6 @@
-//! TLS: the trusted certificate authorities and the client's own certificate. Certificates can be replaced while the client runs: the
-//! client checks the files for every new connection and reads them again after a change. If they cannot be read or do not match, the last
-//! valid ones are used.
+//! TLS: the trusted certificate authorities and the client's own certificate. Certificates can be
+//! replaced while the client runs: the client checks the files for every new connection and reads
+//! them again after a change. If they cannot be read or do not match, the last valid ones are used.
 
 use std::io;
 use std::pin::Pin;
@@ -53,8 +53,8 @@ impl Encryption {
     /// Performs the TLS handshake with the server at `host` and verifies its certificate.
     ///
     /// # Errors
-    /// The server's certificate is not trusted, the server rejects the client, or no valid TLS files have been read
-    /// yet.
+    /// The server's certificate is not trusted, the server rejects the client, or no valid TLS
+    /// files have been read yet.
     pub(super) async fn wrap(
         &self,
         host: &str,
@@ -79,7 +79,8 @@ impl Encryption {
     }
 }
 
-/// The error for a failed TLS handshake. Ports without TLS respond to it with text or close the connection.
+/// The error for a failed TLS handshake. Ports without TLS respond to it with text or close the
+/// connection.
 fn not_encrypted(error: io::Error) -> io::Error {
     use io::ErrorKind::{BrokenPipe, ConnectionAborted, ConnectionReset, UnexpectedEof};
     if keystead_tls::is_plain_text(&error) {
@@ -100,8 +101,9 @@ fn not_encrypted(error: io::Error) -> io::Error {
     }
 }
 
-/// A socket that writes one buffer at a time. TLS would write several with `writev`, which raises SIGPIPE when the server has closed the
-/// connection, and that signal ends a host program in C. Single writes use `send`, which can suppress it.
+/// A socket that writes one buffer at a time. TLS would write several with `writev`, which raises
+/// SIGPIPE when the server has closed the connection, and that signal ends a host program in C.
+/// Single writes use `send`, which can suppress it.
 pub(super) struct SingleWrites {
     socket: TcpStream,
     /// Lives as long as the connection.

@@ -1,4 +1,5 @@
-//! Replaces `tls.rs` in a build without the feature `tls`. An https endpoint fails; it never falls back to plain text.
+//! Replaces `tls.rs` in a build without the feature `tls`. An https endpoint fails; it never falls
+//! back to plain text.
 
 use std::io;
 
@@ -15,7 +16,8 @@ impl Encryption {
         Ok(Encryption)
     }
 
-    /// Only endpoints from DNS or the member list get here. The others are refused when the client is created.
+    /// Only endpoints from DNS or the member list get here. The others are refused when the client
+    /// is created.
     pub(super) async fn wrap(&self, _host: &str, _: TcpStream) -> io::Result<TcpStream> {
         Err(io::Error::other(NEEDS_TLS))
     }

@@ -85,7 +85,8 @@ impl Client {
         self.members_serializable().await
     }
 
-    /// Lists the members as known to the member that responds. The list may be outdated. It works without a leader.
+    /// Lists the members as known to the member that responds. The list may be outdated. It works
+    /// without a leader.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -105,8 +106,8 @@ impl Client {
     /// Adds a member, which must be started afterwards. A learner has no vote until it is promoted.
     ///
     /// # Errors
-    /// `FailedPrecondition`: a member with one of these peer URLs exists, or the cluster is not healthy enough. With
-    /// the outcome `Unknown`, the member may have been added or may still be.
+    /// `FailedPrecondition`: a member with one of these peer URLs exists, or the cluster is not
+    /// healthy enough. With the outcome `Unknown`, the member may have been added or may still be.
     pub async fn add_member(
         &self,
         peer_urls: Vec<String>,
@@ -128,7 +129,8 @@ impl Client {
     /// Removes a member from the cluster.
     ///
     /// # Errors
-    /// `NotFound`: the member does not exist, or was already removed. See [`Client::add_member`] for the rest.
+    /// `NotFound`: the member does not exist, or was already removed. See [`Client::add_member`]
+    /// for the rest.
     pub async fn remove_member(&self, id: u64) -> Result<Members> {
         let request = MemberRemoveRequest { id };
         let response = self.call(&rpc::MEMBER_REMOVE, &request).await?;
@@ -148,9 +150,9 @@ impl Client {
     /// Promotes a learner to a voting member.
     ///
     /// # Errors
-    /// `NotFound`; `FailedPrecondition`: the member already has a vote, or has not caught up with the leader. Their
-    /// outcome is `Unknown`, because a follower of etcd repeats a promotion whose response it lost. See
-    /// [`Client::add_member`] for the rest.
+    /// `NotFound`; `FailedPrecondition`: the member already has a vote, or has not caught up with
+    /// the leader. Their outcome is `Unknown`, because a follower of etcd repeats a promotion whose
+    /// response it lost. See [`Client::add_member`] for the rest.
     pub async fn promote_member(&self, id: u64) -> Result<Members> {
         let request = MemberPromoteRequest { id };
         let response = self.call(&rpc::MEMBER_PROMOTE, &request).await?;

@@ -1,3 +1,4 @@
-//! The members of the cluster. All operations are in one file, because their responses have the same shape.
+//! The members of the cluster. All operations are in one file, because their responses have the
+//! same shape.
 
 pub(crate) mod members;

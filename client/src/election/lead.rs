@@ -15,11 +15,13 @@ use crate::lease::session_source::SessionSource;
 const PAUSE: Duration = Duration::from_secs(1);
 
 impl Election {
-    /// Runs `work` whenever this candidate leads, and returns when the client [shuts down](crate::Client::shutdown).
+    /// Runs `work` whenever this candidate leads, and returns when the client
+    /// [shuts down](crate::Client::shutdown).
     ///
-    /// A loss of the leadership drops the future of `work`; tasks that it has spawned must stop by themselves. When
-    /// `work` has ended in any way, the candidate resigns, waits a second and campaigns again. Errors of `work` and
-    /// outages are logged. Dropping this future stops `work` and then resigns.
+    /// A loss of the leadership drops the future of `work`; tasks that it has spawned must stop by
+    /// themselves. When `work` has ended in any way, the candidate resigns, waits a second and
+    /// campaigns again. Errors of `work` and outages are logged. Dropping this future stops `work`
+    /// and then resigns.
     ///
     /// ```no_run
     /// # fn example(client: keystead_client::Client) {
@@ -36,8 +38,8 @@ impl Election {
     /// ```
     ///
     /// # Errors
-    /// Another campaign cannot succeed: the server refuses the user or the arguments, or the session of
-    /// [`Election::with_session`] has ended.
+    /// Another campaign cannot succeed: the server refuses the user or the arguments, or the
+    /// session of [`Election::with_session`] has ended.
     pub async fn lead<F>(
         &self,
         value: impl Into<Bytes>,

@@ -1,5 +1,5 @@
-//! Elections. Candidates join a queue like that of a lock. Each candidate's key holds a value, and the oldest key
-//! belongs to the leader.
+//! Elections. Candidates join a queue like that of a lock. Each candidate's key holds a value, and
+//! the oldest key belongs to the leader.
 
 mod lead;
 pub(crate) mod observe;
@@ -22,8 +22,8 @@ use crate::lock::queue;
 use crate::lock::queue_entry::oldest_entries;
 use crate::txn::Txn;
 
-/// A named election. Candidates become leader in the order in which they campaigned. Candidates of a Go
-/// `concurrency.Election` with the same name are in the same queue.
+/// A named election. Candidates become leader in the order in which they campaigned. Candidates of
+/// a Go `concurrency.Election` with the same name are in the same queue.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -46,8 +46,8 @@ pub struct Election {
 debug_fields!(Election, |it| name: it.name);
 
 impl Client {
-    /// Returns an election by name, without a call to the server. By default candidates use the session with a TTL of
-    /// ten seconds that this client shares between its locks and elections.
+    /// Returns an election by name, without a call to the server. By default candidates use the
+    /// session with a TTL of ten seconds that this client shares between its locks and elections.
     pub fn election(&self, name: impl Into<Bytes>) -> Election {
         Election {
             client: self.until_sessions_end(),
@@ -58,8 +58,8 @@ impl Client {
 }
 
 impl Election {
-    /// The same election, with the client's shared session of this TTL. If a leader dies, the next candidate waits this
-    /// long.
+    /// The same election, with the client's shared session of this TTL. If a leader dies, the next
+    /// candidate waits this long.
     pub fn with_ttl(self, ttl: Duration) -> Election {
         Election {
             session_source: SessionSource::Shared(ttl),
@@ -75,8 +75,8 @@ impl Election {
         }
     }
 
-    /// Becomes a candidate with `value`, and waits until it is the leader. Dropping the future withdraws the candidate;
-    /// it cannot become leader later.
+    /// Becomes a candidate with `value`, and waits until it is the leader. Dropping the future
+    /// withdraws the candidate; it cannot become leader later.
     ///
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).
@@ -118,7 +118,8 @@ impl Election {
         Ok(acquired.map(Leadership))
     }
 
-    /// The key of the current leader with the latest proclaimed value; `None` when there is no leader.
+    /// The key of the current leader with the latest proclaimed value; `None` when there is no
+    /// leader.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -138,7 +139,8 @@ impl Election {
 pub struct Leadership(Guard);
 
 impl Leadership {
-    /// The number of this term, which is higher for every later leader. It is the same as the fencing token.
+    /// The number of this term, which is higher for every later leader. It is the same as the
+    /// fencing token.
     pub fn term(&self) -> i64 {
         self.0.fencing_token()
     }
@@ -146,8 +148,8 @@ impl Leadership {
     /// Changes the value that observers see.
     ///
     /// # Errors
-    /// `LockLost`: this candidate is not the leader any more, and the value was not changed. Otherwise see
-    /// [`Client::txn`].
+    /// `LockLost`: this candidate is not the leader any more, and the value was not changed.
+    /// Otherwise see [`Client::txn`].
     pub async fn proclaim(&self, value: impl Into<Bytes>) -> Result<()> {
         let put = Put {
             // An operator may have moved the key to the lease of a handover.
@@ -161,8 +163,8 @@ impl Leadership {
     /// Resigns, so that the next candidate becomes leader.
     ///
     /// # Errors
-    /// `LockLost`: this candidate was not the leader any more. `DeadlineExceeded`: no response yet; resigning continues
-    /// in the background.
+    /// `LockLost`: this candidate was not the leader any more. `DeadlineExceeded`: no response yet;
+    /// resigning continues in the background.
     pub async fn resign(&self) -> Result<()> {
         self.0.release().await
     }

@@ -21,8 +21,8 @@ pub enum LeaderEvent {
     Leader(KeyValue),
     /// There is no leader.
     NoLeader,
-    /// The connection was lost, so the last reported leader may be outdated. After reconnecting, the current one is
-    /// reported.
+    /// The connection was lost, so the last reported leader may be outdated. After reconnecting,
+    /// the current one is reported.
     Disconnected,
 }
 
@@ -31,7 +31,8 @@ pub enum LeaderEvent {
 pub struct Observer {
     client: Client,
     keys: KeyRange,
-    /// Watches the candidates, beginning with the current ones. `None` before the first call and after an error.
+    /// Watches the candidates, beginning with the current ones. `None` before the first call and
+    /// after an error.
     watcher: Option<Watcher>,
     /// The candidates by key, up to the last notice of `watcher`.
     candidates: HashMap<Bytes, KeyValue>,
@@ -44,8 +45,8 @@ pub struct Observer {
 debug_fields!(Observer, |it| keys: it.keys);
 
 impl Election {
-    /// Reports the current leader, and then every change: each proclaimed value, each new leader, and when there is
-    /// none. Changes within a compacted part of the history are not reported.
+    /// Reports the current leader, and then every change: each proclaimed value, each new leader,
+    /// and when there is none. Changes within a compacted part of the history are not reported.
     pub fn observe(&self) -> Observer {
         Observer {
             client: self.client.clone(),
@@ -62,8 +63,8 @@ impl Observer {
     /// Waits for the next event. No event is lost when the future is dropped.
     ///
     /// # Errors
-    /// Errors that are not transient, such as `PermissionDenied` or `Closed`. The next call starts again with the
-    /// current leader.
+    /// Errors that are not transient, such as `PermissionDenied` or `Closed`. The next call starts
+    /// again with the current leader.
     pub async fn next(&mut self) -> Result<LeaderEvent> {
         loop {
             if let Some(event) = self.events.pop_front() {

@@ -1,4 +1,5 @@
-//! The ticks of a job that have not run: those whose callers wait, and those that were skipped. This file does no I/O.
+//! The ticks of a job that have not run: those whose callers wait, and those that were skipped.
+//! This file does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -12,8 +13,8 @@ pub(super) struct Backlog {
     /// One caller for each delayed tick, the oldest tick first.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub waiting: BTreeSet<Waiter>,
-    /// The skipped ticks, in the order in which they were recorded. Sorted by time, the ticks of one host whose clock is
-    /// ahead would displace all others.
+    /// The skipped ticks, in the order in which they were recorded. Sorted by time, the ticks of
+    /// one host whose clock is ahead would displace all others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub skipped: Vec<i64>,
 }
@@ -27,7 +28,8 @@ pub(super) struct Waiter {
 }
 
 impl Backlog {
-    /// Whether a caller of `tick` should join the queue. One waiter is enough to keep a tick's place.
+    /// Whether a caller of `tick` should join the queue. One waiter is enough to keep a tick's
+    /// place.
     pub(super) fn has_room_for(&self, tick: i64) -> bool {
         self.waiting.len() < MAX_TICKS && self.waiting.iter().all(|other| other.tick != tick)
     }

@@ -1,5 +1,5 @@
-//! A cron expression in a time zone, and its scheduled times in seconds since 1970. This file does no I/O except for
-//! reading the time zone database.
+//! A cron expression in a time zone, and its scheduled times in seconds since 1970. This file does
+//! no I/O except for reading the time zone database.
 
 use std::fmt;
 use std::iter;
@@ -11,16 +11,20 @@ use jiff::{Timestamp, ZonedDateTime};
 
 use crate::error::{Error, Result};
 
-/// A job that starts less than this long after its tick never causes a warning, because starting takes time.
+/// A job that starts less than this long after its tick never causes a warning, because starting
+/// takes time.
 const MIN_MISMATCH_SECS: i64 = 5;
-/// A job that starts this long after its tick always causes one. Two crontab schedules differ by at least a minute.
+/// A job that starts this long after its tick always causes one. Two crontab schedules differ by at
+/// least a minute.
 const MAX_MISMATCH_SECS: i64 = 60;
 
-/// The schedule of a job as a cron expression in a time zone, for [`Client::cron_job`](crate::Client::cron_job).
+/// The schedule of a job as a cron expression in a time zone, for
+/// [`Client::cron_job`](crate::Client::cron_job).
 ///
-/// Daylight saving time works as in Vixie cron. A fixed time such as `30 2 * * *` is scheduled once a day: right after
-/// the change if the clocks skip it, and at its first occurrence if they repeat it. An expression whose minute or hour
-/// begins with `*` follows the clock, so it is scheduled in both repeated hours and not in the skipped one.
+/// Daylight saving time works as in Vixie cron. A fixed time such as `30 2 * * *` is scheduled once
+/// a day: right after the change if the clocks skip it, and at its first occurrence if they repeat
+/// it. An expression whose minute or hour begins with `*` follows the clock, so it is scheduled in
+/// both repeated hours and not in the skipped one.
 #[derive(Clone, Debug)]
 pub struct Cron {
     expression: String,
@@ -29,8 +33,9 @@ pub struct Cron {
 }
 
 impl Cron {
-    /// Parses the five fields of a crontab line, six fields that begin with seconds, or a name such as `@daily`. `zone`
-    /// is an IANA name such as `Europe/Berlin`. Without it, the schedule uses this host's time zone, as cron does.
+    /// Parses the five fields of a crontab line, six fields that begin with seconds, or a name such
+    /// as `@daily`. `zone` is an IANA name such as `Europe/Berlin`. Without it, the schedule uses
+    /// this host's time zone, as cron does.
     ///
     /// # Errors
     /// `InvalidArgument`: the expression is invalid or matches no date, or the zone is unknown.
@@ -64,13 +69,15 @@ impl Cron {
         Ok(cron)
     }
 
-    /// The first scheduled time after `time`. A scheduler that sleeps until then cannot disagree with the job.
+    /// The first scheduled time after `time`. A scheduler that sleeps until then cannot disagree
+    /// with the job.
     pub fn next_after(&self, time: SystemTime) -> Option<SystemTime> {
         let next = self.after(Timestamp::try_from(time).ok()?.as_second())?;
         Some(UNIX_EPOCH + Duration::from_secs(next.try_into().ok()?))
     }
 
-    /// Describes a firing that is so long after its tick that the scheduler probably has another schedule.
+    /// Describes a firing that is so long after its tick that the scheduler probably has another
+    /// schedule.
     pub(super) fn mismatch(&self, fired: i64, tick: i64) -> Option<String> {
         let half_period = self.after(tick).map_or(i64::MAX, |next| (next - tick) / 2);
         if fired - tick < half_period.clamp(MIN_MISMATCH_SECS, MAX_MISMATCH_SECS) {
@@ -111,7 +118,8 @@ impl Cron {
     }
 }
 
-/// A host without a time zone, such as a minimal container, uses UTC. A misspelled `TZ` is an error.
+/// A host without a time zone, such as a minimal container, uses UTC. A misspelled `TZ` is an
+/// error.
 fn local_zone() -> Result<TimeZone> {
     TimeZone::try_system().or_else(|_| match std::env::var("TZ") {
         Ok(name) if !name.is_empty() && !name.starts_with(':') => named_zone(&name),
@@ -166,7 +174,8 @@ mod tests {
             let times = times.split(' ').map(|time| utc(time).expect("a time"));
             let times: Vec<i64> = times.map(Timestamp::as_second).collect();
             for pair in times.windows(2) {
-                // From every quarter of an hour, because a search may begin inside the repeated hour.
+                // From every quarter of an hour, because a search may begin inside the repeated
+                // hour.
                 for time in (pair[0]..pair[1])
                     .step_by(900)
                     .take(12)

@@ -1,9 +1,11 @@
-//! Runs a job on one of the many hosts that start it. A lock is not enough for that: a host that starts late would find
-//! the lock free and repeat the work. So the store also records which scheduled times have run.
+//! Runs a job on one of the many hosts that start it. A lock is not enough for that: a host that
+//! starts late would find the lock free and repeat the work. So the store also records which
+//! scheduled times have run.
 //!
 //! # Terms
 //!
-//! - A *tick* is a scheduled time. A job without ticks runs once in each *period*, which begins with a run.
+//! - A *tick* is a scheduled time. A job without ticks runs once in each *period*, which begins
+//!   with a run.
 //! - A *run* is one execution. A caller *claims* it by replacing the job's *record*:
 //!
 //! ```text
@@ -17,15 +19,16 @@
 //! # The path of a run
 //!
 //! 1. `schedule` and `cron` determine the caller's tick.
-//! 2. `protocol` reads the `record` and checks its leases. If the tick has run, the caller has nothing to do. If another
-//!    tick is running, it waits in the `backlog`.
-//! 3. Otherwise it claims the run with a compare-and-swap. After a conflict it starts again at step 2.
+//! 2. `protocol` reads the `record` and checks its leases. If the tick has run, the caller has
+//!    nothing to do. If another tick is running, it waits in the `backlog`.
+//! 3. Otherwise it claims the run with a compare-and-swap. After a conflict it starts again at
+//!    step 2.
 //! 4. `run` keeps the lease alive and stores the result, which `status` lists.
 //!
 //! # Invariants
 //!
-//! - Each tick runs once or is recorded as skipped, and runs never overlap. Everything is in one key, so one
-//!   compare-and-swap decides both, and a job needs a permission for only that key.
+//! - Each tick runs once or is recorded as skipped, and runs never overlap. Everything is in one
+//!   key, so one compare-and-swap decides both, and a job needs a permission for only that key.
 //! - Waiters never change the record of an older client's run, which would end that run.
 
 mod backlog;
@@ -88,7 +91,8 @@ impl Client {
         Job::new(self, &name.into(), Schedule::Cron(Box::new(cron)))
     }
 
-    /// Returns a job that runs once in each period of length `every`, in whole seconds. Makes no call to the server.
+    /// Returns a job that runs once in each period of length `every`, in whole seconds. Makes no
+    /// call to the server.
     pub fn job(&self, name: impl Into<Bytes>, every: Duration) -> Job {
         let every = Duration::from_secs(ttl_secs(every).unsigned_abs());
         Job::new(self, &name.into(), Schedule::Every(every))
@@ -108,21 +112,23 @@ impl Job {
         Job { client, definition }
     }
 
-    /// The same job, which runs again for the same tick or period if the last run failed or its process died.
+    /// The same job, which runs again for the same tick or period if the last run failed or its
+    /// process died.
     pub fn with_retry(mut self) -> Job {
         self.definition.retry = true;
         self
     }
 
-    /// The same job with another TTL than [`JobRun::TTL`]. A run survives an outage of about half of the TTL, and the
-    /// run of a dead process delays the next one by the TTL.
+    /// The same job with another TTL than [`JobRun::TTL`]. A run survives an outage of about half
+    /// of the TTL, and the run of a dead process delays the next one by the TTL.
     pub fn with_ttl(mut self, ttl: Duration) -> Job {
         self.definition.ttl = ttl;
         self
     }
 
-    /// The same job, for a scheduler whose schedule is no `Cron`. `times` are its latest scheduled times before the
-    /// tick that is started next. Those that were due since the last run and have not run are recorded as skipped.
+    /// The same job, for a scheduler whose schedule is no `Cron`. `times` are its latest scheduled
+    /// times before the tick that is started next. Those that were due since the last run and have
+    /// not run are recorded as skipped.
     pub fn with_earlier_ticks(mut self, times: impl IntoIterator<Item = SystemTime>) -> Job {
         let times = times.into_iter().filter_map(|time| since_epoch(time).ok());
         self.definition.earlier_ticks = times.map(|time| time.as_secs().cast_signed()).collect();
@@ -131,30 +137,35 @@ impl Job {
 
     /// Starts the run that is due, or returns `None` if there is nothing to do.
     ///
-    /// For a cron job, that is the latest scheduled time by this host's clock: see [`Job::start_tick`]. Otherwise a period
-    /// begins when a run starts, and the server measures it. If it ends within a tenth of its length, and within five
-    /// minutes, this waits for the end.
+    /// For a cron job, that is the latest scheduled time by this host's clock: see
+    /// [`Job::start_tick`]. Otherwise a period begins when a run starts, and the server measures
+    /// it. If it ends within a tenth of its length, and within five minutes, this waits for the
+    /// end.
     ///
     /// # Errors
-    /// `InvalidArgument`: the period is shorter than the server's shortest lease. Otherwise see [`Job::start_tick`].
+    /// `InvalidArgument`: the period is shorter than the server's shortest lease. Otherwise see
+    /// [`Job::start_tick`].
     pub async fn start(&self) -> Result<Option<JobRun>> {
         self.claim(None).await
     }
 
     /// Starts the run of `tick`. Returns `None` if that tick has run or is running.
     ///
-    /// It waits for the run of another tick, for earlier ticks that are waiting, and through an outage: for the time between
-    /// this tick and the next, plus 70 s. With [`with_retry`](Job::with_retry) it also waits for a run of the same tick,
-    /// however long that takes, and takes over if it fails or dies.
+    /// It waits for the run of another tick, for earlier ticks that are waiting, and through an
+    /// outage: for the time between this tick and the next, plus 70 s. With
+    /// [`with_retry`](Job::with_retry) it also waits for a run of the same tick, however long that
+    /// takes, and takes over if it fails or dies.
     ///
     /// # Errors
-    /// `DeadlineExceeded` or `Unavailable`: the wait is over, and the tick was skipped. `InvalidArgument`: the name is
-    /// empty, or the tick is older than the latest 64 that have run. Otherwise see [`Client::txn`].
+    /// `DeadlineExceeded` or `Unavailable`: the wait is over, and the tick was skipped.
+    /// `InvalidArgument`: the name is empty, or the tick is older than the latest 64 that have run.
+    /// Otherwise see [`Client::txn`].
     pub async fn start_tick(&self, tick: Tick) -> Result<Option<JobRun>> {
         self.claim(Some(tick)).await
     }
 
-    /// The warning that a start logs if it is long after its cron tick, for callers that have no log.
+    /// The warning that a start logs if it is long after its cron tick, for callers that have no
+    /// log.
     #[doc(hidden)]
     pub fn schedule_warning(&self, tick: Option<Tick>) -> Option<String> {
         let tick = tick.unwrap_or(Tick::clock(Duration::ZERO));
@@ -177,7 +188,8 @@ impl Job {
             .map(|(session, tick)| JobRun::new(self.client.clone(), key.clone(), session, tick)))
     }
 
-    /// Adds the job's key to a refusal, because the caller has not chosen that key and cannot know what to permit.
+    /// Adds the job's key to a refusal, because the caller has not chosen that key and cannot know
+    /// what to permit.
     fn name_key(&self, mut error: Error) -> Error {
         if error.kind == Kind::PermissionDenied {
             let key = self.client.keys().key(self.definition.key.clone());

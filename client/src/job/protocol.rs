@@ -1,5 +1,6 @@
-//! How a caller claims a run and records its result. Each round reads the job's record, asks whether the leases in it
-//! are alive, and replaces the record unless another caller has done so. A round may be repeated after any failure.
+//! How a caller claims a run and records its result. Each round reads the job's record, asks
+//! whether the leases in it are alive, and replaces the record unless another caller has done so. A
+//! round may be repeated after any failure.
 
 use std::mem;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use crate::backoff::CONTENTION;
 use crate::error::{Error, Kind, Outcome, Result, is_transient};
 use crate::lock::queue_entry::lost;
 
-/// How much longer than a period a caller waits. Older clients keep the run of a dead process alive for a minute.
+/// How much longer than a period a caller waits. Older clients keep the run of a dead process alive
+/// for a minute.
 const EXTRA_WAIT: Duration = Duration::from_secs(70);
 
 /// No wait is longer, so that no deadline overflows.
 const MAX_WAIT: Duration = Duration::from_secs(100 * 365 * 86_400);
 
-/// How long callers that could not join the queue get to do so before a later tick starts. It covers one pause between
-/// polls and one between reconnects.
+/// How long callers that could not join the queue get to do so before a later tick starts. It
+/// covers one pause between polls and one between reconnects.
 const QUEUE_UP: Duration = Duration::from_secs(5);
 
 /// How long [`finish`] waits for a cluster that does not respond.
@@ -41,8 +43,8 @@ pub(super) struct Definition {
     pub earlier_ticks: Vec<i64>,
 }
 
-/// Claims the run of `tick`, or without one the next run. Returns the session that keeps the run alive and the run's
-/// tick, or `None` if there is nothing to do.
+/// Claims the run of `tick`, or without one the next run. Returns the session that keeps the run
+/// alive and the run's tick, or `None` if there is nothing to do.
 pub(super) async fn start<S: Store>(
     store: &S,
     job: &Definition,
@@ -156,7 +158,8 @@ impl<S: Store> Caller<'_, S> {
                 Err(error) if !is_transient(&error) || failpoint!(DropRunInOutage) => {
                     return Err(error);
                 }
-                // Waiting does not fix an untrusted or expired certificate, and would delay the alert by a period.
+                // Waiting does not fix an untrusted or expired certificate, and would delay the
+                // alert by a period.
                 Err(error) if error.message.contains("certificate") => return Err(error),
                 Err(error) if Instant::now() >= self.deadline => return Err(self.gave_up(error)),
                 Err(error) => {
@@ -220,7 +223,8 @@ impl<S: Store> Caller<'_, S> {
             Ok(true) => return Ok(Round::NothingToDo),
             Ok(false) if same_tick && !self.job.retry => return Ok(Round::NothingToDo),
             Ok(false) => None,
-            // With a known schedule, the run that passed over the tick has recorded whether it was skipped.
+            // With a known schedule, the run that passed over the tick has recorded whether it was
+            // skipped.
             Err(too_old) if self.knows_schedule() => return Err(too_old),
             Err(too_old) => Some(too_old),
         };
@@ -243,7 +247,8 @@ impl<S: Store> Caller<'_, S> {
         self.take_turn(last, ticks, tick).await
     }
 
-    /// Claims the run of `tick` if it is next. Otherwise it waits in the queue, or skips the tick at the deadline.
+    /// Claims the run of `tick` if it is next. Otherwise it waits in the queue, or skips the tick
+    /// at the deadline.
     async fn take_turn(&mut self, last: LastRun, ticks: Ticks, tick: i64) -> Result<Round> {
         let (mut backlog, is_running) = (last.backlog(), last.failed.is_none());
         let is_behind = self.prune(&mut backlog, &ticks, tick, is_running).await?;
@@ -276,8 +281,9 @@ impl<S: Store> Caller<'_, S> {
         self.update(last, backlog, Round::Wait(limit)).await
     }
 
-    /// Removes the waiters that have gone, and records their ticks as skipped. Returns whether `tick` must wait: for the
-    /// current run if `is_running`, or for an earlier tick. It asks only about the waiters that decide this.
+    /// Removes the waiters that have gone, and records their ticks as skipped. Returns whether
+    /// `tick` must wait: for the current run if `is_running`, or for an earlier tick. It asks only
+    /// about the waiters that decide this.
     async fn prune(
         &self,
         backlog: &mut Backlog,
@@ -303,8 +309,9 @@ impl<S: Store> Caller<'_, S> {
         Ok(is_behind)
     }
 
-    /// Records the scheduled times in `from..tick` that have not run. Their callers could not reach the cluster, or there
-    /// were none. A new schedule reaches no further back than `from`, where the old one expected a run.
+    /// Records the scheduled times in `from..tick` that have not run. Their callers could not reach
+    /// the cluster, or there were none. A new schedule reaches no further back than `from`, where
+    /// the old one expected a run.
     fn skip_passed(&self, backlog: &mut Backlog, ticks: &Ticks, from: i64, tick: i64) {
         let mut passed = self.job.schedule.times_between(from, tick);
         let earlier = self.job.earlier_ticks.iter();
@@ -317,7 +324,8 @@ impl<S: Store> Caller<'_, S> {
         }
     }
 
-    /// Writes the backlog if it has changed, and returns `round` unless another caller has changed the record first.
+    /// Writes the backlog if it has changed, and returns `round` unless another caller has changed
+    /// the record first.
     async fn update(&self, last: LastRun, backlog: Backlog, round: Round) -> Result<Round> {
         if !last.is_writable() || last.record.backlog.as_ref() == Some(&backlog) {
             return Ok(round);

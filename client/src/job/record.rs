@@ -1,4 +1,5 @@
-//! The stored record of a job's last run, and how much of its period is left. This file writes nothing.
+//! The stored record of a job's last run, and how much of its period is left. This file writes
+//! nothing.
 
 use std::time::{Duration, SystemTime};
 
@@ -38,8 +39,8 @@ pub(super) struct Record {
     /// Missing until the run has ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub result: Option<JobResult>,
-    /// Missing if an older client wrote the record. Such a client drops the backlog when it starts a run, and loses its run
-    /// if the record changes.
+    /// Missing if an older client wrote the record. Such a client drops the backlog when it starts
+    /// a run, and loses its run if the record changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backlog: Option<Backlog>,
 }
@@ -71,11 +72,12 @@ impl Record {
         json.expect("texts and numbers are JSON").into()
     }
 
-    /// How much is left of a period of length `every` that began with this run. `lease` is the state of `period`.
+    /// How much is left of a period of length `every` that began with this run. `lease` is the
+    /// state of `period`.
     ///
-    /// The server's lease measures the time. But a new leader starts all leases again, so after a change of the term
-    /// the time since the start counts too, by the clocks of the two hosts. Otherwise a leader that fails every night
-    /// would stop a daily job for good.
+    /// The server's lease measures the time. But a new leader starts all leases again, so after a
+    /// change of the term the time since the start counts too, by the clocks of the two hosts.
+    /// Otherwise a leader that fails every night would stop a daily job for good.
     pub(super) fn remaining(
         &self,
         every: Duration,

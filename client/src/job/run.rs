@@ -14,8 +14,9 @@ use crate::lease::session_source::DEFAULT_TTL;
 use crate::lock::ownership::{KeyChange, Ownership};
 use crate::session_state::{Loss, SessionState};
 
-/// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If it is dropped
-/// instead, or the process dies, the job counts as died. Stop its work when [`JobRun::lost`] returns.
+/// A run of a [`Job`](super::Job), which this process has to itself. Finish it with its result. If
+/// it is dropped instead, or the process dies, the job counts as died. Stop its work when
+/// [`JobRun::lost`] returns.
 #[must_use = "a run that is dropped without `finish` counts as died"]
 pub struct JobRun {
     client: Client,
@@ -34,7 +35,8 @@ impl JobRun {
 
     /// The run that `session` has claimed.
     pub(super) fn new(client: Client, key: Bytes, session: Session, tick: Option<i64>) -> JobRun {
-        // Its work may still go on when the client is closed, so the next run must not start at once.
+        // Its work may still go on when the client is closed, so the next run must not start at
+        // once.
         session.handle().set_expires_on_close(true);
         let run = JobRun {
             client,
@@ -60,12 +62,14 @@ impl JobRun {
         self.session.handle().run(watch);
     }
 
-    /// The scheduled time that this run is for. `None` for a job with a period that was started without a tick.
+    /// The scheduled time that this run is for. `None` for a job with a period that was started
+    /// without a tick.
     pub fn tick(&self) -> Option<SystemTime> {
         Some(UNIX_EPOCH + Duration::from_secs(self.tick?.try_into().ok()?))
     }
 
-    /// Whether this process still has the job to itself, according to the local clock. Makes no call to the server.
+    /// Whether this process still has the job to itself, according to the local clock. Makes no
+    /// call to the server.
     pub fn held(&self) -> bool {
         self.state().loss().is_none()
     }
@@ -75,23 +79,24 @@ impl JobRun {
         self.ownership.state()
     }
 
-    /// Waits until the work must stop: this process was cut off for almost the TTL, the job's record was deleted or
-    /// replaced, the client was closed, or the run was finished.
+    /// Waits until the work must stop: this process was cut off for almost the TTL, the job's
+    /// record was deleted or replaced, the client was closed, or the run was finished.
     pub async fn lost(&self) -> Loss {
         self.ownership.lost().await
     }
 
-    /// The time until another run may begin, if no further renewal succeeds. See [`Guard::time_left`](crate::Guard::time_left).
+    /// The time until another run may begin, if no further renewal succeeds. See
+    /// [`Guard::time_left`](crate::Guard::time_left).
     pub fn time_left(&self) -> Duration {
         self.ownership.time_left()
     }
 
-    /// Records the result: the exit code, 0 for success, and the end of the output. Waits up to a minute for a server
-    /// that does not respond.
+    /// Records the result: the exit code, 0 for success, and the end of the output. Waits up to a
+    /// minute for a server that does not respond.
     ///
     /// # Errors
-    /// `LockLost`: the process was cut off from the servers for longer than the TTL, and another run has begun since.
-    /// Otherwise see [`Client::txn`].
+    /// `LockLost`: the process was cut off from the servers for longer than the TTL, and another
+    /// run has begun since. Otherwise see [`Client::txn`].
     pub async fn finish(&self, exit_code: i32, output: impl AsRef<[u8]>) -> Result<()> {
         let result = JobResult::new(exit_code, self.began.elapsed(), output.as_ref());
         self.ownership.end();

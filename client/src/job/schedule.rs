@@ -9,7 +9,8 @@ use crate::error::{Error, Result};
 /// The most that a host may be early for the next period.
 const MAX_EARLY: Duration = Duration::from_secs(5 * 60);
 
-/// The same for a cron schedule. The caller uses the clock of its scheduler, so only a timer's drift makes it early.
+/// The same for a cron schedule. The caller uses the clock of its scheduler, so only a timer's
+/// drift makes it early.
 const MAX_EARLY_FOR_CRON: Duration = Duration::from_secs(5);
 
 /// When a job is due.
@@ -34,7 +35,8 @@ pub(super) struct Due {
 
 impl Schedule {
     /// # Errors
-    /// `InvalidArgument`: the tick's time is out of range, or it has an offset although the schedule is a cron expression.
+    /// `InvalidArgument`: the tick's time is out of range, or it has an offset although the
+    /// schedule is a cron expression.
     pub(super) fn due(&self, tick: Tick, now: SystemTime) -> Result<Due> {
         let (mut early_by, now) = (Duration::ZERO, since_epoch(now)?);
         let or_now = |time: Option<SystemTime>| time.map_or(Ok(now), since_epoch);
@@ -100,7 +102,8 @@ impl Schedule {
         Ok(self.due(Tick::fired(time, offset), time)?.tick)
     }
 
-    /// The latest scheduled times in `from..tick`. A period has none, because its scheduler need not fire in each one.
+    /// The latest scheduled times in `from..tick`. A period has none, because its scheduler need
+    /// not fire in each one.
     pub(super) fn times_between(&self, from: i64, tick: i64) -> Vec<i64> {
         match self {
             Schedule::Every(_) => Vec::new(),
@@ -119,8 +122,8 @@ impl Schedule {
     }
 }
 
-/// How long before the end of a period a caller counts for the next one. Without it, a host that starts the job a
-/// little earlier than the host of the last run would skip a period.
+/// How long before the end of a period a caller counts for the next one. Without it, a host that
+/// starts the job a little earlier than the host of the last run would skip a period.
 pub(super) fn early(every: Duration) -> Duration {
     MAX_EARLY.min(every / 10)
 }

@@ -19,7 +19,8 @@ pub struct JobStatus {
     pub name: Bytes,
     /// The process that ran it last, and when it started.
     pub process: Process,
-    /// The length of the period that began with this run. For a cron job, the time from its tick to the next.
+    /// The length of the period that began with this run. For a cron job, the time from its tick to
+    /// the next.
     pub every: Duration,
     /// How the run ended, if it did.
     pub state: JobState,

@@ -1,5 +1,5 @@
-//! What a job needs from the cluster and the host. The client implements it, and so does the simulation, which therefore
-//! runs the real protocol.
+//! What a job needs from the cluster and the host. The client implements it, and so does the
+//! simulation, which therefore runs the real protocol.
 
 use std::time::{Duration, SystemTime};
 
@@ -43,8 +43,8 @@ pub(super) trait Store {
 
     async fn close_session(session: Self::Session);
 
-    /// Waits before the next poll, at most until `limit`. `polls` have seen no change. A process that dies changes no
-    /// key, so a watch would not do.
+    /// Waits before the next poll, at most until `limit`. `polls` have seen no change. A process
+    /// that dies changes no key, so a watch would not do.
     async fn pause(&self, polls: u32, limit: Instant);
 
     async fn is_alive(&self, lease: i64) -> Result<bool> {

@@ -1,4 +1,5 @@
-//! The ticks of a scheduler: how a caller names one, and which of them a job has run. This file sends nothing.
+//! The ticks of a scheduler: how a caller names one, and which of them a job has run. This file
+//! sends nothing.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -8,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use crate::error::{Error, Result};
 use crate::process::MAX_UNIX_SECS;
 
-/// How many ticks a record remembers as run, as skipped and as waiting. Together they take at most 6 KB.
+/// How many ticks a record remembers as run, as skipped and as waiting. Together they take at most
+/// 6 KB.
 pub(super) const MAX_TICKS: usize = 64;
 
-/// The tick of a scheduler that a run belongs to, for [`Job::start_tick`](super::Job::start_tick). Ticks are times in
-/// whole seconds.
+/// The tick of a scheduler that a run belongs to, for [`Job::start_tick`](super::Job::start_tick).
+/// Ticks are times in whole seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Tick(pub(super) TickTime);
 
@@ -29,20 +31,22 @@ pub(super) enum TickTime {
 impl Tick {
     /// The tick that is due by this host's clock when the job starts.
     ///
-    /// For a cron job that is the latest scheduled time, and `offset` must be zero. Otherwise ticks are the multiples of the
-    /// job's period since 1970 in UTC, plus `offset`, and a host that is early by a tenth of the period, and five minutes at
-    /// most, gets the coming tick.
+    /// For a cron job that is the latest scheduled time, and `offset` must be zero. Otherwise ticks
+    /// are the multiples of the job's period since 1970 in UTC, plus `offset`, and a host that is
+    /// early by a tenth of the period, and five minutes at most, gets the coming tick.
     pub fn clock(offset: Duration) -> Tick {
         Tick(TickTime::Fired { time: None, offset })
     }
 
-    /// The tick that [`Tick::clock`] would have given at `time`, for work that has waited in a queue since then.
+    /// The tick that [`Tick::clock`] would have given at `time`, for work that has waited in a
+    /// queue since then.
     pub fn fired(time: SystemTime, offset: Duration) -> Tick {
         let time = Some(time);
         Tick(TickTime::Fired { time, offset })
     }
 
-    /// The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any schedule.
+    /// The tick at exactly `time`, for a scheduler that reports when a run was due. It suits any
+    /// schedule.
     pub fn scheduled(time: SystemTime) -> Tick {
         Tick(TickTime::Scheduled(time))
     }
@@ -59,8 +63,8 @@ pub(super) fn since_epoch(time: SystemTime) -> Result<Duration> {
 
 /// The latest ticks that a job has run, in seconds since 1970.
 ///
-/// The highest tick alone would not do: a tick may arrive after a later one, and one host whose clock is ahead would
-/// stop the job on all others.
+/// The highest tick alone would not do: a tick may arrive after a later one, and one host whose
+/// clock is ahead would stop the job on all others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Ticks {
     /// The tick of the record's run.
@@ -97,8 +101,8 @@ impl Ticks {
         self.failed.contains(&tick)
     }
 
-    /// The earliest time at which a run can have been due after the latest tick before `tick`. `every_secs` is the period
-    /// of the last run.
+    /// The earliest time at which a run can have been due after the latest tick before `tick`.
+    /// `every_secs` is the period of the last run.
     pub(super) fn next_due(&self, every_secs: u64, tick: i64) -> i64 {
         let last = Some(self.last).filter(|last| *last < tick);
         match last.max(self.earlier.range(..tick).next_back().copied()) {

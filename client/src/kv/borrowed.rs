@@ -10,9 +10,11 @@ use crate::client::Client;
 use crate::error::Result;
 use crate::key_range::KeyRange;
 
-/// Reads and writes with keys and values of any type that has bytes, such as `&str`, `&String`, `b"x"` or `Vec<u8>`.
+/// Reads and writes with keys and values of any type that has bytes, such as `&str`, `&String`,
+/// `b"x"` or `Vec<u8>`.
 ///
-/// It copies its arguments. The methods of [`Client`] take ownership instead, and have more options.
+/// It copies its arguments. The methods of [`Client`] take ownership instead, and have more
+/// options.
 #[derive(Clone, Copy, Debug)]
 #[must_use = "this makes no call by itself"]
 pub struct Kv<'a>(&'a Client);
@@ -41,7 +43,8 @@ impl Kv<'_> {
         self.0.get(copy(key)).await
     }
 
-    /// Reads the keys that begin with `prefix`, in order and in one response. [`Client::scan`] reads in pages.
+    /// Reads the keys that begin with `prefix`, in order and in one response. [`Client::scan`]
+    /// reads in pages.
     ///
     /// # Errors
     /// See [`Client::range`].

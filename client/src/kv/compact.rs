@@ -20,7 +20,8 @@ impl Client {
     /// Compacts the history before a revision.
     ///
     /// # Errors
-    /// `Compacted`: the revision has already been compacted. `FutureRevision`: the store has not reached it.
+    /// `Compacted`: the revision has already been compacted. `FutureRevision`: the store has not
+    /// reached it.
     pub async fn compact(&self, compact: Compact) -> Result<Header> {
         let request = CompactionRequest {
             revision: compact.revision,

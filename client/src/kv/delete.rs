@@ -23,7 +23,8 @@ pub struct Delete {
 /// The response to a [`Delete`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DeleteResult {
-    /// The response header. Its revision is that of the deletion, or the current one if nothing was deleted.
+    /// The response header. Its revision is that of the deletion, or the current one if nothing was
+    /// deleted.
     pub header: Header,
     /// The number of deleted keys.
     pub deleted: i64,

@@ -9,8 +9,8 @@ use crate::key_range::KeyRange;
 use crate::kv::range::Range;
 
 impl Client {
-    /// Reads a key with a linearizable read; `None` when it does not exist. [`Client::range`] has more options.
-    /// For a borrowed key, use [`Client::kv`].
+    /// Reads a key with a linearizable read; `None` when it does not exist. [`Client::range`] has
+    /// more options. For a borrowed key, use [`Client::kv`].
     ///
     /// # Errors
     /// See [`Client::range`].

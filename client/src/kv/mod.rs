@@ -1,5 +1,5 @@
-//! Operations on keys and values, with one file for each. Each file converts plain structs to etcd's messages and back,
-//! and applies the client's namespace.
+//! Operations on keys and values, with one file for each. Each file converts plain structs to
+//! etcd's messages and back, and applies the client's namespace.
 
 // The order of the groups is that of the client's methods in rustdoc.
 pub(crate) mod borrowed;

@@ -79,8 +79,9 @@ impl Client {
     /// Writes a key, with all options.
     ///
     /// # Errors
-    /// `LeaseNotFound`, `NoSpace`, `TooLarge`. `InvalidArgument`: the key is empty, or does not exist although its
-    /// value or lease must be kept. With the outcome `Unknown`, the key may have been written or may still be.
+    /// `LeaseNotFound`, `NoSpace`, `TooLarge`. `InvalidArgument`: the key is empty, or does not
+    /// exist although its value or lease must be kept. With the outcome `Unknown`, the key may have
+    /// been written or may still be.
     pub async fn put_with(&self, put: Put) -> Result<PutResult> {
         let request = put.into_request(self.keys());
         let response = self.call(&rpc::PUT, &request).await;

@@ -30,9 +30,11 @@ pub struct Range {
     pub limit: i64,
     /// The revision to read at; 0 for the current one.
     pub revision: i64,
-    /// The order in which keys are returned and the limit is applied. The default is ascending by key.
+    /// The order in which keys are returned and the limit is applied. The default is ascending by
+    /// key.
     pub sort: Option<Sort>,
-    /// Read the local state of the connected member, which may be outdated. Such a read is faster and needs no leader.
+    /// Read the local state of the connected member, which may be outdated. Such a read is faster
+    /// and needs no leader.
     pub serializable: bool,
     /// Return no values.
     pub keys_only: bool,
@@ -86,7 +88,8 @@ pub enum Order {
 pub struct RangeResult {
     /// The response header.
     pub header: Header,
-    /// The keys and values. They share the memory of the whole response, so copy those that you keep for long.
+    /// The keys and values. They share the memory of the whole response, so copy those that you
+    /// keep for long.
     pub kvs: Vec<KeyValue>,
     /// The limit was reached, and there are more keys.
     pub more: bool,
@@ -179,8 +182,8 @@ impl Client {
     /// Reads keys at one revision.
     ///
     /// # Errors
-    /// `Compacted`: the revision has been compacted. `FutureRevision`: the store has not reached it. Transient failures
-    /// are retried until the deadline.
+    /// `Compacted`: the revision has been compacted. `FutureRevision`: the store has not reached
+    /// it. Transient failures are retried until the deadline.
     pub async fn range(&self, range: Range) -> Result<RangeResult> {
         let options = self.call_options();
         let options = CallOptions {

@@ -1,8 +1,9 @@
-//! Scans a range of any size at one revision. It reads page by page, only as the caller asks for keys.
+//! Scans a range of any size at one revision. It reads page by page, only as the caller asks for
+//! keys.
 //!
-//! The first page determines the revision. The remaining keys arrive in one RangeStream if the server supports it, and
-//! otherwise in pages. After a stream has broken, the next keys are read as a page, which has the retries of ordinary
-//! calls.
+//! The first page determines the revision. The remaining keys arrive in one RangeStream if the
+//! server supports it, and otherwise in pages. After a stream has broken, the next keys are read as
+//! a page, which has the retries of ordinary calls.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use keystead_proto::etcdserverpb::RangeStreamResponse;
@@ -43,8 +44,8 @@ impl Scan {
     }
 }
 
-/// Returns the keys of a [`Scan`] one by one. It keeps one page in memory; flow control stops the server while it is
-/// not read.
+/// Returns the keys of a [`Scan`] one by one. It keeps one page in memory; flow control stops the
+/// server while it is not read.
 #[must_use = "a scanner does nothing until `next` is awaited"]
 pub struct Scanner {
     client: Client,
@@ -70,7 +71,8 @@ enum ReadMode {
 }
 
 impl Client {
-    /// Reads a range of any size, page by page at one revision. The first call to the scanner sends the first request.
+    /// Reads a range of any size, page by page at one revision. The first call to the scanner sends
+    /// the first request.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -113,8 +115,8 @@ impl Scanner {
     /// The remaining keys of the current page, or the next page; `None` after the last one.
     ///
     /// # Errors
-    /// `Compacted`: the revision was compacted during the scan. The keys returned so far are complete and correct for
-    /// that revision. After any other error, call again for the same page.
+    /// `Compacted`: the revision was compacted during the scan. The keys returned so far are
+    /// complete and correct for that revision. After any other error, call again for the same page.
     pub async fn next_batch(&mut self) -> Result<Option<Vec<KeyValue>>> {
         let remaining: Vec<KeyValue> = self.page.by_ref().collect();
         if remaining.is_empty() {
@@ -124,7 +126,8 @@ impl Scanner {
         }
     }
 
-    /// The revision at which all pages are read; 0 before the first page, unless the scan specified one.
+    /// The revision at which all pages are read; 0 before the first page, unless the scan specified
+    /// one.
     pub fn revision(&self) -> i64 {
         self.scan.revision
     }
@@ -203,7 +206,8 @@ impl Scanner {
         Ok(())
     }
 
-    /// The next part of the stream; `None` when the stream has ended or another way of reading must be used.
+    /// The next part of the stream; `None` when the stream has ended or another way of reading must
+    /// be used.
     async fn read_part(&mut self, client: &Client) -> Result<Option<Vec<KeyValue>>> {
         let ReadMode::Streaming(parts) = &mut self.source else {
             return Ok(None);

@@ -13,8 +13,8 @@ use crate::ttl::{ttl_duration, ttl_secs};
 /// The options for a new lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Grant {
-    /// How long the lease lasts without a keepalive. It is rounded up to whole seconds, and the server may raise it to
-    /// its minimum.
+    /// How long the lease lasts without a keepalive. It is rounded up to whole seconds, and the
+    /// server may raise it to its minimum.
     pub ttl: Duration,
     /// The id of the lease; 0 lets the server choose.
     pub lease: i64,
@@ -32,7 +32,8 @@ pub struct Granted {
 }
 
 impl Client {
-    /// Grants a lease of at least `ttl`. It is not kept alive automatically; use [`Client::session`] for that.
+    /// Grants a lease of at least `ttl`. It is not kept alive automatically; use
+    /// [`Client::session`] for that.
     ///
     /// # Errors
     /// See [`Client::grant_with`].
@@ -44,8 +45,9 @@ impl Client {
     /// Grants a lease with all options.
     ///
     /// # Errors
-    /// `FailedPrecondition`: a lease with this id exists. `InvalidArgument`: the TTL exceeds the server's maximum. With
-    /// the outcome `Unknown`, there may be a lease, which expires after its TTL.
+    /// `FailedPrecondition`: a lease with this id exists. `InvalidArgument`: the TTL exceeds the
+    /// server's maximum. With the outcome `Unknown`, there may be a lease, which expires after its
+    /// TTL.
     pub async fn grant_with(&self, grant: Grant) -> Result<Granted> {
         let request = LeaseGrantRequest {
             ttl: ttl_secs(grant.ttl),

@@ -22,12 +22,12 @@ pub struct KeptAlive {
 }
 
 impl Client {
-    /// Renews a lease once and returns its TTL. The TTL starts at an unknown moment between the call and its response,
-    /// so count it from before the call to be safe.
+    /// Renews a lease once and returns its TTL. The TTL starts at an unknown moment between the
+    /// call and its response, so count it from before the call to be safe.
     ///
     /// # Errors
-    /// `LeaseNotFound`: the lease has expired or was revoked. For the rest see [`Client::range`]; it is safe to repeat
-    /// the call.
+    /// `LeaseNotFound`: the lease has expired or was revoked. For the rest see [`Client::range`];
+    /// it is safe to repeat the call.
     pub async fn keep_alive_once(&self, lease: i64) -> Result<Duration> {
         Ok(self.keep_alive_with_header(lease).await?.ttl)
     }
@@ -50,7 +50,8 @@ impl Client {
             })
     }
 
-    /// Renews the lease, and tries again if the server rejects the token: each new stream gets a new one.
+    /// Renews the lease, and tries again if the server rejects the token: each new stream gets a
+    /// new one.
     async fn renew_with_fresh_token(&self, lease: i64) -> Result<KeptAlive> {
         let mut renewals = 0;
         loop {

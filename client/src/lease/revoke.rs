@@ -11,8 +11,8 @@ impl Client {
     /// Revokes a lease and deletes its keys, all at one revision.
     ///
     /// # Errors
-    /// `LeaseNotFound`. With the outcome `Unknown`, the lease may have been revoked or may still be; it is safe to
-    /// repeat the call.
+    /// `LeaseNotFound`. With the outcome `Unknown`, the lease may have been revoked or may still
+    /// be; it is safe to repeat the call.
     #[doc(alias = "lease_revoke")]
     pub async fn revoke(&self, lease: i64) -> Result<Header> {
         let request = LeaseRevokeRequest { id: lease };

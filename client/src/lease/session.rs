@@ -13,9 +13,9 @@ use crate::session::clock::BootInstant;
 use crate::session::task::SessionHandle;
 use crate::session_state::{Loss, SessionState};
 
-/// A lease that is kept alive as long as there is a clone of this value, or a guard of a lock or an election that was
-/// acquired with it. When the last one is dropped, the lease is revoked in the background. Its keys are then deleted,
-/// and clients that waited for them continue.
+/// A lease that is kept alive as long as there is a clone of this value, or a guard of a lock or an
+/// election that was acquired with it. When the last one is dropped, the lease is revoked in the
+/// background. Its keys are then deleted, and clients that waited for them continue.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -67,8 +67,8 @@ impl Session {
         self.handle.validity().remaining_at(BootInstant::now())
     }
 
-    /// Waits until the session is lost and returns the reason. Unless the process was paused, this happens before the
-    /// server expires the lease.
+    /// Waits until the session is lost and returns the reason. Unless the process was paused, this
+    /// happens before the server expires the lease.
     pub async fn lost(&self) -> Loss {
         self.handle.validity().lost().await
     }
@@ -107,11 +107,12 @@ impl Session {
         Ok(done)
     }
 
-    /// Closes the session and revokes its lease. The state is immediately `Lost(Revoked)` for all clones and guards. If
-    /// the future is dropped, the lease is revoked in the background.
+    /// Closes the session and revokes its lease. The state is immediately `Lost(Revoked)` for all
+    /// clones and guards. If the future is dropped, the lease is revoked in the background.
     ///
     /// # Errors
-    /// The lease could not be revoked yet. After an outage the client revokes it as soon as it reconnects.
+    /// The lease could not be revoked yet. After an outage the client revokes it as soon as it
+    /// reconnects.
     pub async fn close(&self) -> Result<()> {
         let closed = timeout(self.client.call_options().deadline, self.handle.close()).await;
         match closed.unwrap_or_else(|_| Err(self.client.channel().timeout_error())) {
@@ -129,8 +130,8 @@ impl Client {
     /// Grants a lease of `ttl` and keeps it alive.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to respond. Otherwise see
-    /// [`Client::grant`].
+    /// `DeadlineExceeded`: the cluster repeatedly took more than half of `ttl` to respond.
+    /// Otherwise see [`Client::grant`].
     #[doc(alias = "lease_keep_alive")]
     pub async fn session(&self, ttl: Duration) -> Result<Session> {
         let handle = self.start_session(ttl).await?;

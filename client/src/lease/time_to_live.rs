@@ -35,7 +35,8 @@ impl Client {
         self.read_time_to_live(lease, false).await
     }
 
-    /// Like [`Client::time_to_live`], with the attached keys. Keys outside the client's namespace are returned in full.
+    /// Like [`Client::time_to_live`], with the attached keys. Keys outside the client's namespace
+    /// are returned in full.
     ///
     /// # Errors
     /// `PermissionDenied`: the user may not read one of the attached keys.
@@ -51,8 +52,8 @@ impl Client {
         Ok(TimeToLive {
             header: response.header.into(),
             lease: response.id,
-            // The TTL is -1 for a lease that does not exist. It may also be negative for one that has expired but is
-            // not revoked yet.
+            // The TTL is -1 for a lease that does not exist. It may also be negative for one that
+            // has expired but is not revoked yet.
             remaining: (response.granted_ttl > 0).then(|| ttl_duration(response.ttl)),
             granted: ttl_duration(response.granted_ttl),
             keys,

@@ -9,8 +9,9 @@ use crate::error::Result;
 use crate::header::Header;
 
 impl Client {
-    /// Defragments the database of the connected member and returns free space to its file system. While etcd does
-    /// this, the member does not respond to other calls, and it may take longer than the default deadline.
+    /// Defragments the database of the connected member and returns free space to its file system.
+    /// While etcd does this, the member does not respond to other calls, and it may take longer
+    /// than the default deadline.
     ///
     /// # Errors
     /// See [`Client::put_with`]. It is safe to repeat the call.

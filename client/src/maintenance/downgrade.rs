@@ -1,4 +1,5 @@
-//! Downgrades a cluster to the previous minor version of etcd. It serves the command line, so the bindings lack it.
+//! Downgrades a cluster to the previous minor version of etcd. It serves the command line, so the
+//! bindings lack it.
 
 use keystead_proto::etcdserverpb::DowngradeRequest;
 use keystead_proto::etcdserverpb::downgrade_request::DowngradeAction;
@@ -29,11 +30,12 @@ pub struct ClusterVersion {
 }
 
 impl Client {
-    /// Validates, starts or cancels a downgrade of the cluster. [`Client::status`] shows the one in progress.
+    /// Validates, starts or cancels a downgrade of the cluster. [`Client::status`] shows the one in
+    /// progress.
     ///
     /// # Errors
-    /// `InvalidArgument`: the version is not the one before that of the cluster. `FailedPrecondition`: a downgrade is
-    /// already in progress.
+    /// `InvalidArgument`: the version is not the one before that of the cluster.
+    /// `FailedPrecondition`: a downgrade is already in progress.
     pub async fn downgrade(&self, step: DowngradeStep<'_>) -> Result<ClusterVersion> {
         let (rpc, action, version) = match step {
             DowngradeStep::Validate(to) => {

@@ -13,7 +13,8 @@ use crate::header::Header;
 pub struct Hash {
     /// The response header.
     pub header: Header,
-    /// The hash. It is equal on members with the same data, for the same `revision` and `compact_revision`.
+    /// The hash. It is equal on members with the same data, for the same `revision` and
+    /// `compact_revision`.
     pub hash: u32,
     /// The revision of the last compaction. The hash does not include older history.
     pub compact_revision: i64,
@@ -22,11 +23,12 @@ pub struct Hash {
 }
 
 impl Client {
-    /// Returns the hash of the connected member's keys and their history up to `revision`; 0 means the current
-    /// revision.
+    /// Returns the hash of the connected member's keys and their history up to `revision`; 0 means
+    /// the current revision.
     ///
     /// # Errors
-    /// `Compacted`: the revision has been compacted. `FutureRevision`: the store has not reached it.
+    /// `Compacted`: the revision has been compacted. `FutureRevision`: the store has not reached
+    /// it.
     pub async fn hash(&self, revision: i64) -> Result<Hash> {
         let options = without_leader(self);
         let request = HashKvRequest { revision };

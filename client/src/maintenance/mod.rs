@@ -1,5 +1,6 @@
-//! Maintenance of members, with one file for each operation. All operations except alarms and downgrades concern only
-//! the connected member and work without a leader. To choose the member, see `Client::at`.
+//! Maintenance of members, with one file for each operation. All operations except alarms and
+//! downgrades concern only the connected member and work without a leader. To choose the member,
+//! see `Client::at`.
 
 pub(crate) mod alarms;
 pub(crate) mod defragment;

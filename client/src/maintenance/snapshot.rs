@@ -18,9 +18,11 @@ use crate::error::{Error, Kind, Result};
 
 /// A snapshot ends with the SHA-256 of the preceding data.
 const DIGEST_BYTES: usize = 32;
-/// The most parts queued for writing. Parts from the server have up to 4 MB, so they need at most about 20 MB.
+/// The most parts queued for writing. Parts from the server have up to 4 MB, so they need at most
+/// about 20 MB.
 const MAX_QUEUED_PARTS: usize = 4;
-/// The file is synced after this many bytes. A sync delays all others on its disk, including those of a member's log.
+/// The file is synced after this many bytes. A sync delays all others on its disk, including those
+/// of a member's log.
 const SYNC_BYTES: usize = 2 << 20;
 
 /// The progress of a snapshot.
@@ -43,8 +45,8 @@ pub struct SavedSnapshot {
     pub version: String,
 }
 
-/// A snapshot that arrives in parts. Flow control stops the server while parts are not read. Dropping it cancels the
-/// snapshot.
+/// A snapshot that arrives in parts. Flow control stops the server while parts are not read.
+/// Dropping it cancels the snapshot.
 #[must_use = "dropping it cancels the download"]
 pub struct Snapshot {
     client: Client,
@@ -56,11 +58,12 @@ pub struct Snapshot {
 debug_fields!(Snapshot, |it| progress: it.progress);
 
 impl Snapshot {
-    /// The next part; `None` after the last one. The last 32 bytes of the snapshot are the SHA-256 of the rest.
+    /// The next part; `None` after the last one. The last 32 bytes of the snapshot are the SHA-256
+    /// of the rest.
     ///
     /// # Errors
-    /// The snapshot was interrupted and must be started again. `DeadlineExceeded`: no data arrived within the deadline
-    /// of a call.
+    /// The snapshot was interrupted and must be started again. `DeadlineExceeded`: no data arrived
+    /// within the deadline of a call.
     pub async fn next(&mut self) -> Result<Option<Bytes>> {
         let limit = self.client.call_options().deadline;
         let part = self.parts.next_within(limit).await;
@@ -86,7 +89,8 @@ impl Snapshot {
         self.progress
     }
 
-    /// The version of the storage format. Empty before the first part, or when the server does not report it.
+    /// The version of the storage format. Empty before the first part, or when the server does not
+    /// report it.
     pub fn version(&self) -> &str {
         &self.version
     }
@@ -118,14 +122,14 @@ impl Client {
         })
     }
 
-    /// Saves a snapshot of the connected member to `path`, and calls `progress` after each part. The file appears at
-    /// `path` only when it is complete, verified and synced to disk. After an error there is no file.
-    /// Only its owner may read it, because it holds all values and password hashes. On Windows it has the
-    /// permissions of its directory.
+    /// Saves a snapshot of the connected member to `path`, and calls `progress` after each part.
+    /// The file appears at `path` only when it is complete, verified and synced to disk. After an
+    /// error there is no file. Only its owner may read it, because it holds all values and password
+    /// hashes. On Windows it has the permissions of its directory.
     ///
     /// # Errors
-    /// `File`: the file cannot be written. `Corrupt`: the data does not match its digest. See [`Snapshot::next`] for
-    /// the rest.
+    /// `File`: the file cannot be written. `Corrupt`: the data does not match its digest. See
+    /// [`Snapshot::next`] for the rest.
     pub async fn save_snapshot(
         &self,
         path: impl AsRef<Path>,

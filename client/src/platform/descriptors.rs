@@ -1,11 +1,13 @@
-//! The file descriptors of the client's connections and of servers that a language binding started. A forked child process inherits copies of them, which would keep
-//! the connections open after the parent has exited. Language bindings close the copies in the child with
-//! [`forget_descriptors`]; this file never closes any.
+//! The file descriptors of the client's connections and of servers that a language binding started.
+//! A forked child process inherits copies of them, which would keep the connections open after the
+//! parent has exited. Language bindings close the copies in the child with [`forget_descriptors`];
+//! this file never closes any.
 
 use std::os::fd::{AsRawFd, RawFd};
 use std::sync::atomic::{AtomicI32, Ordering};
 
-/// The most descriptors to remember. A process has few connections; copies beyond this limit stay open in a child.
+/// The most descriptors to remember. A process has few connections; copies beyond this limit stay
+/// open in a child.
 const MAX_DESCRIPTORS: usize = 1024;
 const UNUSED: RawFd = -1;
 
@@ -37,8 +39,8 @@ impl Drop for RegisteredDescriptor {
     }
 }
 
-/// Clears the list of the client's socket descriptors and passes each one to `report`. Call it first in a forked child,
-/// where they are copies of the parent's. It neither allocates nor blocks.
+/// Clears the list of the client's socket descriptors and passes each one to `report`. Call it
+/// first in a forked child, where they are copies of the parent's. It neither allocates nor blocks.
 pub fn forget_descriptors(report: impl FnMut(RawFd)) {
     let listed = OPEN.iter().map(|slot| slot.swap(UNUSED, Ordering::Relaxed));
     listed

@@ -1,4 +1,5 @@
-//! What the client does differently on each operating system. The files for Unix and for Windows define the same names.
+//! What the client does differently on each operating system. The files for Unix and for Windows
+//! define the same names.
 
 #![allow(unsafe_code, reason = "system calls")]
 

@@ -1,7 +1,8 @@
 //! Exit handlers on Windows, which has no signal masks.
 //!
-//! `exit` runs the handlers that the application's C runtime knows. Then Windows ends all other threads wherever they
-//! are, and only afterwards runs the `atexit` handlers of DLLs, which is too late to revoke a lease.
+//! `exit` runs the handlers that the application's C runtime knows. Then Windows ends all other
+//! threads wherever they are, and only afterwards runs the `atexit` handlers of DLLs, which is too
+//! late to revoke a lease.
 
 use std::ffi::{CStr, c_int};
 
@@ -17,10 +18,12 @@ const C_RUNTIMES: [(&CStr, &CStr); 3] = [
     (c"msvcrt.dll", c"atexit"),
 ];
 
-/// Runs `handler` when the process exits normally, before the handlers that were registered earlier, and keeps this library loaded until
-/// then. It does not run if the application has a static C runtime or calls `ExitProcess` itself.
+/// Runs `handler` when the process exits normally, before the handlers that were registered
+/// earlier, and keeps this library loaded until then. It does not run if the application has a
+/// static C runtime or calls `ExitProcess` itself.
 ///
-/// A process may have several C runtimes, so `handler` may run a second time, when [`exit_has_ended_threads`].
+/// A process may have several C runtimes, so `handler` may run a second time, when
+/// [`exit_has_ended_threads`].
 pub fn at_exit(handler: extern "C" fn()) {
     type Register = unsafe extern "C" fn(extern "C" fn()) -> c_int;
     let flags = GET_MODULE_HANDLE_EX_FLAG_FROM_ADDRESS | GET_MODULE_HANDLE_EX_FLAG_PIN;
@@ -34,7 +37,8 @@ pub fn at_exit(handler: extern "C" fn()) {
     }
 }
 
-/// Whether the exit has already ended all other threads. They may have held locks, so a handler must then return at once.
+/// Whether the exit has already ended all other threads. They may have held locks, so a handler
+/// must then return at once.
 pub fn exit_has_ended_threads() -> bool {
     #[link(name = "ntdll", kind = "raw-dylib")]
     unsafe extern "system" {
@@ -52,7 +56,8 @@ fn loaded_function(library: &CStr, name: &CStr) -> Option<Function> {
         if GetModuleHandleA(library.as_ptr().cast()).is_null() {
             return None;
         }
-        // While the process starts, a library may be mapped but not yet initialised. This initialises it.
+        // While the process starts, a library may be mapped but not yet initialised. This
+        // initialises it.
         let library = LoadLibraryA(library.as_ptr().cast());
         GetProcAddress(library, name.as_ptr().cast())
     }

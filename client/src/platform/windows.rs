@@ -15,8 +15,8 @@ use windows_sys::Win32::System::SystemInformation::{
 pub const NO_UNIX_SOCKETS: Option<&str> =
     Some("Unix sockets are not supported on Windows; use http:// or https://");
 
-/// Reads a clock that continues while the machine is suspended and cannot be set. The performance counter includes
-/// standby and hibernation.
+/// Reads a clock that continues while the machine is suspended and cannot be set. The performance
+/// counter includes standby and hibernation.
 pub fn time_with_suspend() -> Duration {
     let (mut ticks, mut per_sec) = (0, 0);
     // SAFETY: each call writes one number. Neither can fail.

@@ -13,8 +13,8 @@ use crate::lock::wait::until_deleted;
 use crate::time_limit::TimeLimit;
 use crate::txn::swap::{Change, Expected, Swap};
 
-/// A named barrier. Its key has no lease, so it remains until a client releases it. It is compatible with Go's
-/// `recipes.Barrier`.
+/// A named barrier. Its key has no lease, so it remains until a client releases it. It is
+/// compatible with Go's `recipes.Barrier`.
 #[derive(Clone)]
 #[must_use = "a barrier does nothing until `hold` or `wait` is awaited"]
 pub struct Barrier {
@@ -65,7 +65,8 @@ impl Barrier {
         Ok(!read.kvs.is_empty())
     }
 
-    /// Waits until the barrier is released, even if it is held again at once. Transient failures are retried.
+    /// Waits until the barrier is released, even if it is held again at once. Transient failures
+    /// are retried.
     ///
     /// # Errors
     /// Errors that are not transient, such as `PermissionDenied`.
@@ -73,12 +74,13 @@ impl Barrier {
         self.wait_until(TimeLimit::NONE).await.map(drop)
     }
 
-    /// Like [`Barrier::wait`], for at most `limit`. Returns false only if the cluster then confirms that the barrier is
-    /// still held, which may take up to three more seconds. A limit of zero only checks.
+    /// Like [`Barrier::wait`], for at most `limit`. Returns false only if the cluster then confirms
+    /// that the barrier is still held, which may take up to three more seconds. A limit of zero
+    /// only checks.
     ///
     /// # Errors
-    /// `Unavailable`: the cluster did not respond in time, so the barrier may have been released. Otherwise see
-    /// [`Barrier::wait`].
+    /// `Unavailable`: the cluster did not respond in time, so the barrier may have been released.
+    /// Otherwise see [`Barrier::wait`].
     pub async fn wait_within(&self, limit: Duration) -> Result<bool> {
         let limit = TimeLimit::after_or_once(limit, &self.client);
         self.wait_until(limit).await

@@ -1,5 +1,5 @@
-//! Synchronisation primitives built from locks and keys. They use the same keys as Go's recipes, so clients of both
-//! kinds can use them together. One file for each.
+//! Synchronisation primitives built from locks and keys. They use the same keys as Go's recipes, so
+//! clients of both kinds can use them together. One file for each.
 
 pub(crate) mod barrier;
 pub(crate) mod queue;

@@ -1,5 +1,5 @@
-//! A reader-writer lock. Readers wait for earlier writers, and writers wait for all earlier requests. Requests are
-//! served in order, so neither side starves the other.
+//! A reader-writer lock. Readers wait for earlier writers, and writers wait for all earlier
+//! requests. Requests are served in order, so neither side starves the other.
 
 use std::convert::Infallible;
 use std::future::pending;
@@ -18,7 +18,8 @@ use crate::lock::{LockGuard, queue};
 use crate::process::Process;
 use crate::txn::Txn;
 
-/// A read that has waited this long checks whether it may be waiting for itself. Shorter waits cost no request.
+/// A read that has waited this long checks whether it may be waiting for itself. Shorter waits cost
+/// no request.
 const NESTING_CHECK_AFTER: Duration = Duration::from_secs(5);
 
 /// A named reader-writer lock, compatible with Go's `recipes.RWMutex`.
@@ -45,8 +46,8 @@ pub struct RwLock {
 debug_fields!(RwLock, |it| name: it.name);
 
 impl Client {
-    /// Returns a reader-writer lock by name, without a call to the server. By default it uses the session with a TTL of
-    /// ten seconds that this client shares between its locks.
+    /// Returns a reader-writer lock by name, without a call to the server. By default it uses the
+    /// session with a TTL of ten seconds that this client shares between its locks.
     pub fn rwlock(&self, name: impl Into<Bytes>) -> RwLock {
         RwLock {
             client: self.clone(),
@@ -73,11 +74,12 @@ impl RwLock {
         }
     }
 
-    /// Acquires the lock for reading, together with other readers. Dropping the future cancels the request.
+    /// Acquires the lock for reading, together with other readers. Dropping the future cancels the
+    /// request.
     ///
-    /// The lock is not reentrant. A reader that asks again waits behind any queued writer, which waits for that reader.
-    /// The client cannot identify callers, so it logs a warning if a read waits five seconds while this process holds
-    /// another.
+    /// The lock is not reentrant. A reader that asks again waits behind any queued writer, which
+    /// waits for that reader. The client cannot identify callers, so it logs a warning if a read
+    /// waits five seconds while this process holds another.
     ///
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).
@@ -88,7 +90,8 @@ impl RwLock {
         }
     }
 
-    /// Acquires the lock for reading if no writer holds it or waits for it, and returns `None` otherwise.
+    /// Acquires the lock for reading if no writer holds it or waits for it, and returns `None`
+    /// otherwise.
     ///
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).

@@ -14,8 +14,9 @@ use crate::lock::value::{Sharing, value};
 use crate::lock::{LockGuard, queue};
 use crate::txn::Txn;
 
-/// A named semaphore. Requests are served in order. If clients specify different numbers of permits, a request also
-/// keeps the smaller limits of the holders and waiters ahead of it, and logs a warning.
+/// A named semaphore. Requests are served in order. If clients specify different numbers of
+/// permits, a request also keeps the smaller limits of the holders and waiters ahead of it, and
+/// logs a warning.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -38,8 +39,8 @@ pub struct Semaphore {
 debug_fields!(Semaphore, |it| name: it.name, permits: it.permits);
 
 impl Client {
-    /// Returns a semaphore by name, without a call to the server. By default it uses the session with a TTL of ten
-    /// seconds that this client shares between its locks.
+    /// Returns a semaphore by name, without a call to the server. By default it uses the session
+    /// with a TTL of ten seconds that this client shares between its locks.
     pub fn semaphore(&self, name: impl Into<Bytes>, permits: NonZeroU32) -> Semaphore {
         Semaphore {
             client: self.clone(),
@@ -77,7 +78,8 @@ impl Semaphore {
             .ok_or_else(|| Error::invalid_response("a waiting request returned without a permit"))
     }
 
-    /// Acquires a permit if one is free, and returns `None` otherwise. The request joins the queue for a moment.
+    /// Acquires a permit if one is free, and returns `None` otherwise. The request joins the queue
+    /// for a moment.
     ///
     /// # Errors
     /// See [`Lock::lock`](crate::Lock::lock).

@@ -1,5 +1,5 @@
-//! Health checks: runs a function of the application at intervals, and turns its results into a verdict. This file does
-//! not talk to the cluster.
+//! Health checks: runs a function of the application at intervals, and turns its results into a
+//! verdict. This file does not talk to the cluster.
 
 use std::convert::Infallible;
 use std::fmt;
@@ -31,7 +31,8 @@ const PANICKED: &str = "the check panicked";
 pub struct Check {
     /// The function to run.
     pub probe: Probe,
-    /// The time from the start of one run to the start of the next; 2 s by default. Runs never overlap.
+    /// The time from the start of one run to the start of the next; 2 s by default. Runs never
+    /// overlap.
     pub interval: Duration,
     /// A run that takes longer has failed; 2 s by default.
     pub timeout: Duration,
@@ -55,10 +56,12 @@ pub(super) enum Verdict {
 }
 
 impl Check {
-    /// A check that calls `probe`, which returns the reason if the endpoint is not healthy. A panic counts as a
-    /// failure. At the timeout the future is dropped. It must not block its thread: see [`Check::blocking`].
+    /// A check that calls `probe`, which returns the reason if the endpoint is not healthy. A panic
+    /// counts as a failure. At the timeout the future is dropped. It must not block its thread: see
+    /// [`Check::blocking`].
     ///
-    /// It runs on the runtime that registered the endpoint, so it also fails while that runtime is blocked.
+    /// It runs on the runtime that registered the endpoint, so it also fails while that runtime is
+    /// blocked.
     pub fn new<F>(probe: impl Fn() -> F + Send + Sync + 'static) -> Check
     where
         F: Future<Output = Result<(), String>> + Send + 'static,
@@ -72,8 +75,9 @@ impl Check {
         }
     }
 
-    /// Like [`Check::new`] for a function that may block, for example on a mutex. It runs on a thread of its own. While
-    /// a call hangs, every run fails by the timeout and the function is not called again.
+    /// Like [`Check::new`] for a function that may block, for example on a mutex. It runs on a
+    /// thread of its own. While a call hangs, every run fails by the timeout and the function is
+    /// not called again.
     pub fn blocking(probe: impl Fn() -> Result<(), String> + Send + 'static) -> Check {
         let probe = Arc::new(Mutex::new(probe));
         Check::new(move || {
@@ -136,7 +140,8 @@ impl Check {
         }
     }
 
-    /// Runs the check at its interval. It publishes every change of the verdict, and every failure while failing.
+    /// Runs the check at its interval. It publishes every change of the verdict, and every failure
+    /// while failing.
     pub(super) async fn repeat(
         &self,
         runtime: &Handle,
@@ -152,8 +157,8 @@ impl Check {
         }
     }
 
-    /// Applies a result to `verdict`, and returns whether to publish that. `streak` counts the results in a row that
-    /// contradict the verdict.
+    /// Applies a result to `verdict`, and returns whether to publish that. `streak` counts the
+    /// results in a row that contradict the verdict.
     fn count(&self, result: Result<(), String>, verdict: &mut Verdict, streak: &mut u32) -> bool {
         let threshold = match (&mut *verdict, &result) {
             (Verdict::Healthy, Ok(())) => {

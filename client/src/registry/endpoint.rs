@@ -1,4 +1,5 @@
-//! An endpoint of a service: its address, its metadata, and the fields of the metadata that the client reads.
+//! An endpoint of a service: its address, its metadata, and the fields of the metadata that the
+//! client reads.
 
 use serde_json::Value;
 
@@ -31,8 +32,8 @@ impl Endpoint {
         }
     }
 
-    /// The endpoint's share of [`Pick::Weighted`](crate::Pick::Weighted): the metadata's field `weight` if that is a
-    /// number of at least 0, and otherwise 1.
+    /// The endpoint's share of [`Pick::Weighted`](crate::Pick::Weighted): the metadata's field
+    /// `weight` if that is a number of at least 0, and otherwise 1.
     pub fn weight(&self) -> f64 {
         let weight = self.metadata.get("weight").and_then(Value::as_f64);
         weight.filter(|weight| *weight >= 0.0).unwrap_or(1.0)
@@ -64,7 +65,8 @@ impl Endpoint {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`: a tag is empty, the metadata is neither an object nor `null`, or its `tags` is no array.
+    /// `InvalidArgument`: a tag is empty, the metadata is neither an object nor `null`, or its
+    /// `tags` is no array.
     pub fn with_tags(
         mut self,
         tags: impl IntoIterator<Item = impl Into<String>>,
@@ -89,7 +91,8 @@ impl Endpoint {
         Ok(self)
     }
 
-    /// The host and the port in an address such as `HOST`, `HOST:PORT` or a URL. No name is looked up.
+    /// The host and the port in an address such as `HOST`, `HOST:PORT` or a URL. No name is looked
+    /// up.
     ///
     /// # Errors
     /// The address names no host that others can reach.

@@ -6,9 +6,9 @@
 //!   SERVICE#failing/ADDRESS#ID  {"Op":"failing","Address":...,"Reason":...,"Since":...,"Metadata":...,"Process":...}
 //! ```
 //!
-//! The first two are the form of Go's `naming/endpoints`, which ignores fields that it does not know. The third can lie
-//! below the prefix of a shorter service's name; Go skips it there, because its `Op` is not a number. It skips
-//! the maintenance marks for the same reason.
+//! The first two are the form of Go's `naming/endpoints`, which ignores fields that it does not
+//! know. The third can lie below the prefix of a shorter service's name; Go skips it there, because
+//! its `Op` is not a number. It skips the maintenance marks for the same reason.
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -26,15 +26,17 @@ use crate::process::{Process, from_unix_secs, unix_secs};
 
 /// What follows the service's name in the keys of failing endpoints.
 const FAILING: &[u8] = b"#failing";
-/// What follows the address in the key of an instance's maintenance mark, and the `Op` of every mark.
+/// What follows the address in the key of an instance's maintenance mark, and the `Op` of every
+/// mark.
 pub(super) const MARK_SUFFIX: &[u8] = b"#maintenance";
 pub(super) const MARK_OP: &str = "maintenance";
 
-/// The longest reason that is kept. It has room for an error with its causes, and keeps a response's body out of the
-/// store.
+/// The longest reason that is kept. It has room for an error with its causes, and keeps a
+/// response's body out of the store.
 pub(super) const MAX_REASON_BYTES: usize = 512;
 
-/// One key of the registry: a registration of an endpoint, healthy or failing, or the mark of an instance in maintenance.
+/// One key of the registry: a registration of an endpoint, healthy or failing, or the mark of an
+/// instance in maintenance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct RegistryEntry {
@@ -57,14 +59,16 @@ pub struct CheckFailure {
     /// What a failed check returned. This client keeps the first 512 bytes. In maintenance it is
     /// `in maintenance`, followed by a colon and the operator's reason if there is one.
     pub reason: String,
-    /// When the endpoint began to count as failing, by the clock of its host. It is stored in whole seconds.
+    /// When the endpoint began to count as failing, by the clock of its host. It is stored in whole
+    /// seconds.
     pub since: SystemTime,
     /// An operator has taken the endpoint out of rotation, whatever its check says: see
     /// [`Client::start_maintenance`](crate::Client::start_maintenance).
     pub maintenance: bool,
 }
 
-/// The widest maintenance marks that a registration follows by itself. Its values tell that to operators.
+/// The widest maintenance marks that a registration follows by itself. Its values tell that to
+/// operators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Follows {
@@ -96,8 +100,9 @@ impl Follows {
 impl RegistryEntry {
     /// Decodes a key and its value; `None` if they are not an entry of the registry.
     ///
-    /// Several keys can have the same service and address. Count such an address once, with the metadata of the key
-    /// that has the highest mod revision, and as failing only if none of its keys is healthy.
+    /// Several keys can have the same service and address. Count such an address once, with the
+    /// metadata of the key that has the highest mod revision, and as failing only if none of its
+    /// keys is healthy.
     pub fn decode(key: &[u8], value: &[u8]) -> Option<RegistryEntry> {
         let mut fields: Map<String, Value> = serde_json::from_slice(value).ok()?;
         let (service, endpoint, failure) = if fields.get("Op").is_some_and(|op| op == "failing") {
@@ -190,7 +195,8 @@ pub(super) struct Addresses {
 }
 
 impl Addresses {
-    /// Adds the entry that was decoded from `kv`. A healthy entry ranks first, then one in maintenance, then a newer one.
+    /// Adds the entry that was decoded from `kv`. A healthy entry ranks first, then one in
+    /// maintenance, then a newer one.
     pub(super) fn add(&mut self, entry: RegistryEntry, kv: &KeyValue) {
         let is_healthy = entry.failure.is_none();
         let rank = (is_healthy, entry.is_in_maintenance(), kv.mod_revision);
@@ -229,15 +235,17 @@ pub(super) fn key(service: &[u8], address: &str) -> Bytes {
     [&prefix(service), address.as_bytes()].concat().into()
 }
 
-/// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling` distinguishes the registrations
-/// of one address that share a lease; the first has 0, which is not written.
+/// Encodes a healthy endpoint as Go does, with the process that registers it. `sibling`
+/// distinguishes the registrations of one address that share a lease; the first has 0, which is not
+/// written.
 pub(super) fn encode(
     endpoint: &RawEndpoint,
     process: &Process,
     follows: Option<Follows>,
     sibling: u64,
 ) -> Bytes {
-    /// Go's fields come first, in its order. `Op` is left over from an older version of its package, and is always 0.
+    /// Go's fields come first, in its order. `Op` is left over from an older version of its
+    /// package, and is always 0.
     #[derive(Serialize)]
     #[serde(rename_all = "PascalCase")]
     struct Healthy<'a> {
@@ -320,7 +328,8 @@ pub(super) fn to_json(value: &impl Serialize) -> Bytes {
 
 pub(super) fn to_text(value: &impl Serialize) -> String {
     let json = serde_json::to_string(value).expect("strings, numbers and JSON are JSON");
-    // Go escapes characters that are special in HTML or JavaScript. In JSON they occur only inside strings.
+    // Go escapes characters that are special in HTML or JavaScript. In JSON they occur only inside
+    // strings.
     let mut escaped = String::with_capacity(json.len());
     for letter in json.chars() {
         match letter {

@@ -1,5 +1,6 @@
-//! Reads and edits JSON text without re-encoding its values, so that metadata keeps its numbers and the order of its
-//! fields. serde_json's features for that would change how every other crate of an application parses JSON.
+//! Reads and edits JSON text without re-encoding its values, so that metadata keeps its numbers and
+//! the order of its fields. serde_json's features for that would change how every other crate of an
+//! application parses JSON.
 
 use serde::de::IgnoredAny;
 use serde_json::{Deserializer, Number, Value};

@@ -25,9 +25,9 @@ impl LazyWatch {
         }
     }
 
-    /// Waits for the next notice. If there is no watch, it creates one at `start_revision`, or where an attempt that
-    /// did not finish would have started. A read cannot replace those events: a mark may have come and gone. The future
-    /// may be dropped.
+    /// Waits for the next notice. If there is no watch, it creates one at `start_revision`, or
+    /// where an attempt that did not finish would have started. A read cannot replace those events:
+    /// a mark may have come and gone. The future may be dropped.
     ///
     /// # Errors
     /// The watch could not be created, or has ended.

@@ -1,4 +1,5 @@
-//! Finds the host and the port in an endpoint's address, which may be any text. It looks up no name.
+//! Finds the host and the port in an endpoint's address, which may be any text. It looks up no
+//! name.
 
 use std::fmt;
 use std::net::{IpAddr, Ipv6Addr};
@@ -37,7 +38,8 @@ pub enum BadAddress {
     NoHost,
     /// The port is empty, or follows an IP address and is not a number from 1 to 65535.
     Port,
-    /// A name is followed by something else than a port, as in `web:http`. Its callers may know what that means.
+    /// A name is followed by something else than a port, as in `web:http`. Its callers may know
+    /// what that means.
     Suffix,
     /// The host has only digits and dots, or brackets.
     Ip,

@@ -1,15 +1,15 @@
-//! A service registry. It uses the keys and values of Go's `naming/endpoints`, so Go's gRPC resolver finds services
-//! registered here, and the other way around.
+//! A service registry. It uses the keys and values of Go's `naming/endpoints`, so Go's gRPC
+//! resolver finds services registered here, and the other way around.
 //!
 //! ```text
 //!   check ──verdicts──► task ──► claim ──► the store ──► cache ──► resolver ──► picker
 //!   registration ◄──state──┘                   └──► services
 //! ```
 //!
-//! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which decides what the registry
-//! should hold, and a `claim` for each session, which writes and follows the keys of its `subject` and its `reason`.
-//! `maintenance` keeps a claim from writing its healthy key. After an outage, a resolver's
-//! `departures` are its `fallback`.
+//! `entry` defines the stored form of an `endpoint`. Each `registration` has a `task`, which
+//! decides what the registry should hold, and a `claim` for each session, which writes and follows
+//! the keys of its `subject` and its `reason`. `maintenance` keeps a claim from writing its healthy
+//! key. After an outage, a resolver's `departures` are its `fallback`.
 
 pub(crate) mod check;
 mod claim;

@@ -1,5 +1,5 @@
-//! Chooses an endpoint for a request, by reported failures, weights and zones. It does no I/O and reads no clock.
-//! A choice, a report and the change of one endpoint each take logarithmic time.
+//! Chooses an endpoint for a request, by reported failures, weights and zones. It does no I/O and
+//! reads no clock. A choice, a report and the change of one endpoint each take logarithmic time.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -68,7 +68,8 @@ impl Picker {
         }
     }
 
-    /// Adds or replaces the endpoint of an address, which keeps its report. No other address may have this `key`.
+    /// Adds or replaces the endpoint of an address, which keeps its report. No other address may
+    /// have this `key`.
     pub(super) fn set(&mut self, key: Bytes, endpoint: &Endpoint) {
         let candidate = Candidate {
             key,

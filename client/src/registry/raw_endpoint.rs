@@ -4,8 +4,8 @@ use super::endpoint::Endpoint;
 use super::json;
 use crate::error::{Error, Result};
 
-/// An [`Endpoint`] with its metadata as JSON text. Unlike a `serde_json::Value`, the text keeps the order of fields and
-/// numbers of any size.
+/// An [`Endpoint`] with its metadata as JSON text. Unlike a `serde_json::Value`, the text keeps the
+/// order of fields and numbers of any size.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RawEndpoint {
     /// The address, in any form that the service's clients understand.
@@ -30,7 +30,8 @@ impl RawEndpoint {
         })
     }
 
-    /// Like [`Endpoint::with_tags`]. The other fields of the metadata keep their text and their order.
+    /// Like [`Endpoint::with_tags`]. The other fields of the metadata keep their text and their
+    /// order.
     ///
     /// # Errors
     /// See [`RawEndpoint::parse`] and [`Endpoint::with_tags`].

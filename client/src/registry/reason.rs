@@ -1,5 +1,5 @@
-//! Decides when the key that reports why an endpoint is failing must be written or deleted, and watches it while it is
-//! stored. The claim sends the writes.
+//! Decides when the key that reports why an endpoint is failing must be written or deleted, and
+//! watches it while it is stored. The claim sends the writes.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use crate::error::{Kind, Result};
 use crate::key_range::KeyRange;
 use crate::watch::notice::{EventKind, Notice};
 
-/// The shortest time between two writes of a reason while an endpoint keeps failing. Reasons often contain a time or a
-/// counter, and many endpoints fail together.
+/// The shortest time between two writes of a reason while an endpoint keeps failing. Reasons often
+/// contain a time or a counter, and many endpoints fail together.
 const REWRITE_INTERVAL: Duration = Duration::from_secs(30);
 
 /// What is known about the key of one claim's reason.
@@ -93,7 +93,8 @@ impl Reason {
         }
     }
 
-    /// Records a write with its revision. A refused one counts too, so that it is not repeated at every failed check.
+    /// Records a write with its revision. A refused one counts too, so that it is not repeated at
+    /// every failed check.
     pub(super) fn record(
         &mut self,
         failure: Option<&CheckFailure>,

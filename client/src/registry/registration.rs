@@ -1,4 +1,5 @@
-//! The public side of a registration: the methods that register an endpoint, and the handle that they return.
+//! The public side of a registration: the methods that register an endpoint, and the handle that
+//! they return.
 
 use std::time::Duration;
 
@@ -31,8 +32,8 @@ pub struct Register {
     pub service: Bytes,
     /// The endpoint to register.
     pub endpoint: Endpoint,
-    /// How long the endpoint remains registered after this process has died. Registrations with the same TTL share a
-    /// lease.
+    /// How long the endpoint remains registered after this process has died. Registrations with the
+    /// same TTL share a lease.
     pub ttl: Duration,
 }
 
@@ -47,8 +48,8 @@ impl Register {
     }
 }
 
-/// A registered endpoint. If its session is lost, it is registered again as soon as possible. Dropping this value
-/// removes the endpoint in the background.
+/// A registered endpoint. If its session is lost, it is registered again as soon as possible.
+/// Dropping this value removes the endpoint in the background.
 #[must_use = "dropping it withdraws the endpoint at once; keep it in a variable"]
 pub struct Registration {
     key: Bytes,
@@ -66,9 +67,9 @@ pub struct Registration {
 debug_fields!(Registration, |it| key: it.key, state: it.state());
 
 impl Client {
-    /// Registers an endpoint of a service. Resolvers find it once this method has returned, unless it is in
-    /// [maintenance](Client::start_maintenance). Several registrations may have the same address, which stays in the
-    /// registry while any of them does.
+    /// Registers an endpoint of a service. Resolvers find it once this method has returned, unless
+    /// it is in [maintenance](Client::start_maintenance). Several registrations may have the same
+    /// address, which stays in the registry while any of them does.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -82,8 +83,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`: the address is empty. See also [`Client::grant`] and [`Client::put_with`]. After an error
-    /// nothing remains registered. See also [`Client::with_offline_start`].
+    /// `InvalidArgument`: the address is empty. See also [`Client::grant`] and
+    /// [`Client::put_with`]. After an error nothing remains registered. See also
+    /// [`Client::with_offline_start`].
     pub async fn register(
         &self,
         service: impl Into<Bytes>,
@@ -102,10 +104,12 @@ impl Client {
             .await
     }
 
-    /// Registers an endpoint for as long as `check` passes. While it fails, the registry has the reason instead.
+    /// Registers an endpoint for as long as `check` passes. While it fails, the registry has the
+    /// reason instead.
     ///
-    /// This method waits for the first run of the check. Regardless of the thresholds, its result makes the
-    /// registration [`Registered`](RegistrationState::Registered) or [`Failing`](RegistrationState::Failing).
+    /// This method waits for the first run of the check. Regardless of the thresholds, its result
+    /// makes the registration [`Registered`](RegistrationState::Registered) or
+    /// [`Failing`](RegistrationState::Failing).
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -124,16 +128,16 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error, and does not hide a
-    /// missing permission.
+    /// See [`Check::validate`] and [`Client::register`]. A check that fails is not an error, and
+    /// does not hide a missing permission.
     pub async fn register_checked(&self, register: Register, check: Check) -> Result<Registration> {
         let endpoint = to_raw(register.endpoint);
         self.register_raw(register.service, endpoint, register.ttl, Some(check))
             .await
     }
 
-    /// Like [`Client::register_with`] or, with a check, [`Client::register_checked`]. The metadata is stored exactly as
-    /// it is written.
+    /// Like [`Client::register_with`] or, with a check, [`Client::register_checked`]. The metadata
+    /// is stored exactly as it is written.
     ///
     /// # Errors
     /// See [`RawEndpoint::parse`] and [`Client::register_checked`].
@@ -201,8 +205,8 @@ impl Client {
 }
 
 impl Registration {
-    /// The key of the address, `SERVICE/ADDRESS`. While another registration of the same address holds it, this one is
-    /// stored under that key with a suffix.
+    /// The key of the address, `SERVICE/ADDRESS`. While another registration of the same address
+    /// holds it, this one is stored under that key with a suffix.
     pub fn key(&self) -> &Bytes {
         &self.key
     }
@@ -212,8 +216,9 @@ impl Registration {
         *self.states.borrow()
     }
 
-    /// Why the endpoint counts as failing, from its maintenance or else its latest failed check; `None` while it counts
-    /// as healthy. This changes first, and the state follows when the cluster has stored the change.
+    /// Why the endpoint counts as failing, from its maintenance or else its latest failed check;
+    /// `None` while it counts as healthy. This changes first, and the state follows when the
+    /// cluster has stored the change.
     pub fn failure(&self) -> Option<CheckFailure> {
         let maintenance = self.maintenance.borrow().clone();
         maintenance.or_else(|| match &*self.verdicts.borrow() {
@@ -225,8 +230,8 @@ impl Registration {
     /// Waits until the state differs from `seen`, and returns it.
     ///
     /// # Errors
-    /// `Closed`: the state will not change again, because the endpoint was withdrawn, the client was closed, or its
-    /// sessions were ended.
+    /// `Closed`: the state will not change again, because the endpoint was withdrawn, the client
+    /// was closed, or its sessions were ended.
     pub async fn changed(&self, seen: RegistrationState) -> Result<RegistrationState> {
         let mut states = self.states.clone();
         let changed = states.wait_for(|&state| state != seen).await;
@@ -238,15 +243,18 @@ impl Registration {
             })
     }
 
-    /// After an [offline start](Client::with_offline_start), why the cluster has not accepted the registration yet.
+    /// After an [offline start](Client::with_offline_start), why the cluster has not accepted the
+    /// registration yet.
     pub fn start_error(&self) -> Option<Error> {
         self.start.borrow().clone()?.err()
     }
 
-    /// After an [offline start](Client::with_offline_start), waits until the cluster has accepted the registration.
+    /// After an [offline start](Client::with_offline_start), waits until the cluster has accepted
+    /// the registration.
     ///
     /// # Errors
-    /// The cluster rejects the user or the endpoint; the registration keeps trying. `Closed`: it has ended.
+    /// The cluster rejects the user or the endpoint; the registration keeps trying. `Closed`: it
+    /// has ended.
     pub async fn started(&self) -> Result<()> {
         let mut start = self.start.clone();
         let is_decided = |result: &Result<()>| result.as_ref().err().is_none_or(is_rejection);
@@ -259,12 +267,14 @@ impl Registration {
             .ok_or_else(|| closed("the registration has ended"))?
     }
 
-    /// Ends the registration and its check, and waits for the cluster's response until the deadline. After that the
-    /// removal continues in the background. Other registrations of the same address remain.
+    /// Ends the registration and its check, and waits for the cluster's response until the
+    /// deadline. After that the removal continues in the background. Other registrations of the
+    /// same address remain.
     ///
     /// # Errors
-    /// `DeadlineExceeded`: no response yet. `PermissionDenied` and similar: the endpoint disappears when its session
-    /// ends. `Closed`: the client was closed, or an earlier call has withdrawn the endpoint.
+    /// `DeadlineExceeded`: no response yet. `PermissionDenied` and similar: the endpoint disappears
+    /// when its session ends. `Closed`: the client was closed, or an earlier call has withdrawn the
+    /// endpoint.
     pub async fn withdraw(&self) -> Result<()> {
         let is_first = self.keep.lock().take().is_some();
         let mut withdrawal = self.withdrawal.clone();
@@ -285,8 +295,8 @@ impl Registration {
         }
     }
 
-    /// Withdraws the endpoint and then waits for `wait`, so that callers learn of it and finish their requests. Keep
-    /// serving until this method returns.
+    /// Withdraws the endpoint and then waits for `wait`, so that callers learn of it and finish
+    /// their requests. Keep serving until this method returns.
     ///
     /// # Errors
     /// See [`Registration::withdraw`]. After an error it does not wait.

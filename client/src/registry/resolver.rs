@@ -1,4 +1,5 @@
-//! A resolver reads the current endpoints of a service from a cache, and chooses one for each request.
+//! A resolver reads the current endpoints of a service from a cache, and chooses one for each
+//! request.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -26,17 +27,19 @@ use crate::mutex::Mutex;
 pub struct Resolve {
     /// The name of the service.
     pub service: Bytes,
-    /// Leave out the endpoints of services below this one, such as `api/admin` for `api`. Go's resolver includes them.
+    /// Leave out the endpoints of services below this one, such as `api/admin` for `api`. Go's
+    /// resolver includes them.
     pub exact: bool,
-    /// [`Resolver::pick`] chooses among the endpoints with this [zone](Endpoint::zone) while one of them is usable.
+    /// [`Resolver::pick`] chooses among the endpoints with this [zone](Endpoint::zone) while one of
+    /// them is usable.
     pub zone: Option<String>,
     /// How long [`Resolver::pick`] avoids an address after [`Resolver::report_failure`].
     pub avoid_for: Duration,
 }
 
 impl Resolve {
-    /// Follows `service` and the services below it, prefers no zone, and avoids a failed address for ten seconds. By
-    /// then a dead process with the default TTL has left the registry.
+    /// Follows `service` and the services below it, prefers no zone, and avoids a failed address
+    /// for ten seconds. By then a dead process with the default TTL has left the registry.
     pub fn new(service: impl Into<Bytes>) -> Resolve {
         Resolve {
             service: service.into(),
@@ -47,9 +50,9 @@ impl Resolve {
     }
 }
 
-/// The endpoints of a service, as far as this process knows them. It follows all changes and reconnects by itself.
-/// While it is disconnected or lacks its permission, it returns the last known endpoints, and [`Resolver::error`] says
-/// why. Clones share the same resolver.
+/// The endpoints of a service, as far as this process knows them. It follows all changes and
+/// reconnects by itself. While it is disconnected or lacks its permission, it returns the last
+/// known endpoints, and [`Resolver::error`] says why. Clones share the same resolver.
 ///
 /// ```no_run
 /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -84,7 +87,8 @@ struct Shared {
     fallback: Mutex<(Arc<CacheView>, Decoded)>,
 }
 
-/// The endpoints, as of the last change that was taken from the cache. A change updates only its own address.
+/// The endpoints, as of the last change that was taken from the cache. A change updates only its
+/// own address.
 struct Decoded {
     /// The healthy registrations by key.
     entries: BTreeMap<Bytes, Arc<RegistryEntry>>,
@@ -99,8 +103,8 @@ struct Decoded {
 }
 
 impl Client {
-    /// Follows the healthy endpoints of a service and of the services below it, as Go's resolver does. All endpoints
-    /// registered before this call are known when it returns.
+    /// Follows the healthy endpoints of a service and of the services below it, as Go's resolver
+    /// does. All endpoints registered before this call are known when it returns.
     ///
     /// # Errors
     /// See [`Client::cache`].
@@ -150,8 +154,9 @@ impl Resolver {
         Resolver { cache, shared }
     }
 
-    /// Returns a resolver of only those endpoints that have all of these [tags](Endpoint::tags). It sends nothing,
-    /// because both share one cache; closing one closes both. Each avoids the failures that were reported to it.
+    /// Returns a resolver of only those endpoints that have all of these [tags](Endpoint::tags). It
+    /// sends nothing, because both share one cache; closing one closes both. Each avoids the
+    /// failures that were reported to it.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -172,13 +177,14 @@ impl Resolver {
         )
     }
 
-    /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids. An address with
-    /// several registrations appears once, with the metadata that was written last. Values that are not valid endpoints
-    /// are skipped.
+    /// Returns the healthy endpoints in key order, including those that [`Resolver::pick`] avoids.
+    /// An address with several registrations appears once, with the metadata that was written last.
+    /// Values that are not valid endpoints are skipped.
     ///
     /// # Errors
-    /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size limit of a cache.
-    /// `Unavailable`: they have not been loaded since an [offline start](Client::with_offline_start).
+    /// `Closed`: the resolver or the client was closed. `TooLarge`: the endpoints exceed the size
+    /// limit of a cache. `Unavailable`: they have not been loaded since an
+    /// [offline start](Client::with_offline_start).
     pub fn endpoints(&self) -> Result<Arc<[Endpoint]>> {
         self.with_decoded(|it| {
             let all = it.chosen.values().map(|entry| entry.endpoint.clone());
@@ -233,9 +239,9 @@ impl Resolver {
         }
     }
 
-    /// Chooses an endpoint; `None` only when the service has none. It leaves out reported addresses, then for
-    /// [`Pick::Weighted`] those of weight 0, and then those outside the preferred zone. A step that would leave nothing
-    /// is skipped.
+    /// Chooses an endpoint; `None` only when the service has none. It leaves out reported
+    /// addresses, then for [`Pick::Weighted`] those of weight 0, and then those outside the
+    /// preferred zone. A step that would leave nothing is skipped.
     ///
     /// For ten seconds after the resolver has reconnected, a service without endpoints falls back
     /// to those that it had before, because the same outage may have let their leases expire.
@@ -254,18 +260,21 @@ impl Resolver {
         self.with_candidates(|it| Some(it.pick(pick)?.raw_endpoint()))
     }
 
-    /// Reports that `address` did not respond. This resolver and its clones avoid it for [`Resolve::avoid_for`]; the
-    /// registry does not change. It has no effect for an unknown address or on a closed resolver.
+    /// Reports that `address` did not respond. This resolver and its clones avoid it for
+    /// [`Resolve::avoid_for`]; the registry does not change. It has no effect for an unknown
+    /// address or on a closed resolver.
     pub fn report_failure(&self, address: &str) {
         let _ = self.with_candidates(|it| it.picker.avoid(address, Instant::now()));
     }
 
-    /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no effect. Never waits.
+    /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no
+    /// effect. Never waits.
     pub fn close(&self) {
         self.cache.close();
     }
 
-    /// The cache of the service's keys, for example to wait until it includes a recent registration.
+    /// The cache of the service's keys, for example to wait until it includes a recent
+    /// registration.
     pub fn cache(&self) -> &Cache {
         &self.cache
     }
@@ -292,7 +301,8 @@ impl Resolver {
 
     /// Calls `read` with the cache's current endpoints.
     fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
-        // This fails while the keys are not loaded, which must not look like a service without endpoints.
+        // This fails while the keys are not loaded, which must not look like a service without
+        // endpoints.
         self.cache.len()?;
 
         let shared = &*self.shared;
@@ -364,7 +374,8 @@ impl Decoded {
         }
     }
 
-    /// Records that a key of `address` was written at `revision` or removed, and chooses its registration again.
+    /// Records that a key of `address` was written at `revision` or removed, and chooses its
+    /// registration again.
     fn update_address(
         &mut self,
         address: &str,

@@ -18,13 +18,14 @@ pub struct Service {
     pub name: Bytes,
     /// The addresses that have a healthy registration.
     pub healthy: Vec<RegistryEntry>,
-    /// The addresses whose registrations are all failing, and those [in maintenance](RegistryEntry::is_in_maintenance).
-    /// Each entry has a `failure`.
+    /// The addresses whose registrations are all failing, and those
+    /// [in maintenance](RegistryEntry::is_in_maintenance). Each entry has a `failure`.
     pub failing: Vec<RegistryEntry>,
 }
 
 impl Client {
-    /// Reads every service whose name begins with `prefix`, in the order of the names. Other keys are skipped.
+    /// Reads every service whose name begins with `prefix`, in the order of the names. Other keys
+    /// are skipped.
     ///
     /// # Errors
     /// See [`Scanner::next_batch`](crate::Scanner::next_batch).
@@ -52,8 +53,8 @@ impl Client {
     /// Reads one service, without the services below it. An unknown service has no endpoints.
     ///
     /// # Errors
-    /// `PermissionDenied`: the user must be able to read the prefixes `NAME/` and `NAME#failing/`. See also
-    /// [`Scanner::next_batch`](crate::Scanner::next_batch).
+    /// `PermissionDenied`: the user must be able to read the prefixes `NAME/` and `NAME#failing/`.
+    /// See also [`Scanner::next_batch`](crate::Scanner::next_batch).
     pub async fn service(&self, name: impl Into<Bytes>) -> Result<Service> {
         let client = self.for_bulk_call();
         let name = name.into();

@@ -13,15 +13,17 @@ pub enum RegistrationState {
         /// The loss of a session after which the endpoint was registered again; otherwise `None`.
         after: Option<Loss>,
     },
-    /// The session was lost for this reason. The endpoint is not registered, or will disappear soon. It is being
-    /// registered again. After an [offline start](crate::Client::with_offline_start), the reason is `Expired`.
+    /// The session was lost for this reason. The endpoint is not registered, or will disappear
+    /// soon. It is being registered again. After an
+    /// [offline start](crate::Client::with_offline_start), the reason is `Expired`.
     Lost(Loss),
     /// The endpoint is not registered because its check fails or it is in maintenance: see
-    /// [`Registration::failure`](crate::Registration::failure). It returns when neither is the case.
+    /// [`Registration::failure`](crate::Registration::failure). It returns when neither is the
+    /// case.
     Failing,
-    /// Another client deleted the key of the healthy endpoint. The deletion may be intended, so the endpoint is not
-    /// registered again, not even after an outage. It returns when maintenance of it ends, or when the cluster
-    /// revokes or forgets its lease.
+    /// Another client deleted the key of the healthy endpoint. The deletion may be intended, so the
+    /// endpoint is not registered again, not even after an outage. It returns when maintenance of
+    /// it ends, or when the cluster revokes or forgets its lease.
     Removed,
     /// This process has withdrawn the endpoint. The state does not change again.
     Withdrawn,

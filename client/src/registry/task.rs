@@ -1,5 +1,6 @@
-//! The task of a registration. It keeps the registry in step with the check's verdict, starts again with a new session
-//! after a loss, and publishes the state. It ends when the endpoint is withdrawn or the client is closed.
+//! The task of a registration. It keeps the registry in step with the check's verdict, starts again
+//! with a new session after a loss, and publishes the state. It ends when the endpoint is withdrawn
+//! or the client is closed.
 
 use std::convert::Infallible;
 use std::ops::ControlFlow;
@@ -36,8 +37,9 @@ pub(super) struct RegistrationTask {
     start: watch::Sender<Start>,
     /// Why the last session was lost, until the endpoint is registered again.
     loss: Option<Loss>,
-    /// The sessions that were lost since the last successful write. The server may still have their leases, and one of
-    /// them the key. Dropping a session revokes its lease, so they are kept until the key has a new one.
+    /// The sessions that were lost since the last successful write. The server may still have their
+    /// leases, and one of them the key. Dropping a session revokes its lease, so they are kept
+    /// until the key has a new one.
     lost_sessions: Vec<Arc<SessionHandle>>,
     /// The number of requests in a row that have failed.
     failures: u32,
@@ -81,8 +83,8 @@ impl RegistrationTask {
         }
     }
 
-    /// Keeps the endpoint registered and polls `checking`, until the sender of `keep` is dropped. Then it removes the
-    /// keys, and reports the result to `withdrawal`.
+    /// Keeps the endpoint registered and polls `checking`, until the sender of `keep` is dropped.
+    /// Then it removes the keys, and reports the result to `withdrawal`.
     pub(super) async fn run(
         mut self,
         checking: impl Future<Output = Infallible>,
@@ -116,7 +118,8 @@ impl RegistrationTask {
         }
     }
 
-    /// Registers the endpoint with one session after another. Returns when it must not be registered any more.
+    /// Registers the endpoint with one session after another. Returns when it must not be
+    /// registered any more.
     async fn keep(&mut self, claim: &mut Option<Claim>) -> ControlFlow<(), Infallible> {
         let mut is_removed = false;
         loop {
@@ -146,11 +149,12 @@ impl RegistrationTask {
             };
             let loss = match lost {
                 Some(loss) => loss,
-                // The client was closed, and the key stays until the lease ends. Or the first write has failed, and its
-                // caller drops the registration.
+                // The client was closed, and the key stays until the lease ends. Or the first write
+                // has failed, and its caller drops the registration.
                 None => session.validity().lost().await,
             };
-            // A removal outlasts an outage. But a lease that the cluster has ended may itself have deleted the key.
+            // A removal outlasts an outage. But a lease that the cluster has ended may itself have
+            // deleted the key.
             is_removed = claim.take().is_some_and(|claim| claim.is_removed())
                 && matches!(loss, Loss::Expired | Loss::Paused);
             self.publish(RegistrationState::Lost(loss));
@@ -164,13 +168,15 @@ impl RegistrationTask {
         }
     }
 
-    /// Keeps the claim in step with the verdict. Returns if the first write has failed or the client was closed.
+    /// Keeps the claim in step with the verdict. Returns if the first write has failed or the
+    /// client was closed.
     async fn hold(&mut self, claim: &mut Claim) -> ControlFlow<(), Infallible> {
         loop {
             match self.step(claim).await {
                 Ok(()) => (self.failures, self.warned) = (0, false),
                 Err(error) => {
-                    // The watch does not report an interruption that ends while this task is not reading it.
+                    // The watch does not report an interruption that ends while this task is not
+                    // reading it.
                     if is_transient(&error) {
                         claim.suspect_restore();
                     }
@@ -237,7 +243,8 @@ impl RegistrationTask {
             Some(Err(_)) => false,
             None => true,
         };
-        // The caller waits on only after an unknown outcome; the channel has retried the other failures.
+        // The caller waits on only after an unknown outcome; the channel has retried the other
+        // failures.
         if is_transient(error) && error.outcome == Outcome::Unknown && is_awaited {
             return false;
         }

@@ -1,4 +1,5 @@
-//! A set from which keys are drawn at random, in proportion to their weights. Each operation takes logarithmic time.
+//! A set from which keys are drawn at random, in proportion to their weights. Each operation takes
+//! logarithmic time.
 
 use std::collections::HashMap;
 
@@ -61,7 +62,8 @@ impl WeightedSet {
         }
     }
 
-    /// Computes the sums from `index` up to the root anew, so that rounding errors do not accumulate.
+    /// Computes the sums from `index` up to the root anew, so that rounding errors do not
+    /// accumulate.
     fn update_sums(&mut self, index: usize) {
         for index in std::iter::successors(Some(index), |it| Some(it.checked_sub(1)? / 2)) {
             let below = self.sum(2 * index + 1) + self.sum(2 * index + 2);

@@ -1,6 +1,6 @@
-//! The keys that a session uses below a prefix. As in Go's concurrency package, a key consists of the prefix and the
-//! lease's id. Further keys below the same prefix get a suffix, so that two guards of one session also exclude each
-//! other.
+//! The keys that a session uses below a prefix. As in Go's concurrency package, a key consists of
+//! the prefix and the lease's id. Further keys below the same prefix get a suffix, so that two
+//! guards of one session also exclude each other.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -11,8 +11,8 @@ use bytes::Bytes;
 #[derive(Default)]
 pub(crate) struct Names(Mutex<HashMap<Bytes, BTreeSet<u32>>>);
 
-/// A key reserved for one user until it is freed. It must be freed only when the key certainly does not exist.
-/// Otherwise it remains reserved until the session ends.
+/// A key reserved for one user until it is freed. It must be freed only when the key certainly does
+/// not exist. Otherwise it remains reserved until the session ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Name {
     prefix: Bytes,

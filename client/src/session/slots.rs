@@ -7,7 +7,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::mutex::Mutex;
 
-/// The most concurrent transactions for each client and namespace, and so the most slot keys. Others wait.
+/// The most concurrent transactions for each client and namespace, and so the most slot keys.
+/// Others wait.
 const MAX_SLOTS: usize = 64;
 /// The prefix of the slots in the client's namespace.
 const PREFIX: &str = "__once/";

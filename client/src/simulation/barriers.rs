@@ -1,7 +1,8 @@
 //! Barriers:
 //!
 //! - A wait succeeds only after a release.
-//! - A waiter that has seen the barrier sees its release, although the next revision holds it again.
+//! - A waiter that has seen the barrier sees its release, although the next revision holds it
+//!   again.
 //! - A timeout is reported only if the cluster responded at the end of the time limit.
 
 use std::cell::Cell;
@@ -16,7 +17,8 @@ use crate::error::Kind;
 fn barriers_keep_their_invariants() {
     simulate(async |cluster, end| {
         cluster.shared.write(|store| store.set("gate", ""));
-        // For each host, the start of its wait, and the first release after that wait began to watch.
+        // For each host, the start of its wait, and the first release after that wait began to
+        // watch.
         let waits = [(); HOSTS].map(|()| Cell::new((Instant::now(), None)));
         let releases = async {
             while Instant::now() < end {

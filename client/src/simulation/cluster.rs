@@ -1,4 +1,5 @@
-//! The simulated cluster as its clients reach it: connections in memory, and the faults between them and the store.
+//! The simulated cluster as its clients reach it: connections in memory, and the faults between
+//! them and the store.
 
 use std::io;
 use std::sync::Arc;
@@ -46,7 +47,8 @@ pub(super) struct Cluster {
 
 struct Link {
     cuts: watch::Sender<Cut>,
-    /// When the last fault ends. New connections fail before the first time, and calls may be slow before the second.
+    /// When the last fault ends. New connections fail before the first time, and calls may be slow
+    /// before the second.
     ends: Mutex<(Instant, Instant)>,
 }
 
@@ -92,7 +94,8 @@ impl Cluster {
         self.links[host].ends.lock().1
     }
 
-    /// Fails unless `host` got a response at `time` or later. Without one, its client knows nothing about that time.
+    /// Fails unless `host` got a response at `time` or later. Without one, its client knows nothing
+    /// about that time.
     pub(super) fn assert_responded(&self, host: usize, time: Instant, claim: &str) {
         let last = *self.shared.hosts[host].responded.lock();
         assert!(

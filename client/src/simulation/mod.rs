@@ -1,8 +1,10 @@
-//! Checks the recipes in virtual time. The whole client runs against a model of the store, over HTTP/2 in memory, with
-//! lost responses, dead connections, outages, compactions, and cancellation at every await. The file of each recipe
-//! lists its invariants, and tests/failpoints/run has a planted bug for each.
+//! Checks the recipes in virtual time. The whole client runs against a model of the store, over
+//! HTTP/2 in memory, with lost responses, dead connections, outages, compactions, and cancellation
+//! at every await. The file of each recipe lists its invariants, and tests/failpoints/run has a
+//! planted bug for each.
 //!
-//! `KEYSTEAD_SEED` repeats the faults and calls of one seed, although tokio may schedule them in another order.
+//! `KEYSTEAD_SEED` repeats the faults and calls of one seed, although tokio may schedule them in
+//! another order.
 
 mod availability;
 mod barriers;
@@ -41,7 +43,8 @@ const RUN: Duration = Duration::from_secs(120);
 /// The time without faults after which every background task of a client must have finished.
 const SETTLE: Duration = Duration::from_secs(60);
 
-/// Runs `workload` with each seed and both levels of faults. It gets the time at which the faults end.
+/// Runs `workload` with each seed and both levels of faults. It gets the time at which the faults
+/// end.
 fn simulate(workload: impl AsyncFn(&Cluster, Instant)) {
     let seeds = (seed()..).take(if is_long() { 30 } else { 2 });
     for (seed, faults) in seeds.flat_map(|seed| [(seed, Faults::Mild), (seed, Faults::Severe)]) {
@@ -83,7 +86,8 @@ async fn together(tasks: impl Iterator<Item = impl Future<Output = ()>>) {
     FuturesUnordered::from_iter(tasks).collect().await
 }
 
-/// Runs `call`, or drops it: at one of its awaits just as that is ready, or while its requests are in flight.
+/// Runs `call`, or drops it: at one of its awaits just as that is ready, or while its requests are
+/// in flight.
 async fn cancellable<T>(call: impl Future<Output = T>) -> Option<T> {
     let mut call = pin!(call);
     match fastrand::u8(..6) {

@@ -1,4 +1,5 @@
-//! What starts during an outage reports that at once, shows no data that it has not loaded, and becomes current.
+//! What starts during an outage reports that at once, shows no data that it has not loaded, and
+//! becomes current.
 
 use tokio::time::{Instant, sleep, timeout};
 

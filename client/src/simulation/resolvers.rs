@@ -1,5 +1,6 @@
-//! A resolver that has applied changes one by one has the same endpoints as a new one, and picks each of them in turn.
-//! After its own outage, it falls back to the endpoints whose leases have expired.
+//! A resolver that has applied changes one by one has the same endpoints as a new one, and picks
+//! each of them in turn. After its own outage, it falls back to the endpoints whose leases have
+//! expired.
 
 use std::collections::BTreeSet;
 

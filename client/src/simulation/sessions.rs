@@ -17,7 +17,8 @@ fn a_dead_connection_costs_no_lock() {
             let guard = client.lock("x").lock().await.expect("it is free");
             cluster.pass(secs(1)).await;
             if has_moved {
-                // After a lost response, calls move to a new connection, and the renewals stay on the old one.
+                // After a lost response, calls move to a new connection, and the renewals stay on
+                // the old one.
                 *cluster.shared.loses_responses.lock() = true;
                 while client.put("k", "").await.is_ok() {}
                 *cluster.shared.loses_responses.lock() = false;

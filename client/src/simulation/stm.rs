@@ -1,4 +1,5 @@
-//! Software transactions: transfers between accounts keep their sum, and a compaction makes none of them fail.
+//! Software transactions: transfers between accounts keep their sum, and a compaction makes none of
+//! them fail.
 
 use bytes::Bytes;
 use tokio::time::{Instant, sleep};

@@ -1,5 +1,5 @@
-//! A real Keystead member for tests. It needs the feature `testing`, and the `keystead` binary on `PATH` or in the
-//! environment variable `KEYSTEAD_BIN`. Members do not run on Windows.
+//! A real Keystead member for tests. It needs the feature `testing`, and the `keystead` binary on
+//! `PATH` or in the environment variable `KEYSTEAD_BIN`. Members do not run on Windows.
 
 mod options;
 #[cfg(unix)]
@@ -24,8 +24,8 @@ use crate::error::{Code, Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::options::ConnectOptions;
 
-/// A member on free ports of the loopback interface, so tests can run in parallel. Dropping it kills the member and
-/// deletes its temporary data. The member also stops if this process dies.
+/// A member on free ports of the loopback interface, so tests can run in parallel. Dropping it
+/// kills the member and deletes its temporary data. The member also stops if this process dies.
 ///
 /// ```no_run
 /// # async fn test() -> keystead_client::Result<()> {

@@ -7,17 +7,20 @@ use std::{fmt, io};
 /// How to start a member.
 #[derive(Clone)]
 pub struct ServerOptions {
-    /// The data directory, which is kept afterwards. By default a temporary one, which is deleted at the end.
+    /// The data directory, which is kept afterwards. By default a temporary one, which is deleted
+    /// at the end.
     pub directory: Option<PathBuf>,
-    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`, `keystead` on PATH. A program named
-    /// `etcd` is started with etcd's flags; it keeps running if this process is killed.
+    /// The program to run. By default the first of: the environment variable `KEYSTEAD_BIN`,
+    /// `keystead` on PATH. A program named `etcd` is started with etcd's flags; it keeps running if
+    /// this process is killed.
     pub binary: Option<PathBuf>,
     /// A program that came with the language's package. It takes precedence over PATH.
     #[doc(hidden)]
     pub packaged: Option<PathBuf>,
     /// More arguments for `keystead serve`. They override those that the server passes itself.
     pub arguments: Vec<String>,
-    /// More environment variables. The member does not inherit this process's `ETCD_*` variables, which would set its flags.
+    /// More environment variables. The member does not inherit this process's `ETCD_*` variables,
+    /// which would set its flags.
     pub environment: Vec<(String, String)>,
     /// How long the start may take.
     pub start_timeout: Duration,

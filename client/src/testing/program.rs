@@ -6,7 +6,8 @@ use std::path::{Path, PathBuf};
 
 use super::options::NoProgram;
 
-/// Finds the program: the chosen one, the one that `KEYSTEAD_BIN` names, the packaged one, or `keystead` on PATH.
+/// Finds the program: the chosen one, the one that `KEYSTEAD_BIN` names, the packaged one, or
+/// `keystead` on PATH.
 pub(crate) fn find(chosen: Option<&Path>, packaged: Option<&Path>) -> Result<PathBuf, NoProgram> {
     let named = env::var_os("KEYSTEAD_BIN").filter(|name| !name.is_empty());
     let named = match (chosen, named) {

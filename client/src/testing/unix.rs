@@ -1,6 +1,7 @@
 //! Starts and stops a Keystead member for scripts and tests.
 //!
-//! This file knows only the command line of `keystead serve`. It never sends requests to the member.
+//! This file knows only the command line of `keystead serve`. It never sends requests to the
+//! member.
 
 use std::ffi::OsString;
 use std::fs::{File, OpenOptions, Permissions};
@@ -22,7 +23,8 @@ use super::options::{ServerOptions, StartError};
 use super::program::find;
 use crate::platform::public::RegisteredDescriptor;
 
-/// How long a stopping member may take before it is killed. It finishes running calls for two seconds, then flushes its data.
+/// How long a stopping member may take before it is killed. It finishes running calls for two
+/// seconds, then flushes its data.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
 /// How often to check whether a starting member has exited.
 const START_CHECK: Duration = Duration::from_millis(50);
@@ -75,7 +77,8 @@ impl Launcher {
         })
     }
 
-    /// Starts the member unless it is running, and returns when it serves clients. Calls `interrupted` about every 50 ms.
+    /// Starts the member unless it is running, and returns when it serves clients. Calls
+    /// `interrupted` about every 50 ms.
     pub fn start(
         &mut self,
         options: &ServerOptions,
@@ -121,7 +124,8 @@ impl Launcher {
         read(&self.log)
     }
 
-    /// Starts the process and waits until it reports that it is ready, with systemd's notify protocol.
+    /// Starts the process and waits until it reports that it is ready, with systemd's notify
+    /// protocol.
     fn run(
         &mut self,
         program: &Path,
@@ -181,7 +185,8 @@ impl Launcher {
             .env_clear()
             .envs(std::env::vars_os().filter(|(name, _)| !sets_a_flag(name)))
             .envs(options.environment.iter().cloned())
-            // The member stops when its standard input closes. The system closes it when this process ends for any reason.
+            // The member stops when its standard input closes. The system closes it when this
+            // process ends for any reason.
             .stdin(Stdio::piped())
             .stdout(self.log.try_clone()?)
             .stderr(self.log.try_clone()?)
@@ -268,7 +273,8 @@ impl Drop for Process {
     }
 }
 
-/// A free port. Its socket is bound but never listens, so the system gives the port to no other program that asks for any free port.
+/// A free port. Its socket is bound but never listens, so the system gives the port to no other
+/// program that asks for any free port.
 #[derive(Debug)]
 struct ReservedPort {
     port: u16,

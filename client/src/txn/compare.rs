@@ -35,7 +35,8 @@ pub enum Relation {
     Less,
 }
 
-/// The field to compare. For a key that does not exist, all numbers are 0, and comparing its value always fails.
+/// The field to compare. For a key that does not exist, all numbers are 0, and comparing its value
+/// always fails.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operand {
     /// The number of writes since the key was created.

@@ -11,14 +11,14 @@ use crate::time_limit::OVERTIME;
 
 /// The resolution of the timer.
 const MIN_DELAY: Duration = Duration::from_millis(1);
-/// The longest delay, as a share of the deadline. It shrinks with the square of the time that is left, so a call that has
-/// waited long tries far more often than newer ones.
+/// The longest delay, as a share of the deadline. It shrinks with the square of the time that is
+/// left, so a call that has waited long tries far more often than newer ones.
 const MAX_DELAY_SHARE: f64 = 0.25;
 /// From this many attempts on, the time in the application's function counts towards the deadline.
 const SLOW_ATTEMPTS: u32 = 64;
 
-/// The conflicts of one call. At first the time in the application's function does not count towards the deadline, so
-/// that a slow function is retried too.
+/// The conflicts of one call. At first the time in the application's function does not count
+/// towards the deadline, so that a slow function is retried too.
 pub(super) struct Contention {
     deadline: Duration,
     began: Instant,
@@ -51,8 +51,9 @@ impl Contention {
         client.with_deadline(left.min(self.deadline))
     }
 
-    /// Waits after the conflict of a write that was `sent` at that time. The delay is a random multiple of the write's
-    /// duration, so it suits fast and slow clusters. Whatever was read before it is stale afterwards.
+    /// Waits after the conflict of a write that was `sent` at that time. The delay is a random
+    /// multiple of the write's duration, so it suits fast and slow clusters. Whatever was read
+    /// before it is stale afterwards.
     ///
     /// # Errors
     /// `CompareFailed`: the deadline has passed.

@@ -110,8 +110,8 @@ impl Txn {
         })
     }
 
-    /// Whether the server may refuse a read although it accepts the conditions. Reads in nested transactions do not
-    /// count, because every member of etcd runs them.
+    /// Whether the server may refuse a read although it accepts the conditions. Reads in nested
+    /// transactions do not count, because every member of etcd runs them.
     fn has_refusable_read(&self) -> bool {
         let is_compared = |keys| self.when.iter().any(|compare| &compare.keys == keys);
         self.then.iter().chain(&self.otherwise).any(|op| match op {
@@ -183,10 +183,11 @@ impl Client {
     /// Runs a transaction atomically, at one revision.
     ///
     /// # Errors
-    /// `InvalidArgument`: too many operations (etcd allows 128 in each list by default), or a key is written twice.
-    /// With the outcome `Unknown`, the transaction may have run or may still run. Transactions that only read are
-    /// retried like other reads. `Compacted`, `FutureRevision` and `PermissionDenied` have the outcome `Unknown` if a
-    /// read may have caused them, because the other members of etcd then apply the writes.
+    /// `InvalidArgument`: too many operations (etcd allows 128 in each list by default), or a key
+    /// is written twice. With the outcome `Unknown`, the transaction may have run or may still run.
+    /// Transactions that only read are retried like other reads. `Compacted`, `FutureRevision` and
+    /// `PermissionDenied` have the outcome `Unknown` if a read may have caused them, because the
+    /// other members of etcd then apply the writes.
     pub async fn txn(&self, txn: Txn) -> Result<TxnResult> {
         let rpc = if txn.only_reads() {
             &rpc::READ_TXN

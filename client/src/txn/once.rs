@@ -1,14 +1,15 @@
-//! Exactly-once transactions, which can be repeated safely after any failure. Each runs together with a write to a
-//! slot: a key of this client that stores the number of the last transaction that used it.
+//! Exactly-once transactions, which can be repeated safely after any failure. Each runs together
+//! with a write to a slot: a key of this client that stores the number of the last transaction that
+//! used it.
 //!
 //! ```text
 //!   if slot < 7 then [ the user's transaction: if .. then [.., slot = 7+] else [.., slot = 7-] ]
 //!               else [ read the slot ]     it has already run: the slot has its revision and branch
 //! ```
 //!
-//! Only one transaction uses a slot at a time, and the numbers only increase. A late copy of a request finds a higher
-//! number or no slot, and changes nothing. The slots are attached to a lease, so they are deleted after the client has
-//! gone.
+//! Only one transaction uses a slot at a time, and the numbers only increase. A late copy of a
+//! request finds a higher number or no slot, and changes nothing. The slots are attached to a
+//! lease, so they are deleted after the client has gone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,13 +33,14 @@ use crate::session::task::SessionHandle;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, OpResult, Txn, TxnResult};
 
-/// The most operations in a list. etcd allows 128 by default; the transaction is nested in another one, and the slot
-/// needs a write.
+/// The most operations in a list. etcd allows 128 by default; the transaction is nested in another
+/// one, and the slot needs a write.
 const MAX_OPS: usize = 126;
-/// How long the slots remain after the client has gone. If the client is disconnected for longer, it can no longer
-/// determine whether an interrupted transaction ran.
+/// How long the slots remain after the client has gone. If the client is disconnected for longer,
+/// it can no longer determine whether an interrupted transaction ran.
 const SLOTS_TTL: Duration = Duration::from_secs(60);
-/// The minimum time limit for an attempt, unless the deadline is sooner. Repeating is safe, but it has a cost.
+/// The minimum time limit for an attempt, unless the deadline is sooner. Repeating is safe, but it
+/// has a cost.
 const MIN_ATTEMPT: Duration = Duration::from_secs(1);
 /// A transaction that runs exactly once, even if it is sent several times: see [`Client::once`].
 #[must_use = "the transaction does nothing until `run` is awaited"]
@@ -54,12 +56,14 @@ debug_fields!(Once, |it| client: it.client);
 /// The response to a [`Once`].
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct OnceResult {
-    /// The response header. Its revision is that of the transaction, even if the original response was lost.
+    /// The response header. Its revision is that of the transaction, even if the original response
+    /// was lost.
     pub header: Header,
     /// All conditions held, so `then` ran.
     pub succeeded: bool,
-    /// The results of the operations that ran, in their order. `None` when the original response was lost, except for
-    /// puts without `prev_kv`, whose results are known. Reads can be repeated at the revision in `header`.
+    /// The results of the operations that ran, in their order. `None` when the original response
+    /// was lost, except for puts without `prev_kv`, whose results are known. Reads can be repeated
+    /// at the revision in `header`.
     pub results: Option<Vec<OpResult>>,
 }
 
@@ -80,15 +84,15 @@ enum SlotState {
 }
 
 impl Once {
-    /// Runs the transaction and retries it until its result is known or the deadline passes. After an error it may be
-    /// called again. Once the transaction has run, every call returns the same result. The future can be dropped
-    /// safely.
+    /// Runs the transaction and retries it until its result is known or the deadline passes. After
+    /// an error it may be called again. Once the transaction has run, every call returns the same
+    /// result. The future can be dropped safely.
     ///
     /// # Errors
-    /// If `retryable` is set, call again, whatever the outcome is. `LeaseNotFound` with the outcome `Unknown` is final:
-    /// the slot was lost after a minute without a connection, or because its lease was revoked. It can never be known
-    /// whether the transaction ran, and it will not run any more. See [`Client::txn`] for the rest; a list may have at
-    /// most 126 operations.
+    /// If `retryable` is set, call again, whatever the outcome is. `LeaseNotFound` with the outcome
+    /// `Unknown` is final: the slot was lost after a minute without a connection, or because its
+    /// lease was revoked. It can never be known whether the transaction ran, and it will not run
+    /// any more. See [`Client::txn`] for the rest; a list may have at most 126 operations.
     pub async fn run(&self) -> Result<OnceResult> {
         let lengths = [
             self.txn.when.len(),
@@ -152,7 +156,8 @@ impl Once {
                         state.end = Some(Err(result_lost()));
                         return Err(result_lost());
                     }
-                    // The transaction did not run and cannot run with this slot any more, so use another slot.
+                    // The transaction did not run and cannot run with this slot any more, so use
+                    // another slot.
                     SlotState::Gone => {
                         self.client.sessions().retire(&slot.session);
                         state.may_have_run = false;
@@ -213,7 +218,8 @@ impl Once {
 }
 
 impl Txn {
-    /// The results of a run at `revision` that are known without its response: those of puts without `prev_kv`.
+    /// The results of a run at `revision` that are known without its response: those of puts
+    /// without `prev_kv`.
     fn known_results(&self, succeeded: bool, revision: i64) -> Option<Vec<OpResult>> {
         let ran = if succeeded {
             &self.then
@@ -268,7 +274,8 @@ impl Slot {
     /// Sets `obstacle` while it waits for other transactions.
     ///
     /// # Errors
-    /// The session could not be started, or the key could not be created. The transaction was not sent.
+    /// The session could not be started, or the key could not be created. The transaction was not
+    /// sent.
     async fn take(client: &Client, obstacle: &mut Option<Error>) -> Result<Slot> {
         let (channel, call) = (client.channel(), client.call_options());
         let mut slot = loop {
@@ -337,7 +344,8 @@ impl SlotKey {
                 ..Put::new(key.clone(), digits(self.number) + marker)
             }));
         }
-        // If the slot does not exist, this compare fails, because etcd never matches the value of a missing key.
+        // If the slot does not exist, this compare fails, because etcd never matches the value of a
+        // missing key.
         let before = Compare::value(key.clone(), Relation::Less, digits(self.number));
         Txn::when([before])
             .then([Op::Txn(nested)])
@@ -351,8 +359,9 @@ fn digits(number: u64) -> String {
 }
 
 impl Client {
-    /// Returns a transaction that runs exactly once. An ordinary transaction whose response is lost fails with the
-    /// outcome `Unknown` and is not repeated. This one is repeated until its result is known.
+    /// Returns a transaction that runs exactly once. An ordinary transaction whose response is lost
+    /// fails with the outcome `Unknown` and is not repeated. This one is repeated until its result
+    /// is known.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -370,10 +379,11 @@ impl Client {
     /// # }
     /// ```
     ///
-    /// The price is a nested transaction and a write to a small key `__once/..` in the client's namespace. There are at
-    /// most 64 such keys, so 64 transactions can run at a time, and others wait. The keys are attached to a lease of
-    /// one minute that is renewed while in use. They are valid only for this client: to recognise a transaction after a
-    /// restart, also write a key of your own in it.
+    /// The price is a nested transaction and a write to a small key `__once/..` in the client's
+    /// namespace. There are at most 64 such keys, so 64 transactions can run at a time, and others
+    /// wait. The keys are attached to a lease of one minute that is renewed while in use. They are
+    /// valid only for this client: to recognise a transaction after a restart, also write a key of
+    /// your own in it.
     pub fn once(&self, txn: Txn) -> Once {
         Once {
             client: self.clone(),

@@ -1,6 +1,6 @@
-//! Software transactional memory: runs a function that reads and writes keys as if no other client existed. Its writes
-//! are collected and committed in one transaction that fails if anything it read has changed. Then the function runs
-//! again.
+//! Software transactional memory: runs a function that reads and writes keys as if no other client
+//! existed. Its writes are collected and committed in one transaction that fails if anything it
+//! read has changed. Then the function runs again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,14 +23,17 @@ use crate::txn::{Op, Txn};
 /// How runs are isolated from other clients. The levels are those of Go's concurrency package.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum Isolation {
-    /// All reads are at one revision. The commit fails if a key that was read or is written has changed since.
+    /// All reads are at one revision. The commit fails if a key that was read or is written has
+    /// changed since.
     #[default]
     SerializableSnapshot,
     /// All reads are at one revision. The commit fails if a key that was read has changed since.
     Serializable,
-    /// Reads may be at different revisions. The commit fails if a key that was read has changed since.
+    /// Reads may be at different revisions. The commit fails if a key that was read has changed
+    /// since.
     RepeatableReads,
-    /// Reads return committed values. The commit compares nothing, so other clients never make it fail.
+    /// Reads return committed values. The commit compares nothing, so other clients never make it
+    /// fail.
     ReadCommitted,
 }
 
@@ -63,9 +66,10 @@ struct Read {
 }
 
 impl Client {
-    /// Runs `work` until its writes are committed without a conflict. `work` may run several times, so it must have no
-    /// effects other than reads and writes through its [`Stm`]. If it fails, nothing is written. If a compaction
-    /// removes the revision that it reads at, that read fails with `Compacted`, and `work` runs again.
+    /// Runs `work` until its writes are committed without a conflict. `work` may run several times,
+    /// so it must have no effects other than reads and writes through its [`Stm`]. If it fails,
+    /// nothing is written. If a compaction removes the revision that it reads at, that read fails
+    /// with `Compacted`, and `work` runs again.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -81,10 +85,11 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// The error of `work`. `CompareFailed`: all attempts until the client's deadline conflicted. A commit with the
-    /// outcome `Unknown` is not repeated, because it may have been applied. See [`Client::txn`] for the rest. By
-    /// default, a server allows 128 writes and 128 compares. Each key that is read needs one compare, each range one
-    /// more, and with `SerializableSnapshot` so does each key that is written without being read.
+    /// The error of `work`. `CompareFailed`: all attempts until the client's deadline conflicted. A
+    /// commit with the outcome `Unknown` is not repeated, because it may have been applied. See
+    /// [`Client::txn`] for the rest. By default, a server allows 128 writes and 128 compares. Each
+    /// key that is read needs one compare, each range one more, and with `SerializableSnapshot` so
+    /// does each key that is written without being read.
     pub async fn stm<T, E, F>(
         &self,
         isolation: Isolation,
@@ -109,7 +114,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::stm`], one step at a time, for callers that cannot pass a closure. Makes no call to the server.
+    /// Like [`Client::stm`], one step at a time, for callers that cannot pass a closure. Makes no
+    /// call to the server.
     #[doc(hidden)]
     pub fn stm_runs(&self, isolation: Isolation) -> StmRuns {
         StmRuns {
@@ -141,8 +147,8 @@ impl StmRuns {
         }
     }
 
-    /// Commits a run and returns true if its writes were applied. After a conflict it returns false, after an
-    /// increasing delay; start another run then.
+    /// Commits a run and returns true if its writes were applied. After a conflict it returns
+    /// false, after an increasing delay; start another run then.
     ///
     /// # Errors
     /// See [`Client::stm`].
@@ -170,8 +176,8 @@ impl Stm {
         Ok(read.into_iter().next().map(|kv| kv.value))
     }
 
-    /// Returns the keys in a range with their values, including this run's own writes. A key that another client adds
-    /// to the range before the commit is a conflict too.
+    /// Returns the keys in a range with their values, including this run's own writes. A key that
+    /// another client adds to the range before the commit is a conflict too.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -204,13 +210,14 @@ impl Stm {
         self.run.lock().writes.insert(key.into(), None);
     }
 
-    /// Whether a read has failed because of a compaction or a restore. The function's result does not count then:
-    /// [`StmRuns::commit`] writes nothing and returns false.
+    /// Whether a read has failed because of a compaction or a restore. The function's result does
+    /// not count then: [`StmRuns::commit`] writes nothing and returns false.
     pub fn is_outdated(&self) -> bool {
         self.run.lock().is_outdated
     }
 
-    /// Reads keys once; later reads of the same keys return the same result, so that a run sees one state.
+    /// Reads keys once; later reads of the same keys return the same result, so that a run sees one
+    /// state.
     async fn read(&self, keys: KeyRange) -> Result<Vec<KeyValue>> {
         let revision = {
             let run = self.run.lock();
@@ -301,7 +308,8 @@ impl Read {
             let key = self.keys.key.clone();
             return vec![Compare::mod_revision(key, Relation::Equal, revision)];
         }
-        // A compare over a range covers only existing keys, so each key also needs a condition that it still exists.
+        // A compare over a range covers only existing keys, so each key also needs a condition that
+        // it still exists.
         let each = self.kvs.iter().map(|kv| Compare::present(kv.key.clone()));
         each.chain([unchanged_since(self.keys.clone(), self.revision)])
             .collect()

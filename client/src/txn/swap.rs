@@ -80,8 +80,8 @@ impl Expected {
 }
 
 impl Change {
-    /// The operation for this change; `None` to keep the key. `exists` means that the compare holds only for an
-    /// existing key.
+    /// The operation for this change; `None` to keep the key. `exists` means that the compare holds
+    /// only for an existing key.
     fn into_op(self, key: Bytes, exists: bool) -> Option<Op> {
         match self {
             Change::Put(value) => Some(Op::Put(Put {
@@ -115,7 +115,8 @@ impl Swap {
 }
 
 impl Client {
-    /// Changes a key if it is in the expected state, and returns its current state otherwise. Both happen atomically.
+    /// Changes a key if it is in the expected state, and returns its current state otherwise. Both
+    /// happen atomically.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {

@@ -1,5 +1,5 @@
-//! Updates a key with optimistic concurrency: reads it, computes a change, and writes only if the key has not changed.
-//! Otherwise it tries again.
+//! Updates a key with optimistic concurrency: reads it, computes a change, and writes only if the
+//! key has not changed. Otherwise it tries again.
 
 use bytes::Bytes;
 use keystead_proto::mvccpb::KeyValue;
@@ -11,8 +11,8 @@ use crate::error::Result;
 use crate::txn::swap::{Change, Expected, Swap, Swapped};
 
 impl Client {
-    /// Reads a key and changes it as `decide` returns. If another client changes the key in the meantime, `decide` is
-    /// called again with the new state, after an increasing delay.
+    /// Reads a key and changes it as `decide` returns. If another client changes the key in the
+    /// meantime, `decide` is called again with the new state, after an increasing delay.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -26,9 +26,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `CompareFailed`: other clients changed the key during every attempt until the client's deadline. See
-    /// [`Client::txn`] for the rest. A write with the outcome `Unknown` is not repeated, because it may have been
-    /// applied.
+    /// `CompareFailed`: other clients changed the key during every attempt until the client's
+    /// deadline. See [`Client::txn`] for the rest. A write with the outcome `Unknown` is not
+    /// repeated, because it may have been applied.
     pub async fn update(
         &self,
         key: impl Into<Bytes>,
@@ -43,8 +43,8 @@ impl Client {
         }
     }
 
-    /// Like [`Client::update`], but returns the key's new value, such as the next number of a counter. `None` when the
-    /// key does not exist afterwards.
+    /// Like [`Client::update`], but returns the key's new value, such as the next number of a
+    /// counter. `None` when the key does not exist afterwards.
     ///
     /// # Errors
     /// See [`Client::update`].
@@ -67,7 +67,8 @@ impl Client {
         Ok(new_value)
     }
 
-    /// Like [`Client::update`], one step at a time, for callers that cannot pass a closure. Reads the key.
+    /// Like [`Client::update`], one step at a time, for callers that cannot pass a closure. Reads
+    /// the key.
     ///
     /// # Errors
     /// See [`Client::range`].
@@ -102,8 +103,8 @@ impl Updater {
         self.current.as_ref()
     }
 
-    /// Changes the key if it has not changed since it was read. Otherwise returns `None` after an increasing delay, and
-    /// [`Updater::current`] has the new state.
+    /// Changes the key if it has not changed since it was read. Otherwise returns `None` after an
+    /// increasing delay, and [`Updater::current`] has the new state.
     ///
     /// # Errors
     /// See [`Client::update`].

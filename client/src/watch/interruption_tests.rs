@@ -1,5 +1,6 @@
-//! Searches all short histories of one watch for a breach of these rules: interruptions and their ends alternate, and a
-//! watcher that has read every notice knows whether its watch is interrupted, and does not lag.
+//! Searches all short histories of one watch for a breach of these rules: interruptions and their
+//! ends alternate, and a watcher that has read every notice knows whether its watch is interrupted,
+//! and does not lag.
 
 use keystead_proto::etcdserverpb::WatchCreateRequest;
 use tokio::time::Instant;

@@ -1,5 +1,5 @@
-//! The keys that a watch has delivered, each with the revision of its last write. They are compared with a later state
-//! to find the differences.
+//! The keys that a watch has delivered, each with the revision of its last write. They are compared
+//! with a later state to find the differences.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -47,9 +47,10 @@ impl KnownKeys {
         }
     }
 
-    /// Compares the delivered keys with `page` and records the page as delivered. The page covers the keys after
-    /// `position` up to its last key, or all remaining keys when `last` is set. `trusted` means that an equal revision
-    /// proves an unchanged key, which does not hold after a restore.
+    /// Compares the delivered keys with `page` and records the page as delivered. The page covers
+    /// the keys after `position` up to its last key, or all remaining keys when `last` is set.
+    /// `trusted` means that an equal revision proves an unchanged key, which does not hold after a
+    /// restore.
     pub(super) fn diff(
         &mut self,
         position: &mut Bound<Bytes>,

@@ -23,10 +23,12 @@ use crate::watch::{OnGap, Watch};
 use known_keys::KnownKeys;
 use resync::{Page, Resync};
 
-/// A running watch. It reconnects by itself, and ends when it is cancelled or dropped; neither waits.
+/// A running watch. It reconnects by itself, and ends when it is cancelled or dropped; neither
+/// waits.
 ///
-/// It returns every change to its keys exactly once, in order and grouped by revision. Where history is missing, it
-/// says so and reports the current state. Several tasks may call its methods; each notice goes to one of them.
+/// It returns every change to its keys exactly once, in order and grouped by revision. Where
+/// history is missing, it says so and reports the current state. Several tasks may call its
+/// methods; each notice goes to one of them.
 #[must_use = "dropping it cancels the watch"]
 pub struct Watcher {
     client: Client,
@@ -70,9 +72,10 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`, `PermissionDenied`: the server refused the watch. `TooLarge`: the keys' names exceed 1 MiB.
-    /// `Unavailable`, `DeadlineExceeded`: no member created the watch within the deadline. Once the watch has started,
-    /// only a refusal ends it. See also [`Client::with_offline_start`].
+    /// `InvalidArgument`, `PermissionDenied`: the server refused the watch. `TooLarge`: the keys'
+    /// names exceed 1 MiB. `Unavailable`, `DeadlineExceeded`: no member created the watch within
+    /// the deadline. Once the watch has started, only a refusal ends it. See also
+    /// [`Client::with_offline_start`].
     pub async fn watch(&self, watch: Watch) -> Result<Watcher> {
         let handle = self.watches().get(self.call_options().requires_leader);
         let watcher = self.add_watch(handle, watch, false)?;
@@ -82,13 +85,15 @@ impl Client {
         Ok(watcher)
     }
 
-    /// Like `watch`, but never starts offline. Recipes rely on the server having created their watches.
+    /// Like `watch`, but never starts offline. Recipes rely on the server having created their
+    /// watches.
     pub(crate) async fn watch_online(&self, watch: Watch) -> Result<Watcher> {
         let handle = self.watches().get(self.call_options().requires_leader);
         self.add_watch(handle, watch, false)?.online().await
     }
 
-    /// Like `watch`, for a cache: on a dedicated stream that can request progress. A later refusal only interrupts it.
+    /// Like `watch`, for a cache: on a dedicated stream that can request progress. A later refusal
+    /// only interrupts it.
     pub(crate) async fn watch_dedicated(&self, watch: Watch) -> Result<Watcher> {
         let handle = self
             .watches()
@@ -133,11 +138,12 @@ impl Client {
 }
 
 impl Watcher {
-    /// Waits for the next notice; `None` when the watch has ended. No notice is lost when the future is dropped.
+    /// Waits for the next notice; `None` when the watch has ended. No notice is lost when the
+    /// future is dropped.
     ///
     /// # Errors
-    /// Why the watch ended, returned once: the server refused it, or [`OnGap::Fail`] met a gap. All earlier notices
-    /// have been delivered.
+    /// Why the watch ended, returned once: the server refused it, or [`OnGap::Fail`] met a gap. All
+    /// earlier notices have been delivered.
     pub async fn next(&self) -> Result<Option<Notice>> {
         loop {
             let changed = self.feed.changed();
@@ -163,8 +169,8 @@ impl Watcher {
         }
     }
 
-    /// Waits for the next notice and adds those that have already arrived, until they hold `limit` changes or slightly
-    /// more. `None` when the watch has ended.
+    /// Waits for the next notice and adds those that have already arrived, until they hold `limit`
+    /// changes or slightly more. `None` when the watch has ended.
     ///
     /// # Errors
     /// See [`Watcher::next`].
@@ -189,16 +195,17 @@ impl Watcher {
         self.handle.notify(&self.feed);
     }
 
-    /// Requests a [`Notice::Progress`], also without [`Watch::progress`], and returns the store's current revision.
-    /// The notice follows all changes up to that revision, and has that revision or a later one unless the cluster is
-    /// restored in between.
+    /// Requests a [`Notice::Progress`], also without [`Watch::progress`], and returns the store's
+    /// current revision. The notice follows all changes up to that revision, and has that revision
+    /// or a later one unless the cluster is restored in between.
     ///
-    /// This method does not wait for the notice, and another task may be reading the watch. The request outlasts
-    /// reconnects. Several requests may share one notice.
+    /// This method does not wait for the notice, and another task may be reading the watch. The
+    /// request outlasts reconnects. Several requests may share one notice.
     ///
     /// # Errors
-    /// No notice was requested. `Closed`: the watch has ended. `Unimplemented`: the server is etcd before 3.4.25 or
-    /// 3.5.8, which reports progress ahead of events. Otherwise as for [`Client::range`].
+    /// No notice was requested. `Closed`: the watch has ended. `Unimplemented`: the server is etcd
+    /// before 3.4.25 or 3.5.8, which reports progress ahead of events. Otherwise as for
+    /// [`Client::range`].
     pub async fn request_progress(&self) -> Result<i64> {
         if self.feed.has_ended() {
             return Err(Error::local(
@@ -305,8 +312,8 @@ impl Watcher {
         Some(notice)
     }
 
-    /// Reads the next page of the state, or reports that it is unavailable. `None` when the gap has changed or the
-    /// watch has ended.
+    /// Reads the next page of the state, or reports that it is unavailable. `None` when the gap has
+    /// changed or the watch has ended.
     async fn read_state(&self) -> Option<Notice> {
         let mut resync = self.resync.lock().await;
         if let Some(retry_at) = self.feed.retry_at() {
@@ -323,7 +330,8 @@ impl Watcher {
                 let known = known_keys.is_some_and(|known_keys| known_keys.lock().is_whole());
                 Resync::new(&self.client, self.watch.keys.clone(), cause, known)
             });
-            // A caller with a short time limit drops every read before it can fail. The stream's failure tells it instead.
+            // A caller with a short time limit drops every read before it can fail. The stream's
+            // failure tells it instead.
             if reading.is_repeating
                 && let Some(error) = self.feed.failure()
                 && self.feed.gap_interrupted()

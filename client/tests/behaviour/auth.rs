@@ -1,4 +1,5 @@
-//! Authentication tokens: requested once, shared by all calls, and renewed after every kind of rejection.
+//! Authentication tokens: requested once, shared by all calls, and renewed after every kind of
+//! rejection.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -20,7 +21,8 @@ fn client(fake: &Fake) -> Client {
     .expect("the URL is valid")
 }
 
-/// `Fake` reports the first field of a request as its key. For an authentication request that is the user's name.
+/// `Fake` reports the first field of a request as its key. For an authentication request that is
+/// the user's name.
 const AUTHENTICATED: &str = "root";
 
 #[tokio::test]
@@ -147,7 +149,8 @@ async fn a_watch_with_a_rejected_token_continues_with_a_new_one() {
                 let Some(create) = call.watch() else {
                     return Reply::Silence;
                 };
-                // Like etcd: creation and cancellation in one response, with an id that belongs to no watch.
+                // Like etcd: creation and cancellation in one response, with an id that belongs to
+                // no watch.
                 let refused = WatchResponse {
                     header: header(5),
                     watch_id: -1,

@@ -1,4 +1,5 @@
-//! Caches on watches that the test controls: whole revisions, gaps, restores, and linearizable reads.
+//! Caches on watches that the test controls: whole revisions, gaps, restores, and linearizable
+//! reads.
 
 use std::time::Duration;
 
@@ -156,7 +157,8 @@ async fn a_cache_on_an_old_etcd_reads_its_keys_again_instead_of_trusting_a_progr
         store.kvs = vec![kv("a", 12)];
     });
     let responded = async {
-        // The server responds, but does not send the event. The cache cancels the watch and opens another stream.
+        // The server responds, but does not send the event. The cache cancels the watch and opens
+        // another stream.
         loop {
             match stream.request().await {
                 Some(RequestUnion::ProgressRequest(_)) => stream.progress(),

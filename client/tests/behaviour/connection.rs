@@ -91,7 +91,8 @@ async fn a_waiting_call_succeeds_when_the_server_is_back() {
     let client = client_of([first.url()]);
     client.put("k", "1").await.expect("it runs");
     first.stop();
-    // Wait until the client has noticed the closed connection, so that the write below starts without one.
+    // Wait until the client has noticed the closed connection, so that the write below starts
+    // without one.
     let gone = async || {
         let short = client.with_deadline(Duration::from_millis(100));
         let read = short.get("k").await;

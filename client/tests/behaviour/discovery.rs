@@ -128,7 +128,8 @@ fn response_to(query: &[u8], records: &Records) -> Vec<u8> {
     packet
 }
 
-/// Repeats a write until it succeeds, because writes on a breaking connection fail with an unknown outcome.
+/// Repeats a write until it succeeds, because writes on a breaking connection fail with an unknown
+/// outcome.
 async fn put(client: &Client, key: &'static str) {
     eventually("a put", async || client.put(key, "v").await.ok()).await;
 }

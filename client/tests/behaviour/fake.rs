@@ -1,6 +1,7 @@
-//! A gRPC server that follows a script for each request: it can reset streams, shut down, close connections or hang at
-//! a defined point. It does not know any methods. It reads the key of a request (field 1 of Put, Range and DeleteRange)
-//! and responds with a header, which is a valid response to all of them.
+//! A gRPC server that follows a script for each request: it can reset streams, shut down, close
+//! connections or hang at a defined point. It does not know any methods. It reads the key of a
+//! request (field 1 of Put, Range and DeleteRange) and responds with a header, which is a valid
+//! response to all of them.
 
 use std::collections::{HashSet, VecDeque};
 use std::io;

@@ -1,4 +1,5 @@
-//! The server side of gRPC, which the scripted servers here and the simulated ones in `src/simulation` share.
+//! The server side of gRPC, which the scripted servers here and the simulated ones in
+//! `src/simulation` share.
 
 #![allow(dead_code, reason = "each of the two test programs uses a part")]
 
@@ -62,7 +63,8 @@ impl Drop for Listener {
     }
 }
 
-/// Serves one connection. All calls run inside this future, so they stop when it is no longer polled.
+/// Serves one connection. All calls run inside this future, so they stop when it is no longer
+/// polled.
 pub async fn serve<F: Future>(
     socket: impl AsyncRead + AsyncWrite + Unpin,
     max_streams: u32,

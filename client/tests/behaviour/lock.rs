@@ -73,13 +73,14 @@ fn txn(succeeded: bool, revision: i64, responses: Vec<ResponseOp>) -> TxnRespons
     }
 }
 
-/// Responds to the creation of a watch, followed by `then`. Other requests on the stream get no response.
+/// Responds to the creation of a watch, followed by `then`. Other requests on the stream get no
+/// response.
 fn confirm_watch(call: &Call, then: impl IntoIterator<Item = WatchResponse>) -> Reply {
     let Some(create) = call.watch() else {
         return Reply::Silence;
     };
-    // The watch asks for no history, because etcd sends that late. It covers the whole queue, also the waiter's own key,
-    // and reports only deletions.
+    // The watch asks for no history, because etcd sends that late. It covers the whole queue, also
+    // the waiter's own key, and reports only deletions.
     assert_eq!((create.start_revision, &create.filters[..]), (0, &[0][..]));
     assert_eq!(
         (&create.key[..], &create.range_end[..]),
@@ -119,7 +120,8 @@ fn key_created(owner: i64) -> TxnResponse {
     txn(true, 7, vec![put_result(), range_result(Some(owner))])
 }
 
-/// Grants a lease with a long TTL. `script` responds to transactions by their number from 0, and watches with `usize::MAX`.
+/// Grants a lease with a long TTL. `script` responds to transactions by their number from 0, and
+/// watches with `usize::MAX`.
 async fn member(script: impl Fn(usize, &Call) -> Reply + Send + Sync + 'static) -> Member {
     let txns = AtomicUsize::new(0);
     Member::start(move |call| match call.method.as_str() {

@@ -1,7 +1,8 @@
-//! Tests of the client against scripted servers: every way in which a call can end, and what the client does then.
-//! There are three servers: `fake` controls HTTP/2 frames, `member` responds to messages by method, and `watch_server` has
-//! watch streams that a test controls directly. `grpc` is what they share, and `time_limit` adapts limits to a busy
-//! machine. The other files contain the tests.
+//! Tests of the client against scripted servers: every way in which a call can end, and what the
+//! client does then. There are three servers: `fake` controls HTTP/2 frames, `member` responds to
+//! messages by method, and `watch_server` has watch streams that a test controls directly. `grpc`
+//! is what they share, and `time_limit` adapts limits to a busy machine. The other files contain
+//! the tests.
 
 mod auth;
 mod cache;

@@ -1,5 +1,6 @@
-//! A cluster member that responds to each message, also those on streams, through a function of the test. Tests of
-//! sessions, locks and elections use it, because their responses depend on the request.
+//! A cluster member that responds to each message, also those on streams, through a function of the
+//! test. Tests of sessions, locks and elections use it, because their responses depend on the
+//! request.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,7 +51,8 @@ impl Call {
 pub enum Reply {
     /// Respond with this message.
     Say(Bytes),
-    /// Respond with this message after a delay. The stream responds to nothing else in the meantime.
+    /// Respond with this message after a delay. The stream responds to nothing else in the
+    /// meantime.
     Late(Duration, Bytes),
     /// Do not respond.
     Silence,

@@ -1,5 +1,5 @@
-//! Exactly-once transactions, against a store that loses requests and responses. A lost request may still arrive after
-//! a later copy has been completed.
+//! Exactly-once transactions, against a store that loses requests and responses. A lost request may
+//! still arrive after a later copy has been completed.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};

@@ -7,7 +7,8 @@ use keystead_client::{Client, Code, Error, Kind, Outcome};
 use crate::fake::{Act, CANCEL, ENHANCE_YOUR_CALM, Fake, INTERNAL_ERROR, REFUSED_STREAM};
 use crate::time_limit::with_enough_time;
 
-/// Writes a key. The server treats the first attempt as `act` says and responds to later ones normally.
+/// Writes a key. The server treats the first attempt as `act` says and responds to later ones
+/// normally.
 async fn put_meets(act: Act) -> (Result<i64, Error>, Fake) {
     let fake = Fake::start([act]).await;
     let client = Client::lazy(fake.options()).expect("the URL is valid");

@@ -1,5 +1,5 @@
-//! Random failures must never make a write run twice, or give a wrong outcome. Set `KEYSTEAD_TEST_LONG` to try more
-//! seeds.
+//! Random failures must never make a write run twice, or give a wrong outcome. Set
+//! `KEYSTEAD_TEST_LONG` to try more seeds.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Registrations whose writes have unknown outcomes or are cancelled, and the removal of their keys.
+//! Registrations whose writes have unknown outcomes or are cancelled, and the removal of their
+//! keys.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -94,7 +95,8 @@ fn header(revision: i64) -> Option<ResponseHeader> {
     })
 }
 
-/// Grants a lease with a long TTL. `first` responds to the first transaction, and the store all others.
+/// Grants a lease with a long TTL. `first` responds to the first transaction, and the store all
+/// others.
 async fn member(
     first: impl Fn(&Store, TxnRequest) -> Reply + Send + Sync + 'static,
 ) -> (Member, Store) {
@@ -327,7 +329,8 @@ async fn the_lease_of_a_lost_session_is_revoked_only_after_the_key_has_a_new_one
     const FAILED_TXNS: usize = 3;
     let (store, grants, later_txns) = (Store::default(), AtomicUsize::new(0), AtomicUsize::new(0));
     let (revoked, mut keys_at_revoke) = tokio::sync::mpsc::unbounded_channel();
-    // Keepalives get no response, so the client gives up the first lease while the server still has it.
+    // Keepalives get no response, so the client gives up the first lease while the server still has
+    // it.
     let member = Member::start(move |call| match call.method.as_str() {
         "LeaseGrant" => {
             let earlier = grants.fetch_add(1, Ordering::Relaxed);

@@ -55,7 +55,8 @@ const fn secs(secs: u64) -> Duration {
     Duration::from_secs(secs)
 }
 
-/// Why a new session is lost. A busy machine may pause this process until the session is lost; then it tries another one.
+/// Why a new session is lost. A busy machine may pause this process until the session is lost; then
+/// it tries another one.
 async fn loss(client: &Client, ttl: Duration) -> Loss {
     for _ in 0..10 {
         let session = client.session(ttl).await.expect("granted");
@@ -87,7 +88,8 @@ async fn a_session_renews_its_lease_every_third_of_the_ttl() {
     assert!(session.remaining() <= Duration::from_millis(8_100));
 }
 
-/// Responds to the first `late` grants after their TTL of a second has passed. Later leases last for a minute.
+/// Responds to the first `late` grants after their TTL of a second has passed. Later leases last
+/// for a minute.
 async fn member_with_late_grants(late: i64) -> Member {
     let grants = AtomicI64::new(0);
     Member::start(move |call| {

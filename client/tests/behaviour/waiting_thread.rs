@@ -67,7 +67,8 @@ fn a_connection_that_closed_between_calls_fails_no_call() {
         servers = running();
         fake = servers.block_on(Fake::start_at(address, []));
         servers.block_on(thread.open.reach(1));
-        // A write that was sent on the old connection would fail, because the client could not know whether it ran.
+        // A write that was sent on the old connection would fail, because the client could not know
+        // whether it ran.
         thread.put("k").expect("it uses a new connection");
         assert_eq!((fake.ran().len(), fake.connections()), (1, 1));
     }
@@ -165,7 +166,8 @@ fn a_call_that_is_given_up_while_it_connects_does_not_disturb_the_next() {
     let thread = WaitingThread::new(options);
     thread.runtime.block_on(async {
         let mut put = pin!(thread.client.put("k", "v"));
-        // The runtime does nothing between these polls, so the call cannot get further than the start of a connection.
+        // The runtime does nothing between these polls, so the call cannot get further than the
+        // start of a connection.
         for _ in 0..3 {
             assert!(futures::poll!(put.as_mut()).is_pending());
         }

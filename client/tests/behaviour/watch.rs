@@ -113,7 +113,8 @@ async fn quiet(watcher: &Watcher) {
     assert!(next.is_err(), "not quiet: {next:?}");
 }
 
-/// The next notice as a short text. It is asked for again and again with a short time limit, after `meanwhile`.
+/// The next notice as a short text. It is asked for again and again with a short time limit, after
+/// `meanwhile`.
 async fn poll(watcher: &Watcher, meanwhile: impl AsyncFn()) -> String {
     let began = Instant::now();
     loop {
@@ -203,7 +204,8 @@ async fn a_failure_from_before_the_state_is_not_reported_after_it() {
     let mut server = WatchServer::start().await;
     let watcher = default_client(&server).watch(state_first()).await;
     let watcher = watcher.expect("it needs no stream yet");
-    // After six failures, the next stream waits for about half a second. This error does not delay reads.
+    // After six failures, the next stream waits for about half a second. This error does not delay
+    // reads.
     for _ in 0..6 {
         let mut stream = server.stream().await;
         stream.end(14, "etcdserver: leader changed");
@@ -519,7 +521,8 @@ async fn a_lagging_member_does_not_count_as_a_restore() {
         created: true,
         ..Default::default()
     };
-    // After the first attempt the client checks the cluster's revision, and accepts the lagging member the second time.
+    // After the first attempt the client checks the cluster's revision, and accepts the lagging
+    // member the second time.
     for _ in 0..2 {
         let mut stream = server.stream().await;
         let request = stream.create().await;

@@ -1,5 +1,5 @@
-//! A server whose watch streams a test controls message by message. Range reads from a store that the test sets. Other
-//! calls fail with UNIMPLEMENTED.
+//! A server whose watch streams a test controls message by message. Range reads from a store that
+//! the test sets. Other calls fail with UNIMPLEMENTED.
 
 use std::sync::Arc;
 use std::time::Duration;

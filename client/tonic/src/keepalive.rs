@@ -1,8 +1,10 @@
-//! HTTP/2 pings that detect a frozen backend, and the calls that make a healthy backend tolerate them.
+//! HTTP/2 pings that detect a frozen backend, and the calls that make a healthy backend tolerate
+//! them.
 //!
-//! With default settings, gRPC servers in Go, Java and C++ close a connection that sends more than two pings in a row too
-//! early, which would fail every long, quiet call. Any response resets their count. So a connection with running calls
-//! also sends a health check now and then. Its result does not matter, and the backend need not implement it.
+//! With default settings, gRPC servers in Go, Java and C++ close a connection that sends more than
+//! two pings in a row too early, which would fail every long, quiet call. Any response resets their
+//! count. So a connection with running calls also sends a health check now and then. Its result
+//! does not matter, and the backend need not implement it.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -15,7 +17,8 @@ use tonic::body::Body;
 use tonic::transport::{Channel, Endpoint};
 use tower::ServiceExt;
 
-/// The silence after which a connection with running calls sends a ping. It is the minimum of gRPC's own clients.
+/// The silence after which a connection with running calls sends a ping. It is the minimum of
+/// gRPC's own clients.
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 /// The connection fails if a ping has no response for this long.
 const PING_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,7 +53,8 @@ impl Keepalive {
         (channel, Keepalive(shared))
     }
 
-    /// A call counts as running until the result is dropped, even after its connection has left the pool.
+    /// A call counts as running until the result is dropped, even after its connection has left the
+    /// pool.
     pub(crate) fn begin_call(self) -> impl Send + 'static {
         (self.0.calls.clone(), self)
     }

@@ -39,12 +39,13 @@ const MAX_ATTEMPTS: usize = 8;
 /// The default time limit for a connection. It allows for two lost packets.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Sends each call to the endpoint that a [`Resolver`] picks, over one connection for each address. Clones share the
-/// connections.
+/// Sends each call to the endpoint that a [`Resolver`] picks, over one connection for each address.
+/// Clones share the connections.
 ///
-/// If a connection fails, the channel reports its address to the resolver. A call that has not sent a message yet then
-/// goes to another endpoint; other calls fail, because they may have run. Running calls continue when their endpoint
-/// leaves the registry. While the service has no endpoint, calls fail with `Unavailable`.
+/// If a connection fails, the channel reports its address to the resolver. A call that has not sent
+/// a message yet then goes to another endpoint; other calls fail, because they may have run.
+/// Running calls continue when their endpoint leaves the registry. While the service has no
+/// endpoint, calls fail with `Unavailable`.
 #[derive(Clone)]
 pub struct BalancedChannel(Arc<Shared>);
 
@@ -69,7 +70,8 @@ struct Connections {
 struct Connection {
     channel: transport::Channel,
     keepalive: Option<Keepalive>,
-    /// Wakes the calls that wait for this connection when it has failed. tonic would dial again for each in turn.
+    /// Wakes the calls that wait for this connection when it has failed. tonic would dial again for
+    /// each in turn.
     failed: Arc<Notify>,
 }
 
@@ -82,9 +84,9 @@ struct FailedAttempt {
 impl BalancedChannel {
     /// Picks endpoints by their weights, and connects to their addresses, `HOST:PORT`, without TLS.
     ///
-    /// Keepalives fail the calls to a backend that has been frozen for 15 s. While calls are running, the backend also
-    /// receives a `grpc.health.v1.Health/Check` every 20 s, which it need not implement. Without that call, most gRPC
-    /// servers would reject the pings.
+    /// Keepalives fail the calls to a backend that has been frozen for 15 s. While calls are
+    /// running, the backend also receives a `grpc.health.v1.Health/Check` every 20 s, which it need
+    /// not implement. Without that call, most gRPC servers would reject the pings.
     pub fn new(resolver: Resolver) -> BalancedChannel {
         BalancedChannel::with_keepalives(resolver, Pick::Weighted, |endpoint| {
             let target = transport::Endpoint::from_shared(format!("http://{}", endpoint.address))?;
@@ -92,8 +94,8 @@ impl BalancedChannel {
         })
     }
 
-    /// Like [`BalancedChannel::new`], with another way to pick. `configure` returns tonic's options for the connection
-    /// to an endpoint, such as its URL, TLS and time limits.
+    /// Like [`BalancedChannel::new`], with another way to pick. `configure` returns tonic's options
+    /// for the connection to an endpoint, such as its URL, TLS and time limits.
     pub fn with_keepalives(
         resolver: Resolver,
         pick: Pick,
@@ -105,8 +107,8 @@ impl BalancedChannel {
         BalancedChannel::create(resolver, pick, Box::new(configure), true)
     }
 
-    /// Like [`BalancedChannel::with_keepalives`], but leaves keepalives to `configure`. tonic has none by default, so
-    /// calls to a frozen backend wait until their deadline.
+    /// Like [`BalancedChannel::with_keepalives`], but leaves keepalives to `configure`. tonic has
+    /// none by default, so calls to a frozen backend wait until their deadline.
     pub fn with(
         resolver: Resolver,
         pick: Pick,

@@ -1,5 +1,5 @@
-//! A request's body that can be taken back until a connection begins to read it. A request whose body comes back has
-//! delivered no message, so it may go to another endpoint.
+//! A request's body that can be taken back until a connection begins to read it. A request whose
+//! body comes back has delivered no message, so it may go to another endpoint.
 
 use std::pin::Pin;
 use std::sync::Arc;

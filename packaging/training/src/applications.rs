@@ -75,7 +75,8 @@ pub async fn run(options: &ConnectOptions, scale: Scale) -> Result<()> {
     watch(0, KeyRange::prefix("objects/"), true).await
 }
 
-/// Repeats a step until it succeeds or the training times out. On a busy machine, an election or a timeout can fail any call.
+/// Repeats a step until it succeeds or the training times out. On a busy machine, an election or a
+/// timeout can fail any call.
 pub async fn retry<T, E: Display>(what: &str, step: impl AsyncFn() -> Result<T, E>) -> T {
     loop {
         match step().await {

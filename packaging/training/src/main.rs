@@ -1,5 +1,6 @@
-//! Runs a mixed workload on a `keystead` binary, so that packaging/pgo can record its profile. The compiler optimises code
-//! that never runs here for size, so whatever must be fast belongs in the workload. It shares nothing with the benchmarks.
+//! Runs a mixed workload on a `keystead` binary, so that packaging/pgo can record its profile. The
+//! compiler optimises code that never runs here for size, so whatever must be fast belongs in the
+//! workload. It shares nothing with the benchmarks.
 
 mod applications;
 mod sandbox;
@@ -40,7 +41,8 @@ async fn main() -> Result<()> {
         let is_free = (1..=PORTS).all(|offset| bind(port + offset).is_some());
         is_free.then_some((reservation, port + 1))
     };
-    // This range lies below the testbed's ports and the ephemeral ones, so neither can take a member's port.
+    // This range lies below the testbed's ports and the ephemeral ones, so neither can take a
+    // member's port.
     let mut blocks = (10_000..11_000).step_by(usize::from(PORTS) + 1);
     let block = blocks.find_map(reserve);
     let (_reservation, first_port) = block.context("too few ports from 10000 on are free")?;

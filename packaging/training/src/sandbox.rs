@@ -1,5 +1,5 @@
-//! Runs the instrumented `keystead` in a temporary directory. A process writes its PGO profile only if it exits normally,
-//! so any other exit is an error.
+//! Runs the instrumented `keystead` in a temporary directory. A process writes its PGO profile only
+//! if it exits normally, so any other exit is an error.
 
 use std::fs::{self, File};
 use std::path::{self, Path, PathBuf};
@@ -67,7 +67,8 @@ impl Sandbox {
     }
 }
 
-/// Runs `work`, and then stops the members. Fails as soon as one of them exits, because `work` would wait for it.
+/// Runs `work`, and then stops the members. Fails as soon as one of them exits, because `work`
+/// would wait for it.
 pub async fn with_members(
     mut members: Vec<Process>,
     work: impl Future<Output = Result<()>>,
@@ -84,7 +85,8 @@ pub async fn with_members(
 }
 
 impl Process {
-    /// Waits for the exit. This is how to stop a member, which after SIGTERM would exit by that signal.
+    /// Waits for the exit. This is how to stop a member, which after SIGTERM would exit by that
+    /// signal.
     async fn close_stdin(mut self) -> Result<()> {
         drop(self.stdin);
         let status = self.child.wait().await?;

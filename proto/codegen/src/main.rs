@@ -1,7 +1,8 @@
 //! Generates `proto/src/generated` from the `.proto` files, without protoc.
 //!
-//! Run it by hand after a change of a `.proto` file: `cargo run -p keystead-codegen`. With `--check` it writes nothing,
-//! and fails if the checked-in files are out of date. It is never part of a build.
+//! Run it by hand after a change of a `.proto` file: `cargo run -p keystead-codegen`. With
+//! `--check` it writes nothing, and fails if the checked-in files are out of date. It is never part
+//! of a build.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -56,7 +57,8 @@ fn generate(proto: &Path) -> Result<BTreeMap<String, Vec<u8>>> {
     Ok(files)
 }
 
-/// The files whose services the JSON gateway serves, under the names that JSON has, without comments.
+/// The files whose services the JSON gateway serves, under the names that JSON has, without
+/// comments.
 fn public_api(descriptors: &FileDescriptorSet) -> FileDescriptorSet {
     let is_public = |file: &&FileDescriptorProto| {
         let name = file.name();
@@ -69,7 +71,8 @@ fn public_api(descriptors: &FileDescriptorSet) -> FileDescriptorSet {
     FileDescriptorSet { file }
 }
 
-/// Renames fields like `peerURLs`, which would become `peer_ur_ls` in Rust. Field names are not part of the encoding.
+/// Renames fields like `peerURLs`, which would become `peer_ur_ls` in Rust. Field names are not
+/// part of the encoding.
 fn name_for_rust(descriptors: &mut FileDescriptorSet) {
     fn rename(message: &mut DescriptorProto) {
         for field in &mut message.field {

@@ -23,7 +23,8 @@ pub struct Config {
     pub state: ClusterState,
     /// The value of `--join-peer-urls`.
     pub join_peer_urls: Vec<String>,
-    /// Whether the data directory keeps the data of a removed member, which must not bootstrap a second cluster.
+    /// Whether the data directory keeps the data of a removed member, which must not bootstrap a
+    /// second cluster.
     pub was_removed: bool,
     /// The value of `--initial-cluster-token`, from which the ids are derived.
     pub cluster_token: String,

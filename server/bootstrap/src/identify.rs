@@ -1,5 +1,5 @@
-//! Decides at a start whether the member resumes, joins or creates a cluster. A new member also asks the others for
-//! their member list.
+//! Decides at a start whether the member resumes, joins or creates a cluster. A new member also
+//! asks the others for their member list.
 
 use std::time::Duration;
 
@@ -31,8 +31,9 @@ pub struct PeerPorts<'a> {
     pub tls: Option<&'a PeerTls>,
 }
 
-/// Determines the cluster and the ids of this member. `stored` is the identity in its data directory, unless that is new.
-/// Blocks until they are known or `interrupted` becomes true, and reports to `waiting` what it waits for.
+/// Determines the cluster and the ids of this member. `stored` is the identity in its data
+/// directory, unless that is new. Blocks until they are known or `interrupted` becomes true, and
+/// reports to `waiting` what it waits for.
 ///
 /// # Errors
 /// See [`BootstrapError`].
@@ -97,8 +98,9 @@ fn as_initial_member(
             Err(MemberListError::NoResponse(_)) => Ok(bootstrap),
         };
     }
-    // A sole initial member has no peer to query, and would serve immediately. If it has peer certificates, its cluster may
-    // have grown before it lost its data, so it first listens briefly for a connection from that cluster.
+    // A sole initial member has no peer to query, and would serve immediately. If it has peer
+    // certificates, its cluster may have grown before it lost its data, so it first listens briefly
+    // for a connection from that cluster.
     if ports.tls.is_some() {
         let empty_member = EmptyMember {
             cluster_id: bootstrap.identity.cluster_id,

@@ -1,5 +1,6 @@
-//! What a member does at its first start: it determines the initial members and their ids, or the running
-//! cluster that it joins, and creates self-signed certificates. The restore of a snapshot uses it too.
+//! What a member does at its first start: it determines the initial members and their ids, or the
+//! running cluster that it joins, and creates self-signed certificates. The restore of a snapshot
+//! uses it too.
 //!
 //! Once the data directory is initialised it stores the cluster, and the flags about the initial
 //! cluster are ignored, as in etcd.

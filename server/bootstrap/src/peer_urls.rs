@@ -21,8 +21,8 @@ pub(crate) fn by_name(list: &str) -> Result<BTreeMap<String, Vec<String>>, Strin
     Ok(named)
 }
 
-/// Whether both lists lead to the same ports. As in etcd, two names of one address are equal. Blocks on DNS unless the texts
-/// are equal.
+/// Whether both lists lead to the same ports. As in etcd, two names of one address are equal.
+/// Blocks on DNS unless the texts are equal.
 pub(crate) fn are_equivalent(one: &[String], other: &[String]) -> bool {
     let is_in = |url: &String, list: &[String]| {
         list.contains(url) || list.iter().any(|it| resolve_alike(url, it))

@@ -1,5 +1,5 @@
-//! Derives the initial members and their ids from the options, and checks them against the member list of a
-//! running cluster.
+//! Derives the initial members and their ids from the options, and checks them against the member
+//! list of a running cluster.
 
 use std::collections::BTreeMap;
 
@@ -178,7 +178,8 @@ pub fn plan(
     })
 }
 
-/// The id of the cluster that the `named` members bootstrap, and those members in the order of their ids.
+/// The id of the cluster that the `named` members bootstrap, and those members in the order of
+/// their ids.
 pub(crate) fn derive_ids(
     config: &Config,
     named: &BTreeMap<String, Vec<String>>,
@@ -226,7 +227,8 @@ pub fn other_listed_members(
     Ok(named)
 }
 
-/// Checks the first start on restored data, whose ids are `restored`, against the configured members.
+/// Checks the first start on restored data, whose ids are `restored`, against the configured
+/// members.
 ///
 /// # Errors
 /// [`BootstrapError::RestoredAlone`].
@@ -266,7 +268,8 @@ pub(crate) fn check_is_new(
     }
 }
 
-/// Adjusts the plan of an initial member to the member list of another one, which may have begun without it.
+/// Adjusts the plan of an initial member to the member list of another one, which may have begun
+/// without it.
 ///
 /// # Errors
 /// The other member has a cluster that this one cannot be part of as planned.
@@ -301,9 +304,9 @@ pub(crate) fn fit_into(
 
 /// Determines the ids of a member that was added to a running cluster, by its peer URLs.
 ///
-/// `fetch` gets the peer URLs of the other members and returns the member list of one that responds.
-/// It should prefer a list for which the given function returns true: a member that lags behind may
-/// still list the removed member that this one replaces.
+/// `fetch` gets the peer URLs of the other members and returns the member list of one that
+/// responds. It should prefer a list for which the given function returns true: a member that lags
+/// behind may still list the removed member that this one replaces.
 ///
 /// # Errors
 /// See [`BootstrapError`].

@@ -1,7 +1,8 @@
-//! CRC-32C, the checksum of the log, the store and the messages between members, and the hash of HashKV.
+//! CRC-32C, the checksum of the log, the store and the messages between members, and the hash of
+//! HashKV.
 //!
-//! A large value is summed several times on its way, so this uses `crc-fast`, which folds long inputs with carry-less
-//! multiplication.
+//! A large value is summed several times on its way, so this uses `crc-fast`, which folds long
+//! inputs with carry-less multiplication.
 
 use crc_fast::CrcAlgorithm::Crc32Iscsi;
 use crc_fast::Digest;
@@ -26,7 +27,8 @@ pub fn crc32c(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
-/// The checksum of the bytes whose checksum is `crc`, followed by `bytes`. The checksum of no bytes is 0.
+/// The checksum of the bytes whose checksum is `crc`, followed by `bytes`. The checksum of no bytes
+/// is 0.
 pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
     let mut digest = Digest::new_with_init_state(Crc32Iscsi, (!crc).into());
     digest.update(bytes);
@@ -35,8 +37,8 @@ pub fn crc32c_append(crc: u32, bytes: &[u8]) -> u32 {
 
 /// The checksum of two inputs in a row, from their own checksums and the length of the second.
 ///
-/// A compaction calls this for every few rows. The function of `crc-fast` builds its matrices anew in each call, which
-/// takes longer than reading these rows.
+/// A compaction calls this for every few rows. The function of `crc-fast` builds its matrices anew
+/// in each call, which takes longer than reading these rows.
 pub fn crc32c_combine(mut first: u32, second: u32, mut second_bytes: usize) -> u32 {
     while first != 0 && second_bytes != 0 {
         first = multiply(first, SHIFTS[second_bytes.trailing_zeros() as usize]);

@@ -1,5 +1,6 @@
-//! Parses the arguments of `serve` and the `ETCD_*` environment variables into one set of flag values, as Go's
-//! flag package and etcd do. It knows the table of flags, but not what their values mean.
+//! Parses the arguments of `serve` and the `ETCD_*` environment variables into one set of flag
+//! values, as Go's flag package and etcd do. It knows the table of flags, but not what their values
+//! mean.
 
 use std::collections::BTreeMap;
 
@@ -17,8 +18,8 @@ use crate::value::{self, Kind};
 /// A default for the retention that leaves the history of an existing cluster alone.
 const NEW_CLUSTER_RETENTION: &str = "KEYSTEAD_DEFAULT_NEW_CLUSTER_RETENTION";
 
-/// The environment variables with which a package changes the default of a flag. The flag's `ETCD_*` variable cannot
-/// do that, because it stops the start if the operator sets the flag too.
+/// The environment variables with which a package changes the default of a flag. The flag's
+/// `ETCD_*` variable cannot do that, because it stops the start if the operator sets the flag too.
 const DEFAULTS: [(&str, &str); 3] = [
     (
         "KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION",
@@ -189,8 +190,9 @@ fn read_all(
     Ok(flags)
 }
 
-/// Beside a configuration file, flags and variables have no effect. Refuses those that ask for a protection which the file
-/// does not set. Images export such variables with their defaults, or with the values that the file has too.
+/// Beside a configuration file, flags and variables have no effect. Refuses those that ask for a
+/// protection which the file does not set. Images export such variables with their defaults, or
+/// with the values that the file has too.
 fn refuse_ignored_security(
     file: &FlagSet,
     arguments: &[(&str, &str)],
@@ -215,7 +217,8 @@ fn refuse_ignored_security(
     Ok(())
 }
 
-/// A warning for each flag or environment variable that asks for something else than the configuration file.
+/// A warning for each flag or environment variable that asks for something else than the
+/// configuration file.
 fn overridden(
     file: &FlagSet,
     arguments: &[(&str, &str)],

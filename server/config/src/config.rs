@@ -1,5 +1,5 @@
-//! Builds the validated [`Config`] from the flag values. It has no code for individual flags: it sets the fields
-//! that flags are bound to, and lets each file in `flags/` read the rest.
+//! Builds the validated [`Config`] from the flag values. It has no code for individual flags: it
+//! sets the fields that flags are bound to, and lets each file in `flags/` read the rest.
 
 use keystead_server::Config;
 use keystead_server::tls::redact;
@@ -35,7 +35,8 @@ pub fn build(flags: &FlagSet, suffix: &str) -> Result<Config, ConfigError> {
     Ok(config)
 }
 
-/// The member that `keystead serve --config-file` would start, for the commands that work on its data.
+/// The member that `keystead serve --config-file` would start, for the commands that work on its
+/// data.
 ///
 /// # Errors
 /// Why that member would not start.
@@ -49,7 +50,8 @@ pub fn read_config_file(path: &str) -> Result<Config, String> {
     config.map_err(|(ConfigError::Usage(message) | ConfigError::Invalid(message))| redact(&message))
 }
 
-/// Returns the configuration of a member that is started without flags in the environment of this process.
+/// Returns the configuration of a member that is started without flags in the environment of this
+/// process.
 ///
 /// # Errors
 /// The message with which that member would refuse to start.

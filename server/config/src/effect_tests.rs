@@ -30,8 +30,9 @@ const CONTEXTS: [&str; 11] = [
 /// Flags that are accepted for etcd's sake and always cause a warning.
 const NEVER_USED: [&str; 2] = ["client-cert-file", "client-key-file"];
 
-/// The first two are read before all others, in `args.rs`. The third asks for what is always so, and
-/// causes a warning if it is false. `args.rs` turns the last two into the flags for the passwords.
+/// The first two are read before all others, in `args.rs`. The third asks for what is always so,
+/// and causes a warning if it is false. `args.rs` turns the last two into the flags for the
+/// passwords.
 const TESTED_ELSEWHERE: [&str; 5] = [
     VERSION,
     CONFIG_FILE,

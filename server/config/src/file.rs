@@ -113,7 +113,8 @@ const SNAPSHOT_ENTRIES: (&str, &str) = (
 /// etcd accepts this key for both ports, and uses it only for the peer port.
 const UNUSED_BY_ETCD: &str = "client-transport-security.skip-client-san-verification";
 
-/// The one key that is no flag. With it, a directory with the file and its certificates works wherever it is copied.
+/// The one key that is no flag. With it, a directory with the file and its certificates works
+/// wherever it is copied.
 const PATHS_FROM_FILE: &str = "paths-from-this-file";
 
 /// Reads the file.

@@ -1,7 +1,8 @@
 //! How a flag of `serve` is declared. The declarations are in `flags/`.
 //!
 //! [`field`] is enough for a flag whose value is a field of [`Config`]. A flag that is converted or
-//! combined with others is declared with [`flag`] or [`derived`], and read by a function in its file.
+//! combined with others is declared with [`flag`] or [`derived`], and read by a function in its
+//! file.
 
 use keystead_server::Config;
 
@@ -57,7 +58,8 @@ pub const fn flag(
     Flag::new(name, Value::Stated(kind, default), Effect::Configures(help))
 }
 
-/// Declares a flag whose default is derived from the default configuration, which is passed to `default`.
+/// Declares a flag whose default is derived from the default configuration, which is passed to
+/// `default`.
 pub const fn derived(
     name: &'static str,
     kind: Kind,

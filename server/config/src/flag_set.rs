@@ -1,5 +1,5 @@
-//! The flag values of `serve`, with the source of each. The parsers of arguments, environment variables and the
-//! configuration file fill it, and the files in `flags/` read it.
+//! The flag values of `serve`, with the source of each. The parsers of arguments, environment
+//! variables and the configuration file fill it, and the files in `flags/` read it.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -17,10 +17,11 @@ pub struct FlagSet {
     values: BTreeMap<&'static str, Vec<Value>>,
     /// The names that were used, by the name without `experimental-`.
     written: BTreeMap<&'static str, &'static str>,
-    /// Warnings about flags without effect and unknown environment variables. They are logged once the log is
-    /// set up.
+    /// Warnings about flags without effect and unknown environment variables. They are logged once
+    /// the log is set up.
     pub(crate) warnings: Vec<String>,
-    /// The keys of the configuration file that concern security and would have no effect, each with the reason.
+    /// The keys of the configuration file that concern security and would have no effect, each with
+    /// the reason.
     pub(crate) ignored_security: Vec<(String, &'static str)>,
     /// The configuration file, if all values come from one.
     pub file: Option<String>,
@@ -139,10 +140,12 @@ impl FlagSet {
         }
     }
 
-    /// Sets each password flag to the contents of the file that the corresponding `--NAME-file` flag specifies.
+    /// Sets each password flag to the contents of the file that the corresponding `--NAME-file`
+    /// flag specifies.
     ///
     /// # Errors
-    /// Both flags are set, or the file cannot be read. The message omits the value, which may be the password itself.
+    /// Both flags are set, or the file cannot be read. The message omits the value, which may be
+    /// the password itself.
     pub(crate) fn read_password_files(&mut self) -> Result<(), ConfigError> {
         for name in ["standby-password", "discovery-password"] {
             let Some(file) = self.text(&format!("{name}-file")) else {
@@ -181,8 +184,8 @@ impl FlagSet {
         text.map_or_else(|| self.default_text(name), str::to_owned)
     }
 
-    /// Parses the value of a flag, or its default, with `read`. As in Go's flag package, `read` gets
-    /// each value of a repeated flag in turn, and its last result counts.
+    /// Parses the value of a flag, or its default, with `read`. As in Go's flag package, `read`
+    /// gets each value of a repeated flag in turn, and its last result counts.
     ///
     /// # Errors
     /// The first error of `read`, with the value and its source.
@@ -216,8 +219,8 @@ impl FlagSet {
         self.parse(name, value::switch)
     }
 
-    /// Returns a warning for each of these flags that is set to a non-default value. `why` continues
-    /// the sentence `--name has no effect`.
+    /// Returns a warning for each of these flags that is set to a non-default value. `why`
+    /// continues the sentence `--name has no effect`.
     pub(crate) fn unused<'a>(
         &self,
         names: impl IntoIterator<Item = &'a str>,
@@ -229,7 +232,8 @@ impl FlagSet {
             .collect()
     }
 
-    /// Whether a flag is set to something other than its default. Templates often write the default.
+    /// Whether a flag is set to something other than its default. Templates often write the
+    /// default.
     pub(crate) fn is_changed(&self, name: &str) -> bool {
         let (Some(text), Some((_, flag))) = (self.text(name), self.table.find(name)) else {
             return false;

@@ -4,8 +4,8 @@
 //! arguments, environment, file ──read──► flag values ──build──► keystead_server::Config
 //! ```
 //!
-//! `flags/` declares every flag once, and the parsers and the help follow from that table. This crate prints nothing
-//! and starts nothing: `keystead serve` does.
+//! `flags/` declares every flag once, and the parsers and the help follow from that table. This
+//! crate prints nothing and starts nothing: `keystead serve` does.
 
 mod addresses;
 mod args;

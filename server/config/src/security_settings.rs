@@ -1,8 +1,9 @@
-//! Recognizes security settings. etcd ignores unknown keys in its configuration file, and all flags given alongside that file.
-//! If such a setting concerns security, the member would run with less protection than its operator believes, so it does not
-//! start.
+//! Recognizes security settings. etcd ignores unknown keys in its configuration file, and all flags
+//! given alongside that file. If such a setting concerns security, the member would run with less
+//! protection than its operator believes, so it does not start.
 
-/// A name that contains one of these concerns security, also without separators, as in `requireAuth`.
+/// A name that contains one of these concerns security, also without separators, as in
+/// `requireAuth`.
 #[rustfmt::skip]
 const STEMS: [&str; 12] = [
     "allowed", "auth", "cert", "cipher", "crl", "password", "secur", "ssl", "tls", "transport", "trusted", "whitelist",
@@ -10,7 +11,8 @@ const STEMS: [&str; 12] = [
 /// These are too short for that, and count only between separators.
 const WORDS: [&str; 3] = ["ca", "cors", "key"];
 
-/// Whether the name of a flag, or the path of a key in the file, concerns security. It need not be a known one.
+/// Whether the name of a flag, or the path of a key in the file, concerns security. It need not be
+/// a known one.
 pub fn concerns_security(name: &str) -> bool {
     let name = name.to_lowercase();
     let mut words = name.split(['-', '_', '.', ' ']);

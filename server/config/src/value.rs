@@ -115,8 +115,8 @@ pub fn duration(text: &str) -> Result<std::time::Duration, String> {
     keystead_duration::parse(text).map_err(|_| "parse error".to_owned())
 }
 
-/// Parses digits after Go's prefixes `0x`, `0b`, `0o` and `0`. A single `_` may stand before any digit
-/// except at the start.
+/// Parses digits after Go's prefixes `0x`, `0b`, `0o` and `0`. A single `_` may stand before any
+/// digit except at the start.
 fn magnitude(text: &str) -> Result<u64, String> {
     let lower = text.to_ascii_lowercase();
     let (digits, radix) = match lower.as_bytes() {

@@ -1,4 +1,5 @@
-//! The rules of etcd's YAML that only the configuration file follows. `file.rs` gives the values their meaning.
+//! The rules of etcd's YAML that only the configuration file follows. `file.rs` gives the values
+//! their meaning.
 
 use serde_json::{Number, Value};
 
@@ -13,8 +14,8 @@ pub fn parse(text: &str) -> Result<(Value, Vec<keystead_yaml::Error>), String> {
     parsed.map_err(|error| format!("not YAML: {error}"))
 }
 
-/// Parses a number as YAML 1.1 writes it, which [`parse`] returns as a text: with `_` anywhere after
-/// its first character, with a leading 0 for base 8, or with a prefix in capitals.
+/// Parses a number as YAML 1.1 writes it, which [`parse`] returns as a text: with `_` anywhere
+/// after its first character, with a leading 0 for base 8, or with a prefix in capitals.
 pub fn number(text: &str) -> Option<Number> {
     if text.starts_with('_') {
         return None;

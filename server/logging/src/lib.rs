@@ -1,5 +1,6 @@
-//! A member's log: JSON lines like those of etcd's logger zap, or readable lines on a terminal. `keystead serve` calls
-//! [`start`] before anything else. `rotation` rotates the log file, and `rate_limit` drops repeated warnings.
+//! A member's log: JSON lines like those of etcd's logger zap, or readable lines on a terminal.
+//! `keystead serve` calls [`start`] before anything else. `rotation` rotates the log file, and
+//! `rate_limit` drops repeated warnings.
 
 mod rate_limit;
 mod rotation;
@@ -75,7 +76,8 @@ pub fn start(log: &LogOptions<'_>) -> Result<(), String> {
         .map(|output| layer(output, rotation.as_ref(), is_console, to_terminal))
         .collect::<Result<Vec<_>, _>>()?;
     // At INFO, openraft logs internal details. At WARN, it logs every failed heartbeat to a member
-    // that is down. At ERROR, it logs what finds it stopped in a clean stop, and failures that the member logs too.
+    // that is down. At ERROR, it logs what finds it stopped in a clean stop, and failures that the
+    // member logs too.
     let library = if level == LevelFilter::DEBUG {
         level
     } else {

@@ -1,5 +1,5 @@
-//! Bounds the rate of a server's warnings and errors. Clients and peers cause many of them, and must not fill the disk or bury
-//! other lines.
+//! Bounds the rate of a server's warnings and errors. Clients and peers cause many of them, and
+//! must not fill the disk or bury other lines.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -11,18 +11,19 @@ use tracing::field::Field;
 use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
 
-/// How many lines with the same message are written in each period. A short burst, as when a member loses its clients, stays
-/// whole.
+/// How many lines with the same message are written in each period. A short burst, as when a member
+/// loses its clients, stays whole.
 const LINES_PER_PERIOD: u64 = 100;
 const PERIOD: Duration = Duration::from_secs(10);
 
-/// Counts the lines of each message in the current period. It is a layer and not a layer's `Filter`: with one of those,
-/// tracing-subscriber keeps a stale verdict after a refused line.
+/// Counts the lines of each message in the current period. It is a layer and not a layer's
+/// `Filter`: with one of those, tracing-subscriber keeps a stale verdict after a refused line.
 #[derive(Clone, Default)]
 pub struct WarningRateLimit(Arc<Mutex<HashMap<String, u64>>>);
 
 impl WarningRateLimit {
-    /// Starts the thread that resets the counts after each period. Like the log, it lasts as long as the process.
+    /// Starts the thread that resets the counts after each period. Like the log, it lasts as long
+    /// as the process.
     ///
     /// # Errors
     /// The thread could not be started.

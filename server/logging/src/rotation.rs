@@ -2,8 +2,9 @@
 //! `--log-rotation-config-json`). A full file is renamed with the current time: `etcd.log` becomes
 //! `etcd-2026-12-18T17-49-46.586.log`. A thread compresses and removes old files.
 //!
-//! These are the names of lumberjack, which etcd uses. The crates file-rotate and logroller append a dot and a suffix to
-//! the file's name instead, so they would neither create nor remove such files.
+//! These are the names of lumberjack, which etcd uses. The crates file-rotate and logroller append
+//! a dot and a suffix to the file's name instead, so they would neither create nor remove such
+//! files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

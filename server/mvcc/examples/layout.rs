@@ -1,14 +1,15 @@
-//! Measures the size of the store's file and the flusher's CPU for values of one range of sizes: after a load, in a steady
-//! state under compaction, and after a defragmentation. The arguments are the least and the largest size of a value, and
-//! the MiB of all values: `cargo run --release -p keystead-mvcc --example layout -- 10000 20000 250`.
+//! Measures the size of the store's file and the flusher's CPU for values of one range of sizes:
+//! after a load, in a steady state under compaction, and after a defragmentation. The arguments are
+//! the least and the largest size of a value, and the MiB of all values:
+//! `cargo run --release -p keystead-mvcc --example layout -- 10000 20000 250`.
 //!
 //! # Row layout
 //!
 //! A row is one LMDB value, so from 2 KB on it occupies whole pages.
-//! The table compares layouts in a prototype on LMDB alone, with this workload. The size
-//! columns show the bytes of used pages divided by the bytes of values: first after loading, then in a steady state with
-//! compaction. CPU is per row of 10 to 20 KB, excluding syncs: first to flush and remove it, then to read it. Values are
-//! random, or text that resembles Kubernetes objects.
+//! The table compares layouts in a prototype on LMDB alone, with this workload. The size columns
+//! show the bytes of used pages divided by the bytes of values: first after loading, then in a
+//! steady state with compaction. CPU is per row of 10 to 20 KB, excluding syncs: first to flush and
+//! remove it, then to read it. Values are random, or text that resembles Kubernetes objects.
 //!
 //! | layout | 2.5 KB | 10 to 20 KB | CPU, µs | other costs |
 //! |---|---|---|---|---|
@@ -21,13 +22,14 @@
 //! | LZ4, text | 0.55; 1.60 | 0.49; 0.50 | 28; 8.3 | a new format; a snapshot can exceed the quota |
 //! | zstd at level 1, text | 0.41; 1.23 | 0.28; 0.28 | 61; 19 | the same |
 //!
-//! - **Tight packing lasts only until compaction.** LMDB merges a leaf only when it is three quarters empty, whereas whole
-//!   pages are freed immediately.
-//! - **Compression halves large text values,** but doubles the flusher's CPU and triples the CPU of a read, for every page
-//!   of a list.
-//! - **The search for free pages gets slower as the store grows.** A row above 4 KB needs consecutive pages, and LMDB scans
-//!   past every gap that is too small. Once all rows have been replaced several times, this costs the flusher about 7 µs
-//!   per row for each GB of such values, measured up to 1 GB. Defragmentation removes the gaps.
+//! - **Tight packing lasts only until compaction.** LMDB merges a leaf only when it is three
+//!   quarters empty, whereas whole pages are freed immediately.
+//! - **Compression halves large text values,** but doubles the flusher's CPU and triples the CPU of
+//!   a read, for every page of a list.
+//! - **The search for free pages gets slower as the store grows.** A row above 4 KB needs
+//!   consecutive pages, and LMDB scans past every gap that is too small. Once all rows have been
+//!   replaced several times, this costs the flusher about 7 µs per row for each GB of such values,
+//!   measured up to 1 GB. Defragmentation removes the gaps.
 
 use std::time::Duration;
 
@@ -35,9 +37,11 @@ use bytes::Bytes;
 use keystead_mvcc::{Opened, Options, Read as _, Store};
 use rustix::time::{ClockId, clock_gettime};
 
-/// Each round writes half as many values as there are keys, and compacts. The second half of the rounds is measured.
+/// Each round writes half as many values as there are keys, and compacts. The second half of the
+/// rounds is measured.
 const ROUNDS: usize = 24;
-/// Like a pod, a key that is chosen is written a few times in a row, between the writes to other such keys.
+/// Like a pod, a key that is chosen is written a few times in a row, between the writes to other
+/// such keys.
 const WRITES_IN_A_ROW: usize = 4;
 const BUSY_KEYS: usize = 64;
 const FLUSH_BYTES: u64 = 4 << 20;

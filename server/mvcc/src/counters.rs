@@ -23,7 +23,8 @@ pub struct Counters {
     pub rows_evicted: u64,
     /// Defragmentations finished.
     pub defragmentations: u64,
-    /// Reads of damaged pages, rows or table entries. After one, the member's data must be replaced.
+    /// Reads of damaged pages, rows or table entries. After one, the member's data must be
+    /// replaced.
     pub damaged_reads: u64,
 }
 

@@ -20,7 +20,8 @@ pub enum FlushError {
     /// A copy or an import failed and was removed. The store in use is unharmed.
     #[error(transparent)]
     Abandoned(StorageError),
-    /// Writing or syncing failed. Only a restart can tell what is on the disk, so the process must end.
+    /// Writing or syncing failed. Only a restart can tell what is on the disk, so the process must
+    /// end.
     #[error(transparent)]
     Storage(StorageError),
 }

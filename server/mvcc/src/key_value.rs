@@ -1,8 +1,8 @@
 //! Encodes and decodes etcd's `mvccpb.KeyValue`.
 //!
-//! A row's payload is this message exactly as a client receives it, so Range, Watch and HashKV copy it without
-//! decoding. Fields are written in the order of their numbers, and zero or empty fields are left out, as in every
-//! protobuf encoder that etcd uses.
+//! A row's payload is this message exactly as a client receives it, so Range, Watch and HashKV copy
+//! it without decoding. Fields are written in the order of their numbers, and zero or empty fields
+//! are left out, as in every protobuf encoder that etcd uses.
 
 use bytes::{BufMut, Bytes};
 
@@ -69,7 +69,8 @@ impl<'a> KeyValueRef<'a> {
     /// Decodes a message. If a field occurs twice, the last one counts, as protobuf specifies.
     ///
     /// # Errors
-    /// [`Malformed`] when a length or a number ends after the message does, or when `KeyValue` has no such field.
+    /// [`Malformed`] when a length or a number ends after the message does, or when `KeyValue` has
+    /// no such field.
     pub fn decode(bytes: &'a [u8]) -> Result<Self, Malformed> {
         let mut found = Self::default();
         let mut rest = bytes;
@@ -88,7 +89,8 @@ impl<'a> KeyValueRef<'a> {
     }
 }
 
-/// Removes the value from an encoded message, for `keys_only`. Bytes that are not a `KeyValue` are returned unchanged.
+/// Removes the value from an encoded message, for `keys_only`. Bytes that are not a `KeyValue` are
+/// returned unchanged.
 pub fn strip_value(payload: &[u8]) -> Bytes {
     let mut rest = payload;
     while !rest.is_empty() {

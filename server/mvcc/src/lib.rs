@@ -1,8 +1,8 @@
 //! The multi-version store: a key index and the recent rows in memory, the whole history in LMDB.
 //!
-//! [`Store`] serves readers on any thread. [`Writer`] belongs to the applier, [`Flusher`] to the thread that makes rows
-//! durable; a store has one of each. The crate uses no protobuf messages, no async code and no Raft types, and what it
-//! stores never depends on a clock.
+//! [`Store`] serves readers on any thread. [`Writer`] belongs to the applier, [`Flusher`] to the
+//! thread that makes rows durable; a store has one of each. The crate uses no protobuf messages, no
+//! async code and no Raft types, and what it stores never depends on a clock.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]

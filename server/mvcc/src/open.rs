@@ -1,7 +1,8 @@
 //! Opens a store: finds its LMDB environment, reads its durable state and builds the key index.
 //!
-//! The index is built from the index checkpoint and the rows after it, or from the whole history. A damaged store is
-//! refused with an error that says what to do; opening never repairs or discards data.
+//! The index is built from the index checkpoint and the rows after it, or from the whole history. A
+//! damaged store is refused with an error that says what to do; opening never repairs or discards
+//! data.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -38,7 +39,8 @@ pub struct Opened {
     pub flusher: Flusher,
     /// What the caller stored with the last flushed entry. `None` in a new store.
     pub applied: Option<Bytes>,
-    /// The log position of the last flushed entry; 0 in a new store. The applier must continue after it.
+    /// The log position of the last flushed entry; 0 in a new store. The applier must continue
+    /// after it.
     pub position: u64,
 }
 
@@ -94,7 +96,8 @@ pub enum OpenError {
 impl Store {
     /// Opens the store in `dir`, or creates an empty one at revision 1.
     ///
-    /// The caller must hold the lock of the data directory: a store may be open only once, in one process.
+    /// The caller must hold the lock of the data directory: a store may be open only once, in one
+    /// process.
     ///
     /// # Errors
     /// Every kind of [`OpenError`]. Nothing was changed.
@@ -111,7 +114,8 @@ impl Store {
             Pointer::Broken => return Err(OpenError::BrokenPointer(dir.join("CURRENT"))),
         };
         truncation::check(&dir.join(number.name()).join(DATA_FILE)).map_err(failed)?;
-        // The last process may have renamed `CURRENT` and ended before its sync. A power cut must not undo that any more.
+        // The last process may have renamed `CURRENT` and ended before its sync. A power cut must
+        // not undo that any more.
         sync_dir(dir).map_err(failed)?;
         store_dir::remove_leftovers(dir, number).map_err(failed)?;
         let env = Arc::new(Environment::open(dir, number, options).map_err(failed)?);
@@ -153,8 +157,9 @@ impl Store {
     }
 }
 
-/// Creates the first environment and the `CURRENT` file. `CURRENT` is written under a temporary name first and renamed
-/// last. So the next start can tell an interrupted first start from a store that has lost its `CURRENT`.
+/// Creates the first environment and the `CURRENT` file. `CURRENT` is written under a temporary
+/// name first and renamed last. So the next start can tell an interrupted first start from a store
+/// that has lost its `CURRENT`.
 fn create(dir: &Path, options: &Options) -> Result<EnvNumber, StorageError> {
     let pointer = store_dir::write_temporary(dir, EnvNumber::FIRST)?;
     let first = dir.join(EnvNumber::FIRST.name());
@@ -222,7 +227,8 @@ pub(crate) fn build_index(
             Ok(true)
         },
     )?;
-    // Compaction always keeps a row of the newest revision. A history that ends earlier has lost rows.
+    // Compaction always keeps a row of the newest revision. A history that ends earlier has lost
+    // rows.
     let newest = last.unwrap_or(cut).max(DurableState::empty().revision);
     let lacks_rows = cut == 0 && rows != snapshot.rows()?;
     if newest < durable.revision || lacks_rows {

@@ -1,32 +1,38 @@
-//! The store's limits. Every queue, batch and step has one. Tests set them so low that each is reached.
+//! The store's limits. Every queue, batch and step has one. Tests set them so low that each is
+//! reached.
 
 /// The store's limits.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The size of LMDB's memory map, and so the largest size of the data file, which is sparse. Rounded up to 64 KiB.
+    /// The size of LMDB's memory map, and so the largest size of the data file, which is sparse.
+    /// Rounded up to 64 KiB.
     pub map_bytes: u64,
-    /// The part of the map that is kept free for deletes and compaction, because LMDB needs free pages for these too.
-    /// Flushes may use it only after [`Flusher::open_reserve`](crate::Flusher::open_reserve).
+    /// The part of the map that is kept free for deletes and compaction, because LMDB needs free
+    /// pages for these too. Flushes may use it only after
+    /// [`Flusher::open_reserve`](crate::Flusher::open_reserve).
     pub reserve_bytes: u64,
-    /// How many bytes of recent rows stay in memory after they are durable. Rows that are not durable yet stay
-    /// regardless of this limit.
+    /// How many bytes of recent rows stay in memory after they are durable. Rows that are not
+    /// durable yet stay regardless of this limit.
     pub recent_rows_bytes: usize,
-    /// The size of one flush transaction. A log entry is never split, so a larger entry gets a larger transaction. LMDB
-    /// keeps the memory that its largest transaction needed.
+    /// The size of one flush transaction. A log entry is never split, so a larger entry gets a
+    /// larger transaction. LMDB keeps the memory that its largest transaction needed.
     pub flush_txn_bytes: usize,
-    /// About how many rows one step of physical compaction removes. It reads up to 16 times as many, or fewer
-    /// large ones.
+    /// About how many rows one step of physical compaction removes. It reads up to 16 times as
+    /// many, or fewer large ones.
     pub compact_step_rows: usize,
-    /// Whether every compaction reads all rows for its hash, so that it finds damage in unchanged ones too.
+    /// Whether every compaction reads all rows for its hash, so that it finds damage in unchanged
+    /// ones too.
     pub compaction_reads_all: bool,
     /// How many read transactions may be open at once: two for each reading thread, and a margin.
     pub max_readers: u32,
-    /// How many bytes an export or a hash may pin before it is aborted, if the store is smaller than this.
-    /// See [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
+    /// How many bytes an export or a hash may pin before it is aborted, if the store is smaller
+    /// than this. See [`Flusher::limit_long_reads`](crate::Flusher::limit_long_reads).
     pub long_read_bytes: u64,
-    /// No index checkpoint is written for fewer new rows than this: reading them at start is faster.
+    /// No index checkpoint is written for fewer new rows than this: reading them at start is
+    /// faster.
     pub checkpoint_min_rows: u64,
-    /// About how much of an index checkpoint one step writes. The default holds half a million small keys.
+    /// About how much of an index checkpoint one step writes. The default holds half a million
+    /// small keys.
     pub checkpoint_step_bytes: usize,
     /// A cap on the chunks that have no option of their own, whether they count keys, rows or
     /// bytes. Tests lower it, so that a few keys cross every boundary. It must not be 0.
@@ -54,7 +60,8 @@ impl Default for Options {
 }
 
 impl Options {
-    /// The map size for a quota: four times the quota, at least 16 GiB and at most 16 TiB. No quota counts as 1 TiB.
+    /// The map size for a quota: four times the quota, at least 16 GiB and at most 16 TiB. No quota
+    /// counts as 1 TiB.
     pub fn map_for_quota(quota_bytes: Option<u64>) -> u64 {
         let quota = quota_bytes.unwrap_or(1 << 40);
         quota.saturating_mul(4).clamp(16 * GIB, 16 << 40)

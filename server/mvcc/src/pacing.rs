@@ -1,8 +1,8 @@
 //! Pauses in long background work, so that requests get the processor and the disk.
 //!
-//! Without pauses, compaction would keep a core for several milliseconds at a time. The copy of a defragmentation would
-//! fill the disk's queue, and a sync of the Raft log waits for everything queued before it. Used by physical
-//! compaction, index checkpoints and defragmentation.
+//! Without pauses, compaction would keep a core for several milliseconds at a time. The copy of a
+//! defragmentation would fill the disk's queue, and a sync of the Raft log waits for everything
+//! queued before it. Used by physical compaction, index checkpoints and defragmentation.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -15,7 +15,8 @@ const WORK_BEFORE_PAUSE: Duration = Duration::from_micros(500);
 const PAUSE_MAX: Duration = Duration::from_millis(20);
 /// How much is written before a sync. Most disks write it in less than a millisecond.
 pub(crate) const CHUNK_BYTES: usize = 256 << 10;
-/// How much of a file is freed at a time. The file system needs about as long as the disk for a chunk.
+/// How much of a file is freed at a time. The file system needs about as long as the disk for a
+/// chunk.
 const TRUNCATE_STEP_BYTES: u64 = 8 << 20;
 /// How much of a file one call frees.
 const TRUNCATE_CALL_BYTES: u64 = 64 * TRUNCATE_STEP_BYTES;
@@ -23,7 +24,8 @@ const TRUNCATE_CALL_BYTES: u64 = 64 * TRUNCATE_STEP_BYTES;
 /// Reading this much of a row takes about as long as finding a row.
 const ROW_COST_BYTES: usize = 512;
 
-/// How many small rows take as long to read as this one. Steps that count rows use it, because flushes wait for them.
+/// How many small rows take as long to read as this one. Steps that count rows use it, because
+/// flushes wait for them.
 pub(crate) fn read_cost(payload: &[u8]) -> usize {
     1 + payload.len() / ROW_COST_BYTES
 }
@@ -62,8 +64,9 @@ impl Pacer {
     }
 }
 
-/// Truncates a file before it is removed. Removing a large file at once would delay every sync while the file system
-/// frees its blocks. One call frees a limited part. Returns true when the rest is small enough to be removed at once.
+/// Truncates a file before it is removed. Removing a large file at once would delay every sync
+/// while the file system frees its blocks. One call frees a limited part. Returns true when the
+/// rest is small enough to be removed at once.
 ///
 /// # Errors
 /// The error of the file system.

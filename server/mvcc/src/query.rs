@@ -7,8 +7,8 @@ use crate::{DamagedRow, Meta, Row, StorageError};
 pub struct Query<'a> {
     /// The first key.
     pub key: &'a [u8],
-    /// etcd's `range_end`: empty for `key` alone, `"\0"` for all keys from `key` on, otherwise the first key after the
-    /// range.
+    /// etcd's `range_end`: empty for `key` alone, `"\0"` for all keys from `key` on, otherwise the
+    /// first key after the range.
     pub end: &'a [u8],
     /// The revision to read at. Zero or less means the latest.
     pub revision: i64,

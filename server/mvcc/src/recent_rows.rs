@@ -1,18 +1,21 @@
-//! The recent rows, in memory: all rows that are not durable yet, and as many durable ones as a size limit allows.
+//! The recent rows, in memory: all rows that are not durable yet, and as many durable ones as a
+//! size limit allows.
 //!
-//! The writer appends whole revisions before it publishes them, a large one in several calls, so readers must stop at
-//! the published revision. After a flush the flusher evicts old rows. It never evicts a row that is not durable,
-//! whatever the limit. Rows are consecutive, except those copied from a compacted history and after a revision bump.
+//! The writer appends whole revisions before it publishes them, a large one in several calls, so
+//! readers must stop at the published revision. After a flush the flusher evicts old rows. It never
+//! evicts a row that is not durable, whatever the limit. Rows are consecutive, except those copied
+//! from a compacted history and after a revision bump.
 
 use std::collections::VecDeque;
 
 use crate::{Revision, Row};
 
-/// The queue grows by an eighth, and by at least this many rows. Doubling it could leave as much unused memory as the
-/// size limit.
+/// The queue grows by an eighth, and by at least this many rows. Doubling it could leave as much
+/// unused memory as the size limit.
 const ROWS_STEP: usize = 1024;
 
-/// Recent rows by revision. A look-up costs a few array accesses, or a binary search if a gap follows the row.
+/// Recent rows by revision. A look-up costs a few array accesses, or a binary search if a gap
+/// follows the row.
 pub(crate) struct RecentRows {
     rows: VecDeque<Row>,
     /// For each revision that has rows, how many rows were ever appended before it.
@@ -89,8 +92,8 @@ impl RecentRows {
         (self.rows.get(position)?.revision == revision).then_some(position)
     }
 
-    /// Evicts the oldest durable revisions until the size limit is met or about `max` rows are evicted. The caller must
-    /// drop the returned rows after it has released the lock.
+    /// Evicts the oldest durable revisions until the size limit is met or about `max` rows are
+    /// evicted. The caller must drop the returned rows after it has released the lock.
     pub(crate) fn evict(&mut self, durable: i64, max: usize) -> Vec<Row> {
         let mut out = Vec::new();
         while self.bytes > self.bound_bytes

@@ -1,13 +1,14 @@
 //! Revisions, and what the index knows about a key's newest version.
 //!
-//! [`Revision`] identifies a version everywhere in the store. [`Meta`] is what a transaction can compare without
-//! reading the value. Both are plain values.
+//! [`Revision`] identifies a version everywhere in the store. [`Meta`] is what a transaction can
+//! compare without reading the value. Both are plain values.
 
 use std::fmt;
 
 /// The position of one change in the store's history: etcd's `main_sub`.
 ///
-/// All changes of a transaction share `main`; `sub` numbers them from 0. Ordered by `main`, then `sub`.
+/// All changes of a transaction share `main`; `sub` numbers them from 0. Ordered by `main`, then
+/// `sub`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Revision {
     /// The store's revision after the transaction.

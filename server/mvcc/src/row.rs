@@ -1,7 +1,8 @@
-//! A row of the history: one change of one key, and its encoding in LMDB (see docs/storage-format.md).
+//! A row of the history: one change of one key, and its encoding in LMDB (see
+//! docs/storage-format.md).
 //!
-//! Rows are immutable. Each has a checksum over its key and value, because LMDB's pages have none. A row with a wrong
-//! checksum is reported and never served.
+//! Rows are immutable. Each has a checksum over its key and value, because LMDB's pages have none.
+//! A row with a wrong checksum is reported and never served.
 
 use bytes::Bytes;
 use keystead_checksum::{crc32c, crc32c_append};
@@ -30,7 +31,8 @@ pub struct Row {
     pub tombstone: bool,
     /// The encoded `KeyValue` of etcd. For a tombstone it contains only the key.
     pub payload: Bytes,
-    /// The time and the author of the revision. Every row of it has them, because compaction removes single rows.
+    /// The time and the author of the revision. Every row of it has them, because compaction
+    /// removes single rows.
     pub stamp: Stamp,
 }
 
@@ -64,7 +66,8 @@ impl Row {
         self.payload.len() + self.stamp.len() + ROW_OVERHEAD_BYTES
     }
 
-    /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared first.
+    /// Encodes what precedes the payload in the row's stored value into `out`, which is cleared
+    /// first.
     pub(crate) fn encode_header(&self, out: &mut Vec<u8>) {
         out.clear();
         let previous = if self.previous.is_some() {

@@ -1,8 +1,9 @@
 //! The state that `Store`, `Writer` and `Flusher` share, and the lock that protects it.
 //!
-//! A reader holds the lock shared for at most a few hundred keys, the writer for one operation, the flusher for a few
-//! hundred rows. It is never held during an LMDB commit. A reader that needs rows from LMDB opens its LMDB transaction
-//! before it releases the lock. So each row that it found in the index is either in memory or in that transaction.
+//! A reader holds the lock shared for at most a few hundred keys, the writer for one operation, the
+//! flusher for a few hundred rows. It is never held during an LMDB commit. A reader that needs rows
+//! from LMDB opens its LMDB transaction before it releases the lock. So each row that it found in
+//! the index is either in memory or in that transaction.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -49,8 +50,8 @@ pub(crate) struct StoreState {
     pub queue: VecDeque<Arc<SealedEntry>>,
     pub queued_bytes: u64,
     pub env: Arc<Environment>,
-    /// The newest revision that readers see. The index may already contain newer versions, from the entry that is being
-    /// applied.
+    /// The newest revision that readers see. The index may already contain newer versions, from the
+    /// entry that is being applied.
     pub published: i64,
     /// The newest revision that is on disk.
     pub durable: i64,

@@ -1,4 +1,5 @@
-//! The few bytes that the state machine stores with each row: the time and the author of its revision.
+//! The few bytes that the state machine stores with each row: the time and the author of its
+//! revision.
 //!
 //! This crate does not interpret them. They are part of no hash and of no `KeyValue`.
 

@@ -1,4 +1,5 @@
-//! Errors of LMDB and the file system. A full disk has its own kind, because the member can recover from it.
+//! Errors of LMDB and the file system. A full disk has its own kind, because the member can recover
+//! from it.
 
 use std::io;
 use std::path::PathBuf;
@@ -11,7 +12,8 @@ pub enum StorageError {
     /// The disk, the user's disk quota or the map is full. Earlier commits are kept.
     #[error("no space is left for the store")]
     Full,
-    /// Reading or writing a file failed. After a failed sync only a restart can tell what is on the disk.
+    /// Reading or writing a file failed. After a failed sync only a restart can tell what is on the
+    /// disk.
     #[error("the store's files: {0}")]
     Io(io::Error),
     /// The process may not map the store's file. The field is the size of the map in bytes.

@@ -18,13 +18,15 @@ fn lowest_limit(groups: &str, mounts: &str) -> Option<u64> {
 /// Version 2 writes "max" for no limit, and version 1 a number above any machine's memory.
 fn read_limit(file: &Path) -> Option<u64> {
     let text = fs::read_to_string(file).ok()?;
-    // In `memory.stat`, version 1 reports the lowest limit of all groups above, even those that a container cannot see.
+    // In `memory.stat`, version 1 reports the lowest limit of all groups above, even those that a
+    // container cannot see.
     let mut lines = text.lines();
     let inherited = lines.find_map(|line| line.strip_prefix("hierarchical_memory_limit "));
     inherited.unwrap_or(&text).trim().parse().ok()
 }
 
-/// The files that may hold a limit, if `mount` is a line of mountinfo for a hierarchy with the memory controller.
+/// The files that may hold a limit, if `mount` is a line of mountinfo for a hierarchy with the
+/// memory controller.
 fn limit_files(groups: &str, mount: &str) -> Option<Vec<PathBuf>> {
     let (place, kind) = mount.split_once(" - ")?;
     let (mut place, mut kind) = (place.split(' ').skip(3), kind.split(' '));

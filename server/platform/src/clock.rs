@@ -1,4 +1,5 @@
-//! Two clocks that cannot be set and never go back. They run at the same rate, so their difference is the time in suspend.
+//! Two clocks that cannot be set and never go back. They run at the same rate, so their difference
+//! is the time in suspend.
 
 use std::time::Duration;
 
@@ -9,7 +10,8 @@ pub fn time_since_boot() -> Duration {
     os::time_since_boot()
 }
 
-/// The time since the machine started, without the time that it was suspended. [`std::time::Instant`] reads this clock.
+/// The time since the machine started, without the time that it was suspended.
+/// [`std::time::Instant`] reads this clock.
 pub fn time_awake() -> Duration {
     os::time_awake()
 }

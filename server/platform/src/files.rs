@@ -1,4 +1,5 @@
-//! Durability and disk space. "Durable" means that the data survives a power cut, so the drive's own cache is flushed too.
+//! Durability and disk space. "Durable" means that the data survives a power cut, so the drive's
+//! own cache is flushed too.
 
 use std::fs::File;
 use std::io;
@@ -6,7 +7,8 @@ use std::path::Path;
 
 use crate::os;
 
-/// Whether a write to a file that was opened with `O_DSYNC` is durable. If not, a sync must follow it.
+/// Whether a write to a file that was opened with `O_DSYNC` is durable. If not, a sync must follow
+/// it.
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = os::SYNCHRONOUS_WRITES_ARE_DURABLE;
 
 /// Linux cuts a request to read ahead to the device's limit, which by default is this much.
@@ -36,15 +38,18 @@ pub fn sync_dir(dir: &Path) -> io::Result<()> {
     sync_all(&File::open(dir)?)
 }
 
-/// Reserves disk space for the first `size_bytes` of a file that is about to be written. Its length stays the same.
+/// Reserves disk space for the first `size_bytes` of a file that is about to be written. Its length
+/// stays the same.
 ///
 /// # Errors
-/// [`io::ErrorKind::Unsupported`] if the file system cannot reserve space. After another error, a part may be reserved.
+/// [`io::ErrorKind::Unsupported`] if the file system cannot reserve space. After another error, a
+/// part may be reserved.
 pub fn reserve(file: &File, size_bytes: u64) -> io::Result<()> {
     os::reserve(file, size_bytes)
 }
 
-/// Like [`reserve`], but a shorter file also grows to `size_bytes`, and keeps the space after it is closed.
+/// Like [`reserve`], but a shorter file also grows to `size_bytes`, and keeps the space after it is
+/// closed.
 ///
 /// # Errors
 /// As for [`reserve`]. The file may have grown.
@@ -52,7 +57,8 @@ pub fn allocate(file: &File, size_bytes: u64) -> io::Result<()> {
     os::allocate(file, size_bytes)
 }
 
-/// Drops the cached pages of a synced file, so that later reads come from the device. The file must be open for reading.
+/// Drops the cached pages of a synced file, so that later reads come from the device. The file must
+/// be open for reading.
 ///
 /// # Errors
 /// The system refused.
@@ -60,8 +66,8 @@ pub fn drop_cached_pages(file: &File) -> io::Result<()> {
     os::drop_cached_pages(file)
 }
 
-/// Starts reading a part of a file into the system's cache, and does not wait for it. This is only advice, so it has no
-/// error.
+/// Starts reading a part of a file into the system's cache, and does not wait for it. This is only
+/// advice, so it has no error.
 pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) {
     for from in (offset..offset.saturating_add(size_bytes)).step_by(READ_AHEAD_BYTES as usize) {
         let left_bytes = size_bytes - (from - offset);
@@ -71,8 +77,8 @@ pub fn read_ahead(file: &File, offset: u64, size_bytes: u64) {
     }
 }
 
-/// Turns copy-on-write off for new files in a directory, so that reserved space stays reserved when it is overwritten. Does
-/// nothing where the file system has no such switch.
+/// Turns copy-on-write off for new files in a directory, so that reserved space stays reserved when
+/// it is overwritten. Does nothing where the file system has no such switch.
 pub fn overwrite_in_place(dir: &Path) {
     os::overwrite_in_place(dir);
 }

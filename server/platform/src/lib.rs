@@ -1,8 +1,9 @@
-//! What the member and the command line do differently on Linux and macOS. No other crate of the server asks which system it
-//! runs on.
+//! What the member and the command line do differently on Linux and macOS. No other crate of the
+//! server asks which system it runs on.
 //!
-//! The public functions state what holds on every system. `linux.rs` and `macos.rs` make the calls, under the same names and
-//! in the same order. `portable.rs` holds the parts of `macos.rs` that are plain POSIX, so that Linux can test them.
+//! The public functions state what holds on every system. `linux.rs` and `macos.rs` make the calls,
+//! under the same names and in the same order. `portable.rs` holds the parts of `macos.rs` that are
+//! plain POSIX, so that Linux can test them.
 
 #![allow(unsafe_code, reason = "system calls")]
 

@@ -26,8 +26,8 @@ use crate::usage::ProcessUsage;
 
 pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = true;
 
-/// With this value, a thread gets about a tenth of a normal thread's CPU time when all cores are busy, and a whole core
-/// otherwise.
+/// With this value, a thread gets about a tenth of a normal thread's CPU time when all cores are
+/// busy, and a whole core otherwise.
 const NICE: i32 = 10;
 
 pub fn time_since_boot() -> Duration {
@@ -120,7 +120,8 @@ struct Stat {
 
 impl Stat {
     fn parse(line: &str) -> io::Result<Self> {
-        // The program's name, in parentheses, may contain spaces and parentheses. The third field follows it.
+        // The program's name, in parentheses, may contain spaces and parentheses. The third field
+        // follows it.
         let after_name = line.rsplit_once(") ").map_or("", |(_, fields)| fields);
         let fields: Vec<u64> = after_name
             .split_ascii_whitespace()
@@ -160,7 +161,8 @@ pub fn stop_with_this_thread(command: &mut Command) {
             false => Err(Errno::SRCH.into()),
         }
     };
-    // SAFETY: between fork and exec, `in_child` makes two system calls. It allocates nothing and takes no lock.
+    // SAFETY: between fork and exec, `in_child` makes two system calls. It allocates nothing and
+    // takes no lock.
     unsafe { command.pre_exec(in_child) };
 }
 

@@ -24,7 +24,8 @@ pub const SYNCHRONOUS_WRITES_ARE_DURABLE: bool = false;
 /// The limit on open files that setrlimit(2) always accepts.
 const OPEN_MAX: u64 = 10_240;
 
-/// clock_gettime(3). `CLOCK_MONOTONIC` also counts a suspend, but its rate is adjusted, so it drifts from [`time_awake`].
+/// clock_gettime(3). `CLOCK_MONOTONIC` also counts a suspend, but its rate is adjusted, so it
+/// drifts from [`time_awake`].
 pub fn time_since_boot() -> Duration {
     read_clock(libc::CLOCK_MONOTONIC_RAW)
 }
@@ -37,8 +38,8 @@ pub fn sync_data(file: &File) -> io::Result<()> {
     sync_all(file)
 }
 
-/// fcntl(2): only `F_FULLFSYNC` flushes the drive's cache. There is no fallback to `fsync` for a file system that lacks it,
-/// because a power cut would then lose acknowledged writes.
+/// fcntl(2): only `F_FULLFSYNC` flushes the drive's cache. There is no fallback to `fsync` for a
+/// file system that lacks it, because a power cut would then lose acknowledged writes.
 pub fn sync_all(file: &File) -> io::Result<()> {
     retry_on_intr(|| fcntl_fullfsync(file)).map_err(|error| match is_unsupported(error) {
         true => io::Error::new(
@@ -57,8 +58,8 @@ pub fn allocate(file: &File, size_bytes: u64) -> io::Result<()> {
     portable::allocate(file, size_bytes, preallocate)
 }
 
-/// fcntl(2): adds `more_bytes` after the file's last block, all of them or none. Closing the file frees what lies beyond its
-/// length.
+/// fcntl(2): adds `more_bytes` after the file's last block, all of them or none. Closing the file
+/// frees what lies beyond its length.
 fn preallocate(file: &File, more_bytes: u64) -> io::Result<()> {
     let mut request = libc::fstore_t {
         fst_flags: libc::F_ALLOCATEALL,
@@ -100,7 +101,8 @@ pub fn memory_limit_bytes() -> Option<u64> {
 pub fn max_open_files() -> Option<u64> {
     let mut files: c_int = 0;
     let mut size_bytes = size_of::<c_int>();
-    // SAFETY: the name ends with a zero, `size_bytes` is the size of `files`, and no new value is passed.
+    // SAFETY: the name ends with a zero, `size_bytes` is the size of `files`, and no new value is
+    // passed.
     let status = unsafe {
         let (name, value) = (c"kern.maxfilesperproc".as_ptr(), (&raw mut files).cast());
         libc::sysctlbyname(name, value, &raw mut size_bytes, ptr::null_mut(), 0)
@@ -109,8 +111,8 @@ pub fn max_open_files() -> Option<u64> {
     Some(files.unwrap_or(OPEN_MAX))
 }
 
-/// The nice value belongs to the whole process, so the thread gets a lower class of service. The class "background" would
-/// throttle its reads and writes too much.
+/// The nice value belongs to the whole process, so the thread gets a lower class of service. The
+/// class "background" would throttle its reads and writes too much.
 pub fn lower_priority() -> io::Result<()> {
     // SAFETY: the call takes no pointer and changes only the calling thread.
     match unsafe { libc::pthread_set_qos_class_self_np(libc::qos_class_t::QOS_CLASS_UTILITY, 0) } {
@@ -125,7 +127,8 @@ pub const FAULTS_OF: c_int = libc::RUSAGE_SELF;
 pub fn process_usage() -> io::Result<ProcessUsage> {
     const SIZE_BYTES: c_int = size_of::<libc::proc_taskallinfo>() as c_int;
     let mut about = MaybeUninit::<libc::proc_taskallinfo>::zeroed();
-    // SAFETY: the buffer has `SIZE_BYTES`, and the structure holds only integers, for which zeros are valid.
+    // SAFETY: the buffer has `SIZE_BYTES`, and the structure holds only integers, for which zeros
+    // are valid.
     let about = unsafe {
         let (pid, buffer) = (libc::getpid(), about.as_mut_ptr().cast());
         if libc::proc_pidinfo(pid, libc::PROC_PIDTASKALLINFO, 0, buffer, SIZE_BYTES) != SIZE_BYTES {

@@ -6,7 +6,8 @@ use std::thread;
 
 use crate::os;
 
-/// Above a flush transaction of large rows, which LMDB allocates row by row and frees at its commit.
+/// Above a flush transaction of large rows, which LMDB allocates row by row and frees at its
+/// commit.
 const REUSED_BYTES: usize = 8 << 20;
 /// glibc never raises its limit for the free end of a heap above this.
 const LARGEST_REUSED_BYTES: usize = 64 << 20;
@@ -17,7 +18,8 @@ const TRIMMED_HEAPS: usize = 40;
 
 static HAS_THREAD_ENDED: AtomicBool = AtomicBool::new(false);
 
-/// The memory that this process may use: the machine's, or the limit of its container if that is lower.
+/// The memory that this process may use: the machine's, or the limit of its container if that is
+/// lower.
 pub fn memory_bytes() -> u64 {
     // SAFETY: the call takes no pointer.
     let pages = unsafe { libc::sysconf(libc::_SC_PHYS_PAGES) };
@@ -28,8 +30,9 @@ pub fn memory_bytes() -> u64 {
 
 /// Makes all threads share at most `heaps` heaps. Call it before they start.
 ///
-/// glibc creates up to eight heaps for each core, and what is freed in one serves no other. So each heap could keep as much
-/// as the whole process needs at once. The operator's own setting stays, and other allocators are not affected.
+/// glibc creates up to eight heaps for each core, and what is freed in one serves no other. So each
+/// heap could keep as much as the whole process needs at once. The operator's own setting stays,
+/// and other allocators are not affected.
 pub fn limit_heaps(heaps: usize) {
     let is_tuned = std::env::var_os("MALLOC_ARENA_MAX").is_some()
         || std::env::var("GLIBC_TUNABLES").is_ok_and(|it| it.contains("arena_max"));
@@ -48,18 +51,19 @@ fn cores() -> usize {
 
 /// Makes the allocator reuse up to some megabytes of freed memory in each thread.
 ///
-/// glibc returns freed memory to the kernel from 128 KiB on, so each large row would cause a page fault for each of its
-/// pages. When a larger block is freed, it raises that limit to twice the block's size: see `M_MMAP_THRESHOLD` in
-/// mallopt(3). Setting it with `mallopt` would end that adjustment and override the operator's `GLIBC_TUNABLES`. With other
-/// allocators this function has no effect.
+/// glibc returns freed memory to the kernel from 128 KiB on, so each large row would cause a page
+/// fault for each of its pages. When a larger block is freed, it raises that limit to twice the
+/// block's size: see `M_MMAP_THRESHOLD` in mallopt(3). Setting it with `mallopt` would end that
+/// adjustment and override the operator's `GLIBC_TUNABLES`. With other allocators this function has
+/// no effect.
 pub fn reuse_freed_memory() {
     drop(black_box(Vec::<u8>::with_capacity(REUSED_BYTES)));
 }
 
 /// Returns the freed memory of all heaps to the system, except at the end of each.
 ///
-/// Threads that allocate wait meanwhile, for a time that grows with the number of free blocks. With other allocators than
-/// glibc's this function has no effect.
+/// Threads that allocate wait meanwhile, for a time that grows with the number of free blocks. With
+/// other allocators than glibc's this function has no effect.
 pub fn trim_heaps() {
     #[cfg(target_env = "gnu")]
     // SAFETY: the call takes no pointer, and locks the allocator.
@@ -77,7 +81,8 @@ pub fn trim_heaps_of_ended_threads() {
     }
 }
 
-/// Whether a thread has called [`trim_heap_of_thread`] since the last [`trim_heaps_of_ended_threads`].
+/// Whether a thread has called [`trim_heap_of_thread`] since the last
+/// [`trim_heaps_of_ended_threads`].
 pub fn has_thread_ended() -> bool {
     HAS_THREAD_ENDED.load(Ordering::Relaxed)
 }
@@ -97,14 +102,16 @@ fn trim_on_new_threads(count: usize) {
     }
 }
 
-/// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread exits.
+/// Returns the freed memory at the end of this thread's heap to the system. Call it before a thread
+/// exits.
 pub fn trim_heap_of_thread() {
     HAS_THREAD_ENDED.store(true, Ordering::Relaxed);
     trim_end_of_heap();
 }
 
-/// glibc keeps the heap for a later thread. It shortens a heap only when the free part at its end exceeds the limit of
-/// [`reuse_freed_memory`], so this function exceeds it with blocks that it never touches.
+/// glibc keeps the heap for a later thread. It shortens a heap only when the free part at its end
+/// exceeds the limit of [`reuse_freed_memory`], so this function exceeds it with blocks that it
+/// never touches.
 fn trim_end_of_heap() {
     const BLOCK_BYTES: usize = REUSED_BYTES / 2;
     if cfg!(target_env = "gnu") {

@@ -1,4 +1,5 @@
-//! Stand-ins in plain POSIX for calls that only Linux has. macOS uses them, and the tests run them on Linux too.
+//! Stand-ins in plain POSIX for calls that only Linux has. macOS uses them, and the tests run them
+//! on Linux too.
 
 use std::fs::{self, File};
 use std::io;
@@ -49,7 +50,8 @@ pub fn drop_cached_pages(file: &File) -> io::Result<()> {
         return Ok(());
     }
     let (access, sharing, descriptor) = (libc::PROT_READ, libc::MAP_SHARED, file.as_raw_fd());
-    // SAFETY: the system chooses the address, no reference to the mapping is made, and only this mapping is removed.
+    // SAFETY: the system chooses the address, no reference to the mapping is made, and only this
+    // mapping is removed.
     unsafe {
         let map = libc::mmap(ptr::null_mut(), size_bytes, access, sharing, descriptor, 0);
         if map == libc::MAP_FAILED {

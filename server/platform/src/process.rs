@@ -22,7 +22,8 @@ pub fn raise_open_file_limit() {
     }
 }
 
-/// Sets the soft limit to the lower of the hard limit and the system's own. `None` stands for no limit.
+/// Sets the soft limit to the lower of the hard limit and the system's own. `None` stands for no
+/// limit.
 fn highest(limit: Rlimit, of_system: Option<u64>) -> Rlimit {
     Rlimit {
         current: limit.maximum.into_iter().chain(of_system).min(),
@@ -30,20 +31,21 @@ fn highest(limit: Rlimit, of_system: Option<u64>) -> Rlimit {
     }
 }
 
-/// Lowers the priority of the calling thread, for work that is not urgent. This cannot be undone, and threads that it starts
-/// later may inherit it, so call it only on threads that are started for one task. They must not hold locks for which other
-/// threads wait.
+/// Lowers the priority of the calling thread, for work that is not urgent. This cannot be undone,
+/// and threads that it starts later may inherit it, so call it only on threads that are started for
+/// one task. They must not hold locks for which other threads wait.
 pub fn lower_priority() {
     if let Err(error) = os::lower_priority() {
         tracing::debug!(%error, "could not lower a thread's priority");
     }
 }
 
-/// How often the calling thread has waited for a page of a memory map to come from the disk. On macOS it counts all threads
-/// of the process.
+/// How often the calling thread has waited for a page of a memory map to come from the disk. On
+/// macOS it counts all threads of the process.
 pub fn major_faults() -> u64 {
     let mut usage = MaybeUninit::<libc::rusage>::zeroed();
-    // SAFETY: `usage` is valid for writing. It holds only integers, so it is valid even if the call fails.
+    // SAFETY: `usage` is valid for writing. It holds only integers, so it is valid even if the call
+    // fails.
     let usage = unsafe {
         libc::getrusage(os::FAULTS_OF, usage.as_mut_ptr());
         usage.assume_init()
@@ -59,14 +61,15 @@ pub fn process_usage() -> io::Result<ProcessUsage> {
     os::process_usage()
 }
 
-/// Makes the kernel send SIGTERM to the child process when the thread that spawned it exits. Does nothing on macOS,
-/// which has no such feature.
+/// Makes the kernel send SIGTERM to the child process when the thread that spawned it exits. Does
+/// nothing on macOS, which has no such feature.
 pub fn stop_with_this_thread(command: &mut Command) {
     os::stop_with_this_thread(command);
 }
 
-/// Exits without running exit handlers or destructors, which is required while other threads may use TLS. Once the
-/// destructor of AWS-LC has run, a thread that needs its first random number aborts the process.
+/// Exits without running exit handlers or destructors, which is required while other threads may
+/// use TLS. Once the destructor of AWS-LC has run, a thread that needs its first random number
+/// aborts the process.
 pub fn exit_immediately(code: u8) -> ! {
     // SAFETY: `_exit` has no preconditions.
     unsafe { libc::_exit(code.into()) }

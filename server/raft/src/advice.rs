@@ -2,7 +2,8 @@
 
 /// How to replace a member whose data cannot be used. It continues a sentence.
 ///
-/// `member remove` revokes a certificate of `keystead init`, so `member add` cannot bring such a member back.
+/// `member remove` revokes a certificate of `keystead init`, so `member add` cannot bring such a
+/// member back.
 pub const REPLACE_MEMBER: &str = "move this member's data directory away and replace the member. In a cluster created by \
     `keystead init`, run `keystead cert member DIRECTORY HOST --replace NAME`. In other clusters, restart it if it has \
     --initial-cluster-state=auto; otherwise run `keystead member remove NAME` if it is still listed, then \

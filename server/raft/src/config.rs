@@ -1,4 +1,5 @@
-//! The configuration of a member. The server's configuration checks the values; this crate trusts them.
+//! The configuration of a member. The server's configuration checks the values; this crate trusts
+//! them.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -23,16 +24,18 @@ pub struct Config {
     pub data_dir: PathBuf,
     /// The directory of the log, if it is not in the data directory.
     pub wal_dir: Option<PathBuf>,
-    /// The ids of this member and its cluster. A directory that was used before must have the same ids.
+    /// The ids of this member and its cluster. A directory that was used before must have the same
+    /// ids.
     pub identity: Identity,
-    /// The voters of a new cluster, with their ids, names and peer URLs; the same list on every initial member. Ignored
-    /// if the directory was used before. Empty if the member joins a running cluster.
+    /// The voters of a new cluster, with their ids, names and peer URLs; the same list on every
+    /// initial member. Ignored if the directory was used before. Empty if the member joins a
+    /// running cluster.
     pub founders: Vec<Member>,
-    /// In the start mode `auto`, the peer URLs in `--initial-cluster`. As the leader, the member then admits new members
-    /// that ask for it, and removes members with other URLs that stay down.
+    /// In the start mode `auto`, the peer URLs in `--initial-cluster`. As the leader, the member
+    /// then admits new members that ask for it, and removes members with other URLs that stay down.
     pub permanent_peer_urls: Option<Vec<String>>,
-    /// Whether to continue as the only member, for good, if the other members are lost. The log gets an entry that removes
-    /// them. It acts at most once in a data directory.
+    /// Whether to continue as the only member, for good, if the other members are lost. The log
+    /// gets an entry that removes them. It acts at most once in a data directory.
     pub force_new_cluster: bool,
     /// Whether to refuse membership changes that could cost the cluster its quorum.
     pub strict_reconfig_check: bool,
@@ -44,16 +47,18 @@ pub struct Config {
     pub tls: Option<PeerTls>,
     /// The interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// A follower campaigns after hearing nothing from the leader for 1.1 to 1.3 times this, chosen at random.
+    /// A follower campaigns after hearing nothing from the leader for 1.1 to 1.3 times this, chosen
+    /// at random.
     pub election_timeout: Duration,
     /// Limits of the replicated state. The quota must be the same on every member.
     pub limits: Limits,
-    /// The size of a log's first segment. Each further one is twice as long, up to `wal_segment_bytes`.
+    /// The size of a log's first segment. Each further one is twice as long, up to
+    /// `wal_segment_bytes`.
     pub wal_first_segment_bytes: u64,
     /// The largest size of a log segment.
     pub wal_segment_bytes: u64,
-    /// About this many bytes of the log are kept although the store has them, so that a slow follower gets log entries
-    /// instead of a snapshot.
+    /// About this many bytes of the log are kept although the store has them, so that a slow
+    /// follower gets log entries instead of a snapshot.
     pub wal_retained_bytes: u64,
     /// Memory for the recent history, from which reads and up-to-date watches are served.
     pub ring_bytes: usize,
@@ -67,8 +72,9 @@ pub struct Config {
     pub map_bytes: u64,
     /// The interval of index checkpoints, which make a start fast.
     pub checkpoint_interval: Duration,
-    /// Revisions that one step of physical compaction removes. The default is ten times that of etcd, because a step blocks
-    /// neither writers nor readers here and each step costs a transaction.
+    /// Revisions that one step of physical compaction removes. The default is ten times that of
+    /// etcd, because a step blocks neither writers nor readers here and each step costs a
+    /// transaction.
     pub compaction_batch: usize,
     /// The pause between these steps.
     pub compaction_pause: Duration,
@@ -137,8 +143,9 @@ impl Config {
         flush_space(self.unflushed_limit_bytes)
     }
 
-    /// The disk space to reserve: the log's next segment, which has `next_segment_bytes`, and the space to flush everything
-    /// that may wait. While segments still grow, the whole log is smaller than the next one.
+    /// The disk space to reserve: the log's next segment, which has `next_segment_bytes`, and the
+    /// space to flush everything that may wait. While segments still grow, the whole log is smaller
+    /// than the next one.
     pub(crate) fn ballast_bytes(&self, next_segment_bytes: u64) -> u64 {
         let log_bytes = match next_segment_bytes < self.wal_segment_bytes {
             true => next_segment_bytes.min(self.unflushed_limit_bytes),
@@ -153,8 +160,9 @@ impl Config {
     }
 }
 
-/// The space that the store may need to flush `waiting_bytes`. Besides these, one entry may be on its way to the log and one may
-/// be being applied. The factor 2 is for rows just above half a page, which take a whole page.
+/// The space that the store may need to flush `waiting_bytes`. Besides these, one entry may be on
+/// its way to the log and one may be being applied. The factor 2 is for rows just above half a
+/// page, which take a whole page.
 fn flush_space(waiting_bytes: u64) -> u64 {
     2 * (waiting_bytes + 2 * ENTRY_BYTES as u64)
 }
@@ -168,8 +176,8 @@ pub struct PeerTls {
     pub handshakes: Arc<Handshakes>,
     /// The certificates that the cluster has revoked.
     pub revocations: Revocations,
-    /// The address from which this member connects, because the others look for it in its certificate. By default the
-    /// system chooses one.
+    /// The address from which this member connects, because the others look for it in its
+    /// certificate. By default the system chooses one.
     pub local_ip: Option<IpAddr>,
 }
 

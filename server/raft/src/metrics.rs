@@ -1,5 +1,5 @@
-//! A member's metrics: applying, leading, and the traffic with other members. The core thread writes them, and a scrape
-//! reads them. The log and the flusher have their own.
+//! A member's metrics: applying, leading, and the traffic with other members. The core thread
+//! writes them, and a scrape reads them. The log and the flusher have their own.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +25,8 @@ static SNAPSHOTS: [u64; 10] = doubling(100_000_000);
 /// The metrics of one member. Durations are in nanoseconds.
 #[derive(Debug)]
 pub struct Metrics {
-    /// The duration of applying a record, by kind. Refused records come first, successful ones second.
+    /// The duration of applying a record, by kind. Refused records come first, successful ones
+    /// second.
     applies: Vec<[Histogram; 2]>,
     /// The operations of applied records.
     pub operations: Operations,
@@ -122,8 +123,8 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// The duration of applying a record, by kind and by whether it succeeded. A log entry is measured as a whole, and its
-    /// time is divided equally among its records.
+    /// The duration of applying a record, by kind and by whether it succeeded. A log entry is
+    /// measured as a whole, and its time is divided equally among its records.
     pub fn applies(&self) -> impl Iterator<Item = (RecordKind, bool, Distribution)> {
         let kinds = self.applies.iter().enumerate().filter_map(|(kind, pair)| {
             let kind = RecordKind::try_from(i32::try_from(kind).ok()?).ok()?;

@@ -1,5 +1,5 @@
-//! The handle to openraft's core. It has a file of its own because it refers to the state machine, which imports the
-//! types in `type_config`.
+//! The handle to openraft's core. It has a file of its own because it refers to the state machine,
+//! which imports the types in `type_config`.
 
 use openraft::async_runtime::WatchReceiver as _;
 

@@ -1,9 +1,10 @@
-//! Runs members in a simulation, for tests/simulation: on one thread, in simulated time, with turmoil's network and a log on
-//! simulated files. Built only with the feature `simulation`, and active only on threads that called [`enter`].
+//! Runs members in a simulation, for tests/simulation: on one thread, in simulated time, with
+//! turmoil's network and a log on simulated files. Built only with the feature `simulation`, and
+//! active only on threads that called [`enter`].
 //!
-//! Loops that normally have their own thread run as local tasks of the simulated host, and blocking work runs immediately.
-//! The store is the real one. It commits within one step of its loop, so a host that is stopped between two steps keeps what
-//! was committed.
+//! Loops that normally have their own thread run as local tasks of the simulated host, and blocking
+//! work runs immediately. The store is the real one. It commits within one step of its loop, so a
+//! host that is stopped between two steps keeps what was committed.
 
 use std::sync::{Arc, OnceLock};
 
@@ -35,8 +36,8 @@ pub struct Environment {
     pub inspector: Inspector,
 }
 
-/// Read access to a member's internal state, to check invariants. Clones refer to the same member. The member's log stays
-/// open while a clone exists.
+/// Read access to a member's internal state, to check invariants. Clones refer to the same member.
+/// The member's log stays open while a clone exists.
 #[derive(Clone, Default)]
 pub struct Inspector(Arc<OnceLock<OpenMember>>);
 
@@ -83,7 +84,8 @@ impl Inspector {
             member_state,
             found,
         };
-        // A second start with the same value is a mistake of the caller; the value then keeps referring to the first start.
+        // A second start with the same value is a mistake of the caller; the value then keeps
+        // referring to the first start.
         self.0.set(member).ok();
     }
 
@@ -161,7 +163,8 @@ fn durable(log: &LogReader) -> Durable {
 }
 
 impl Consensus {
-    /// Starts the member in the simulated host in which the caller runs. Otherwise like [`Consensus::start`].
+    /// Starts the member in the simulated host in which the caller runs. Otherwise like
+    /// [`Consensus::start`].
     ///
     /// # Errors
     /// See [`StartError`]. Tasks that are already running end with the host.

@@ -1,5 +1,5 @@
-//! The signature algorithms of tokens: their names in RFC 7518 and their implementation in aws-lc-rs.
-//! `keys.rs` and `jwt.rs` use them.
+//! The signature algorithms of tokens: their names in RFC 7518 and their implementation in
+//! aws-lc-rs. `keys.rs` and `jwt.rs` use them.
 
 use std::fmt;
 

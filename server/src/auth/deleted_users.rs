@@ -1,5 +1,5 @@
-//! Notifies open streams that their user was deleted. A watch checks permissions only when it is created, and would
-//! otherwise deliver keys for ever.
+//! Notifies open streams that their user was deleted. A watch checks permissions only when it is
+//! created, and would otherwise deliver keys for ever.
 
 use std::sync::Arc;
 
@@ -36,7 +36,8 @@ impl DeletedUsers {
         let _no_streams = self.0.send(Deletion::Unknown);
     }
 
-    /// Waits until the user of `credential` is deleted, from this call on. Returns the refusal for the user's calls.
+    /// Waits until the user of `credential` is deleted, from this call on. Returns the refusal for
+    /// the user's calls.
     pub(crate) fn wait<Missing: Fn(&str) -> bool>(
         &self,
         credential: Option<Arc<Credential>>,

@@ -2,7 +2,8 @@
 //! milliseconds of CPU time, so only a few run at a time, on threads of their own. Many logins at
 //! once must not slow down the other calls.
 //!
-//! Users take turns, so that the clients with one outdated password do not keep all others from logging in.
+//! Users take turns, so that the clients with one outdated password do not keep all others from
+//! logging in.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};

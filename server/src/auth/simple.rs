@@ -150,7 +150,8 @@ impl SimpleTokens {
         table.reach(auth_revision);
     }
 
-    /// Notes that a snapshot has replaced the state. If users or roles have changed, any token may be revoked.
+    /// Notes that a snapshot has replaced the state. If users or roles have changed, any token may
+    /// be revoked.
     pub(crate) fn restored(&self, auth_revision: u64) {
         let mut table = self.table.write();
         if table.auth_revision != auth_revision {
@@ -214,7 +215,8 @@ impl SimpleTokens {
         }
     }
 
-    /// Adds or extends the tokens of a list that was made `age` ago, once this member is at its auth revision.
+    /// Adds or extends the tokens of a list that was made `age` ago, once this member is at its
+    /// auth revision.
     pub(crate) fn merge(&self, list: TokenList, age: Duration) {
         self.merge_all([(list, age)]);
     }
@@ -281,7 +283,8 @@ impl SimpleTokens {
 }
 
 impl Table {
-    /// Makes a token valid until `end_ms` at least. A full table first drops its least recently used half.
+    /// Makes a token valid until `end_ms` at least. A full table first drops its least recently
+    /// used half.
     fn extend(&mut self, digest: Digest, user: &str, end_ms: u64) {
         if self.tokens.len() >= MAX_TOKENS {
             let end_ms = |token: &Token| token.end_ms.load(Ordering::Relaxed);

@@ -1,8 +1,8 @@
-//! Remembers which passwords bcrypt has accepted, so that the clients of one user cost a single comparison when they all
-//! log in after a restart or a failover.
+//! Remembers which passwords bcrypt has accepted, so that the clients of one user cost a single
+//! comparison when they all log in after a restart or a failover.
 //!
-//! An entry belongs to a stored hash, not to a user, so a new password or a deleted user needs no invalidation. It holds
-//! an HMAC of the password, whose random key never leaves this process.
+//! An entry belongs to a stored hash, not to a user, so a new password or a deleted user needs no
+//! invalidation. It holds an HMAC of the password, whose random key never leaves this process.
 
 use std::collections::HashMap;
 
@@ -28,8 +28,8 @@ impl VerifiedPasswords {
         }
     }
 
-    /// Returns true if `password` has matched `hash` before, and otherwise the result of `compare`. A wrong password
-    /// always costs a comparison.
+    /// Returns true if `password` has matched `hash` before, and otherwise the result of `compare`.
+    /// A wrong password always costs a comparison.
     pub(super) fn verify(
         &self,
         password: &str,

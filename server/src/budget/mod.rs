@@ -1,24 +1,29 @@
 //! The memory budget: one limit for all requests, responses and events in flight.
 //!
-//! The budget has four pools of fixed size, so that no kind of traffic starves another. A call that holds memory from
-//! one pool waits only for a later pool, in the order requests, events, responses. So calls cannot deadlock, and a
-//! client that stops sending or reading loses its memory when others need it ([`Stall`]).
+//! The budget has four pools of fixed size, so that no kind of traffic starves another. A call that
+//! holds memory from one pool waits only for a later pool, in the order requests, events,
+//! responses. So calls cannot deadlock, and a client that stops sending or reading loses its memory
+//! when others need it ([`Stall`]).
 //!
 //! Small messages never wait for the budget, and need no synchronization between threads.
 //!
-//! Each part of the memory budget is a pool with one wait queue (`pool.rs`). Calls
-//! that fit overtake the first one, but shrink to an eighth of the pool once only they are in its way. A
-//! reservation travels with the message's bytes, and is released when the socket has accepted the last of them.
+//! Each part of the memory budget is a pool with one wait queue (`pool.rs`). Calls that fit
+//! overtake the first one, but shrink to an eighth of the pool once only they are in its way. A
+//! reservation travels with the message's bytes, and is released when the socket has accepted the
+//! last of them.
 //!
-//! 1. A stream starts with a small flow-control window (`net/frames/stream_windows.rs`). A larger message gets the full
-//!    window only after it has reserved memory for its whole length (`net/request_budget.rs`). Every request that holds
-//!    memory can therefore complete, however the client interleaves its frames.
-//! 2. A read gets a response budget (`state/src/response_budget.rs`). If it needs more, it drops its rows, measures the
-//!    rest without loading values, waits for that much memory and runs again (`service/budgeted_read.rs`).
-//! 3. A write whose response may contain many rows first gets a dry run as a read (`state/src/costs/dry_run.rs`). Apply
-//!    has a budget too. A record that exceeds it is still applied completely, and only its response is dropped.
-//! 4. A watcher whose next revision is large waits for memory, or until another stream has encoded the same events
-//!    (`watch/catch_up.rs`).
+//! 1. A stream starts with a small flow-control window (`net/frames/stream_windows.rs`). A larger
+//!    message gets the full window only after it has reserved memory for its whole length
+//!    (`net/request_budget.rs`). Every request that holds memory can therefore complete, however
+//!    the client interleaves its frames.
+//! 2. A read gets a response budget (`state/src/response_budget.rs`). If it needs more, it drops
+//!    its rows, measures the rest without loading values, waits for that much memory and runs again
+//!    (`service/budgeted_read.rs`).
+//! 3. A write whose response may contain many rows first gets a dry run as a read
+//!    (`state/src/costs/dry_run.rs`). Apply has a budget too. A record that exceeds it is still
+//!    applied completely, and only its response is dropped.
+//! 4. A watcher whose next revision is large waits for memory, or until another stream has encoded
+//!    the same events (`watch/catch_up.rs`).
 //! 5. Whenever the member holds memory while it waits for a client, `stall.rs` times the wait.
 
 mod pool;
@@ -36,11 +41,13 @@ pub(crate) const SMALL_RESPONSE_BYTES: usize = 32 << 10;
 /// How often a gRPC response is in memory while it is built: as rows and as a message.
 pub(crate) const GRPC_COPIES: usize = 2;
 
-/// What a member needs beside the budget and the index: its code, recent and unflushed rows, and the log's buffers.
+/// What a member needs beside the budget and the index: its code, recent and unflushed rows, and
+/// the log's buffers.
 const BASE_BYTES: u64 = 128 << 20;
 /// What a waiting call takes beside its message, for its stream, headers and task.
 const CALL_BYTES: usize = 2 << 10;
-/// A small request has this fraction of the memory for waiting calls, so that thousands of large ones can wait.
+/// A small request has this fraction of the memory for waiting calls, so that thousands of large
+/// ones can wait.
 const WAITING_CALLS: usize = 4096;
 /// gRPC's clients accept no larger message.
 const GRPC_MAX_BYTES: usize = i32::MAX as usize - (1 << 20);
@@ -59,14 +66,16 @@ pub struct Budget {
     max_message_bytes: usize,
 }
 
-/// The budget of a member that may use `memory_bytes`. The rest is for the index, the allocator and the cache of the store.
+/// The budget of a member that may use `memory_bytes`. The rest is for the index, the allocator and
+/// the cache of the store.
 pub(crate) fn default_bytes(memory_bytes: u64) -> usize {
     let bytes = (memory_bytes.saturating_sub(BASE_BYTES) / 2).max(memory_bytes / 4);
     usize::try_from(bytes).unwrap_or(usize::MAX).max(MIN_BYTES)
 }
 
 impl Budget {
-    /// Divides `bytes`. Whatever they are, one request of `max_message_bytes` can be written, read and watched.
+    /// Divides `bytes`. Whatever they are, one request of `max_message_bytes` can be written, read
+    /// and watched.
     pub fn new(bytes: usize, max_message_bytes: usize) -> Self {
         Self {
             requests: Pool::new(bytes / 8),
@@ -98,13 +107,15 @@ impl Budget {
         bytes.min(GRPC_MAX_BYTES)
     }
 
-    /// The most previous values that a watcher can get with one revision. They are in memory twice while they are encoded.
+    /// The most previous values that a watcher can get with one revision. They are in memory twice
+    /// while they are encoded.
     pub(crate) fn largest_revision_bytes(&self) -> usize {
         let bytes = (self.events.limit_bytes() / 2).max(self.max_message_bytes);
         bytes.min(GRPC_MAX_BYTES / 2)
     }
 
-    /// Counts a large call that must wait while it holds `bytes`. The last eighth of the places is kept for small calls.
+    /// Counts a large call that must wait while it holds `bytes`. The last eighth of the places is
+    /// kept for small calls.
     ///
     /// # Errors
     /// [`Refusal::TooManyRequests`].

@@ -1,7 +1,8 @@
-//! One part of the budget: a number of bytes that threads take and give back. Waiting takers are served in order.
+//! One part of the budget: a number of bytes that threads take and give back. Waiting takers are
+//! served in order.
 //!
-//! The first taker in the queue may wait long, for memory that a slow client holds. So later takers that fit overtake it,
-//! as long as they cannot starve it.
+//! The first taker in the queue may wait long, for memory that a slow client holds. So later takers
+//! that fit overtake it, as long as they cannot starve it.
 
 use std::collections::VecDeque;
 use std::pin::Pin;
@@ -14,7 +15,8 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
-/// A pool with at most this fraction in use grants any size, so that small holders cannot starve the largest taker.
+/// A pool with at most this fraction in use grants any size, so that small holders cannot starve
+/// the largest taker.
 const NEARLY_EMPTY: usize = 8;
 
 /// A limited number of bytes. Its clones share them.
@@ -52,8 +54,8 @@ enum Grant {
     InTurn,
     /// It overtook a taker that could not have been served anyway.
     Ahead,
-    /// It overtook a taker that waits only for other overtakers. These shares never exceed a nearly empty pool, which
-    /// grants any size.
+    /// It overtook a taker that waits only for other overtakers. These shares never exceed a nearly
+    /// empty pool, which grants any size.
     FromReserve,
 }
 
@@ -129,7 +131,8 @@ impl Pool {
         self.0.refusals.load(Relaxed)
     }
 
-    /// The calls and connections that were ended because they had stalled while this pool was short.
+    /// The calls and connections that were ended because they had stalled while this pool was
+    /// short.
     pub(crate) fn stalls(&self) -> u64 {
         self.0.stalls.load(Relaxed)
     }

@@ -1,5 +1,5 @@
-//! Finds the clients that hold memory, have stopped sending or reading, and keep others waiting. A client may stall for any
-//! time while memory is not short.
+//! Finds the clients that hold memory, have stopped sending or reading, and keep others waiting. A
+//! client may stall for any time while memory is not short.
 
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -28,8 +28,8 @@ struct Waiting {
 }
 
 impl Stall {
-    /// Call it whenever the client is not ready. `moved_bytes` is all that it has sent or read so far. Ready when it must
-    /// give up its memory, because one of `pools` is short.
+    /// Call it whenever the client is not ready. `moved_bytes` is all that it has sent or read so
+    /// far. Ready when it must give up its memory, because one of `pools` is short.
     pub(crate) fn poll(
         &mut self,
         cx: &mut Context<'_>,

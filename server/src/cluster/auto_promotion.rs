@@ -41,7 +41,8 @@ pub(crate) async fn run(member: Arc<LocalMember>) {
 }
 
 async fn promote(member: &LocalMember, id: u64) -> Changed {
-    // The leader asks only for nine tenths of its log. After the barrier, this member has applied all of it.
+    // The leader asks only for nine tenths of its log. After the barrier, this member has applied
+    // all of it.
     member.consensus.read_barrier().await?;
     member_changes::change(member, MemberChange::Promote(id)).await
 }

@@ -1,6 +1,6 @@
 //! Requests that only the leader can serve: lease renewals, remaining lease times and membership
-//! changes. A member that does not lead forwards them for its clients. It also exchanges its auth tokens
-//! with the leader.
+//! changes. A member that does not lead forwards them for its clients. It also exchanges its auth
+//! tokens with the leader.
 //!
 //! This file encodes and handles the requests. Consensus carries them as plain bytes.
 
@@ -22,8 +22,8 @@ use crate::auth::Tokens;
 use crate::error::{Code, GrpcStatus};
 use crate::lease::{Lessor, Remaining, Renewal};
 
-/// Responds to a request of another member. Returns None if this member does not lead or does not know
-/// the request.
+/// Responds to a request of another member. Returns None if this member does not lead or does not
+/// know the request.
 pub(crate) async fn respond(
     lessor: Arc<Lessor>,
     changes: ChangeQueue,
@@ -44,7 +44,8 @@ pub(crate) async fn respond(
     Some(LeaderResponse { body }.encode_to_vec().into())
 }
 
-/// Handles a lease request. Returns None if this member is not the leader or the request is not about leases.
+/// Handles a lease request. Returns None if this member is not the leader or the request is not
+/// about leases.
 pub async fn respond_about_leases(lessor: Arc<Lessor>, request: Bytes) -> Option<Bytes> {
     let body = match LeaderRequest::decode(request).ok()?.body? {
         leader_request::Body::Renew(id) => match lessor.renew(id).await {

@@ -34,8 +34,9 @@ pub struct OtherMembersData {
     name: String,
 }
 
-/// Checks that the member, whose data directory has the id `stored_id`, does not stand in the place of another one. A member may
-/// change its name or its addresses, so only both together prove a mistake.
+/// Checks that the member, whose data directory has the id `stored_id`, does not stand in the place
+/// of another one. A member may change its name or its addresses, so only both together prove a
+/// mistake.
 pub(crate) fn check_owner(
     config: &Config,
     stored_id: u64,

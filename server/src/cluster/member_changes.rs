@@ -37,8 +37,8 @@ pub(crate) async fn change(member: &LocalMember, change: MemberChange) -> Change
     }
 }
 
-/// A change can cost its own response: a removal closes the connections of the removed member, and may
-/// replace the leader. Without a response, the committed membership shows the outcome.
+/// A change can cost its own response: a removal closes the connections of the removed member, and
+/// may replace the leader. Without a response, the committed membership shows the outcome.
 async fn forward(member: &LocalMember, change: &MemberChange) -> Changed {
     if member.consensus.status().leader == 0 {
         return Err(Refusal::NoLeader.into());
@@ -58,8 +58,8 @@ async fn forward(member: &LocalMember, change: &MemberChange) -> Changed {
     }
 }
 
-/// Waits for a leader, and returns the applied members. A removed member never receives the entry that
-/// removes it, but the others report the removal once they have applied it.
+/// Waits for a leader, and returns the applied members. A removed member never receives the entry
+/// that removes it, but the others report the removal once they have applied it.
 async fn committed_members(member: &LocalMember) -> Vec<Member> {
     let mut was_removed = member.was_removed.clone();
     let is_removed = tokio::select! {

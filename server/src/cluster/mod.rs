@@ -1,4 +1,5 @@
-//! Requests from a member to other members: membership changes, and calls that only the leader can serve.
+//! Requests from a member to other members: membership changes, and calls that only the leader can
+//! serve.
 
 pub(crate) mod auto_promotion;
 pub(crate) mod change_queue;

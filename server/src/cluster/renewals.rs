@@ -13,7 +13,8 @@ use crate::lease::{Lessor, Remaining, Renewal};
 /// How long to wait before the next attempt when there is no leader, or when the leader or this
 /// member has yet to apply a change of the lease.
 const LEADER_INTERVAL: Duration = Duration::from_millis(100);
-/// The shortest pause of a renewal. Pauses grow up to [`LEADER_INTERVAL`], because a failover may take only milliseconds.
+/// The shortest pause of a renewal. Pauses grow up to [`LEADER_INTERVAL`], because a failover may
+/// take only milliseconds.
 const FIRST_PAUSE: Duration = Duration::from_millis(5);
 
 /// Asks the leader about leases. If this member leads, it asks the member's own lessor.
@@ -25,8 +26,9 @@ pub struct Renewals {
 }
 
 impl Renewals {
-    /// Creates a client of the leader. `limit` bounds the search for a leader, and the wait for its response. A
-    /// request ends sooner if the leader is silent or replaced, so a shorter timeout would only discard slow responses.
+    /// Creates a client of the leader. `limit` bounds the search for a leader, and the wait for its
+    /// response. A request ends sooner if the leader is silent or replaced, so a shorter timeout
+    /// would only discard slow responses.
     pub fn new(consensus: Consensus, lessor: Arc<Lessor>, limit: Duration) -> Self {
         Self {
             consensus,
@@ -66,8 +68,8 @@ impl Renewals {
     /// Returns the remaining time of a lease, or None if it does not exist.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`] when there is no leader or it did not respond, and the errors of a read
-    /// barrier.
+    /// [`Refusal::NoLeader`] when there is no leader or it did not respond, and the errors of a
+    /// read barrier.
     pub async fn remaining(&self, id: i64) -> Result<Option<Remaining>, Refusal> {
         let began = Instant::now();
         loop {

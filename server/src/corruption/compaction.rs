@@ -87,8 +87,8 @@ fn unchecked(mut hashes: Vec<HashKv>, checked_up_to: i64) -> Vec<HashKv> {
 enum Verdict {
     /// All members have the same hash.
     Equal,
-    /// All responses agree, but some members did not respond. An older compaction may be known to all
-    /// of them.
+    /// All responses agree, but some members did not respond. An older compaction may be known to
+    /// all of them.
     Incomplete,
     /// The members whose hash differs from the majority's, or 0 if no hash has a majority.
     Corrupt(Vec<u64>),
@@ -166,7 +166,8 @@ mod tests {
             (vec![&equal, &other], Verdict::Corrupt(vec![3])),
             (vec![&other, &other], Verdict::Corrupt(vec![ME])),
             (vec![&other, &third], Verdict::Corrupt(vec![0])),
-            // One of three members did not respond and the other two differ, so there is no majority.
+            // One of three members did not respond and the other two differ, so there is no
+            // majority.
             (vec![&missing, &other], Verdict::Corrupt(vec![0])),
             (vec![&other], Verdict::Corrupt(vec![0])),
             (

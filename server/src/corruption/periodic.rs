@@ -34,8 +34,8 @@ pub(super) async fn run(member: &LocalMember) {
     }
 }
 
-/// How long to wait for the other members' hashes. A member sends nothing while it reads its whole store, so a fixed limit
-/// would exclude a large store or a slow disk from every check.
+/// How long to wait for the other members' hashes. A member sends nothing while it reads its whole
+/// store, so a fixed limit would exclude a large store or a slow disk from every check.
 struct HashTimeout {
     base: Duration,
     /// Bounds the growth, so that a member whose disk hangs does not stop the checks of the others.
@@ -60,7 +60,8 @@ async fn check(member: &LocalMember, timeout: &mut HashTimeout) -> Result<(), Re
         .hashes_of_others(before.hash_revision, timeout.after(hashed - began))
         .await;
     timeout.last_wait = hashed.elapsed();
-    // After this barrier, the leader has applied every revision that a correct response can mention.
+    // After this barrier, the leader has applied every revision that a correct response can
+    // mention.
     consensus.read_barrier().await?;
     let after = consensus.hash_at(0).await?;
     let own = OwnHashes {
@@ -196,7 +197,8 @@ mod tests {
                 vec![Ok((8, 5, 20)), Ok((8, 5, 20)), equal.clone(), equal.clone()],
                 Some(2),
             ),
-            // Member 2 has a revision that the leader lacks, but the leader has all acknowledged ones.
+            // Member 2 has a revision that the leader lacks, but the leader has all acknowledged
+            // ones.
             (vec![Ok((7, 5, 26)), equal.clone()], Some(2)),
             (vec![Ok((7, 5, 25)), Ok((7, 7, 25))], Some(3)),
         ] {

@@ -1,4 +1,5 @@
-//! The metrics `keystead_oldest_*_entry_age_seconds`. etcd's counts of entries do not reveal that a single one is stuck.
+//! The metrics `keystead_oldest_*_entry_age_seconds`. etcd's counts of entries do not reveal that a
+//! single one is stuck.
 
 use keystead_metrics::Families;
 

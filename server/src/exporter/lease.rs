@@ -1,4 +1,5 @@
-//! The metrics `etcd_debugging_lease_*`: granted, revoked and renewed leases. Also `keystead_keepalives_*`.
+//! The metrics `etcd_debugging_lease_*`: granted, revoked and renewed leases. Also
+//! `keystead_keepalives_*`.
 
 use keystead_metrics::{Families, Unit};
 

@@ -1,5 +1,5 @@
-//! Renders the text of `/metrics` from the counters in `metrics/` and the member's current state, with one file for each
-//! group of metrics.
+//! Renders the text of `/metrics` from the counters in `metrics/` and the member's current state,
+//! with one file for each group of metrics.
 
 mod backlog;
 mod certificates;

@@ -18,7 +18,8 @@ use tokio::time::Instant;
 const HOLD: Duration = Duration::from_millis(600);
 /// The delays of successive streams. No steady rate puts the same number of calls into each pause.
 const DELAYS_SECS: [u64; 4] = [0, 1, 0, 0];
-/// How long a refused stream is remembered at least. clientv3 waits that long for its first renewal.
+/// How long a refused stream is remembered at least. clientv3 waits that long for its first
+/// renewal.
 const MEMORY: Duration = Duration::from_secs(5);
 /// The most calls that wait after one refused stream. With more concurrent calls, the client's
 /// choice of an endpoint is random enough for the stream to find another member.
@@ -74,7 +75,8 @@ impl GoTurns {
 mod tests {
     use super::*;
 
-    /// Models a client whose stream has just reached the one member of its `endpoints` that refuses.
+    /// Models a client whose stream has just reached the one member of its `endpoints` that
+    /// refuses.
     fn is_renewed_in_time(endpoints: usize, first_call_ms: u64, interval_ms: u64) -> bool {
         let (client, began) = (([10, 0, 0, 1], 1).into(), Instant::now());
         let (mut stream, mut call) = (began, began + Duration::from_millis(first_call_ms));

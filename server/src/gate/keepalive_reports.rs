@@ -1,5 +1,5 @@
-//! Logs and counts the keepalives that this member refuses or delays. Their clients retry silently until a lease expires,
-//! so only the member can show the cause.
+//! Logs and counts the keepalives that this member refuses or delays. Their clients retry silently
+//! until a lease expires, so only the member can show the cause.
 
 use std::fmt::Display;
 use std::time::Duration;

@@ -69,8 +69,8 @@ impl Refusals {
         });
     }
 
-    /// How long a call must wait for its refusal. It never uses more than half of its time limit: at the deadline, the
-    /// client would not know whether its write has run.
+    /// How long a call must wait for its refusal. It never uses more than half of its time limit:
+    /// at the deadline, the client would not know whether its write has run.
     fn hold(&self, metadata: &Metadata) -> Option<Duration> {
         let left = self
             .go_turns

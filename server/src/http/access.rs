@@ -1,7 +1,8 @@
 //! Checks the host and the origin of HTTP requests. `--host-whitelist` protects against DNS
 //! rebinding. `--cors` lists the origins whose web pages may call the member. A browser sends a
-//! simple POST or opens a WebSocket without a preflight request, so such requests from other origins are refused here.
-//! Their other requests change nothing, and the browser hides the responses.
+//! simple POST or opens a WebSocket without a preflight request, so such requests from other
+//! origins are refused here. Their other requests change nothing, and the browser hides the
+//! responses.
 
 use http::header::{
     ACCESS_CONTROL_ALLOW_HEADERS, ACCESS_CONTROL_ALLOW_METHODS, ACCESS_CONTROL_ALLOW_ORIGIN, HOST,
@@ -48,7 +49,8 @@ pub(super) fn refuse(member: &LocalMember, request: &HttpRequest) -> Option<Http
     })
 }
 
-/// Returns the response to a request for a host that is not allowed, or None if the host is allowed.
+/// Returns the response to a request for a host that is not allowed, or None if the host is
+/// allowed.
 fn refuse_unknown_host(config: &Config, head: &Parts) -> Option<HttpResponse> {
     let host = requested_host(head);
     if allows(&config.host_whitelist, host) {

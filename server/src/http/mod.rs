@@ -1,6 +1,6 @@
-//! Serves HTTP requests that are not gRPC: health, metrics, version and `/debug/vars` for operators,
-//! the JSON gateway to the gRPC services, and the web UI. [`access`] checks a client's request first.
-//! The shard's connections call this.
+//! Serves HTTP requests that are not gRPC: health, metrics, version and `/debug/vars` for
+//! operators, the JSON gateway to the gRPC services, and the web UI. [`access`] checks a client's
+//! request first. The shard's connections call this.
 
 mod access;
 mod gateway;

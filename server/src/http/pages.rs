@@ -64,7 +64,8 @@ pub(super) fn variables(member: &LocalMember, head: &Parts) -> HttpResponse {
     document(head, "application/json; charset=utf-8", &variables)
 }
 
-/// Hides the values of the flags that may hold a password or a token, because `/debug/vars` needs no login.
+/// Hides the values of the flags that may hold a password or a token, because `/debug/vars` needs
+/// no login.
 fn without_secrets(arguments: impl Iterator<Item = String>) -> Vec<String> {
     let mut is_secret_next = false;
     let hide = |argument: String| {

@@ -45,7 +45,8 @@ enum Check {
     ServedRead,
     LinearizableRead,
     NonLearner,
-    /// Since its start, the member has been connected with all members that run. Listed like `Disk`.
+    /// Since its start, the member has been connected with all members that run. Listed like
+    /// `Disk`.
     Peers,
 }
 

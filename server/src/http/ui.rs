@@ -1,5 +1,5 @@
-//! Serves the static files of the web UI at `/ui/`. They need no authentication: the web UI gets all data through the
-//! gateway.
+//! Serves the static files of the web UI at `/ui/`. They need no authentication: the web UI gets
+//! all data through the gateway.
 
 use http::request::Parts;
 use keystead_web_ui::{Context, Hosts};

@@ -1,5 +1,5 @@
-//! Finds out at a start which member the data directory belongs to, and lets a removed member begin again in the start mode
-//! `auto`.
+//! Finds out at a start which member the data directory belongs to, and lets a removed member begin
+//! again in the start mode `auto`.
 
 use std::path::Path;
 
@@ -39,8 +39,8 @@ where
     Ok(Some(identity))
 }
 
-/// Records that the member was removed. Members that a recovery has dropped could otherwise form their old cluster again
-/// while the recovered one is down.
+/// Records that the member was removed. Members that a recovery has dropped could otherwise form
+/// their old cluster again while the recovered one is down.
 pub(super) fn record_removal(data_dir: &Path) {
     // Without the marker, the next start learns of the removal again.
     if let Err(error) = Marker::Removed.set(data_dir) {

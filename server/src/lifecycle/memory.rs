@@ -1,7 +1,8 @@
 //! Fits the member to the memory that it may use, and returns to the system what a burst has taken.
 //!
-//! Without trimming, each glibc arena retains two pages of a paginated list. Returning memory immediately makes every
-//! such page fault again, which triples its time. mimalloc retains 50 % more, and saves less than 5 % of the CPU.
+//! Without trimming, each glibc arena retains two pages of a paginated list. Returning memory
+//! immediately makes every such page fault again, which triples its time. mimalloc retains 50 %
+//! more, and saves less than 5 % of the CPU.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +13,8 @@ use crate::config::Config;
 
 /// The allocator gets one heap for this much of the memory budget.
 const BUDGET_PER_HEAP_BYTES: usize = 128 << 20;
-/// How long freed memory stays ready for reuse. Taking it from the system again costs a page fault for each page.
+/// How long freed memory stays ready for reuse. Taking it from the system again costs a page fault
+/// for each page.
 const TRIM_INTERVAL: Duration = Duration::from_secs(10);
 /// Trimming delays allocations, so the pause after it is this many times as long, up to a limit.
 const PAUSE_PER_TRIM: u32 = 100;

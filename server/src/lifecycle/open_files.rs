@@ -1,6 +1,6 @@
-//! Computes the connection limit from the process's limit on open files. `RunningMember` asks for it at
-//! the start. Thousands of connections must leave enough files for the log and the store, because a
-//! member stops if it cannot open the next log segment.
+//! Computes the connection limit from the process's limit on open files. `RunningMember` asks for
+//! it at the start. Thousands of connections must leave enough files for the log and the store,
+//! because a member stops if it cannot open the next log segment.
 
 use std::io;
 

@@ -1,4 +1,5 @@
-//! The certificates with which a member talks to the others, for a running member and for a recovery.
+//! The certificates with which a member talks to the others, for a running member and for a
+//! recovery.
 
 use std::io;
 use std::sync::Arc;
@@ -8,7 +9,8 @@ use keystead_tls::{Acceptor, Connector, Handshakes, Revocations};
 
 use crate::config::Config;
 
-/// Reads the certificates, if there are any. One thread is enough for the few handshakes of members.
+/// Reads the certificates, if there are any. One thread is enough for the few handshakes of
+/// members.
 pub(crate) fn load(config: &Config, revocations: &Revocations) -> io::Result<Option<PeerTls>> {
     let Some(settings) = config.peer_tls.clone() else {
         return Ok(None);

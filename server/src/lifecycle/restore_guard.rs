@@ -1,4 +1,5 @@
-//! Keeps a restore that runs before each start of a member, as in an init container, from creating a second cluster.
+//! Keeps a restore that runs before each start of a member, as in an init container, from creating
+//! a second cluster.
 
 use keystead_bootstrap::{PeerPorts, permit_restore};
 use keystead_raft::RestorePermit;
@@ -9,15 +10,17 @@ use super::running_member::{StartError, listen};
 use crate::config::Config;
 use crate::net::SocketFiles;
 
-/// Serves the member's peer ports, for which the other members wait. Keep it until the restore is complete.
+/// Serves the member's peer ports, for which the other members wait. Keep it until the restore is
+/// complete.
 pub struct RestoreGuard {
     _permit: RestorePermit,
     _peer_files: SocketFiles,
 }
 
 impl RestoreGuard {
-    /// Waits until every initial member reports that it has no cluster. Returns `None` if the member can join a cluster
-    /// instead. `waiting` gets the reason for the wait, several times a second.
+    /// Waits until every initial member reports that it has no cluster. Returns `None` if the
+    /// member can join a cluster instead. `waiting` gets the reason for the wait, several times a
+    /// second.
     ///
     /// # Errors
     /// The initial cluster, the peer certificates or the peer ports cannot be used.

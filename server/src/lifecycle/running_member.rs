@@ -1,6 +1,6 @@
 //! Starts and stops a member: opens its data, starts consensus and then the network, and stops them
-//! in reverse order. The command line, the Python package and tests use [`RunningMember`]. This is the only
-//! file that knows all parts of the server.
+//! in reverse order. The command line, the Python package and tests use [`RunningMember`]. This is
+//! the only file that knows all parts of the server.
 
 use std::io;
 use std::path::PathBuf;
@@ -58,12 +58,14 @@ use crate::{auto_disarm, compactor, corruption, gate, history_warning};
 
 /// How long open calls may continue after the member was asked to stop.
 const GRACE: Duration = Duration::from_secs(2);
-/// By how much the first segment of a log is smaller than the largest, so that a new member needs little disk space.
+/// By how much the first segment of a log is smaller than the largest, so that a new member needs
+/// little disk space.
 const FIRST_SEGMENT_PART: u64 = 64;
 /// The protocols that clients can choose over TLS, the preferred one first.
 const CLIENT_PROTOCOLS: [&str; 2] = ["h2", "http/1.1"];
 
-/// A running member. Call [`RunningMember::shutdown`] to stop it. Dropping it is like killing the member.
+/// A running member. Call [`RunningMember::shutdown`] to stop it. Dropping it is like killing the
+/// member.
 pub struct RunningMember {
     member: Arc<LocalMember>,
     runtime: Runtime,
@@ -387,7 +389,8 @@ impl RunningMember {
     }
 
     /// Prepares a [`shutdown`](Self::shutdown): fails readiness, and serves until the clients have
-    /// moved to other members. Blocks for at most [`Config::drain_timeout`], or until `interrupted`.
+    /// moved to other members. Blocks for at most [`Config::drain_timeout`], or until
+    /// `interrupted`.
     pub fn drain(&self, interrupted: impl Future) {
         self.runtime
             .block_on(draining::run(&self.member, interrupted));
@@ -563,8 +566,8 @@ fn start_shards(
     .start(ports)
 }
 
-/// Reads the certificates for clients and starts the threads for TLS handshakes. As in etcd, the certificates are not
-/// read if no port uses them.
+/// Reads the certificates for clients and starts the threads for TLS handshakes. As in etcd, the
+/// certificates are not read if no port uses them.
 fn client_handshakes(
     config: &Config,
     revocations: &Revocations,

@@ -1,8 +1,10 @@
-//! Keeps a simple token that is in use valid on every member and through restarts. Otherwise all password clients would
-//! log in at once after a fault, and their leases would expire while they wait for bcrypt.
+//! Keeps a simple token that is in use valid on every member and through restarts. Otherwise all
+//! password clients would log in at once after a fault, and their leases would expire while they
+//! wait for bcrypt.
 //!
-//! Each member saves its list of token digests in its data directory, and each follower exchanges it with the leader. The
-//! lists are not replicated state, so they are in no snapshot or backup. When one is lost, clients only log in again.
+//! Each member saves its list of token digests in its data directory, and each follower exchanges
+//! it with the leader. The lists are not replicated state, so they are in no snapshot or backup.
+//! When one is lost, clients only log in again.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -20,7 +22,8 @@ use crate::member::local_member::LocalMember;
 
 /// How often to look for work. A crash may lose the logins of this time.
 const TICK: Duration = Duration::from_secs(1);
-/// A use takes two exchanges to reach another follower. The rest of the TTL is for failed exchanges and for downtime.
+/// A use takes two exchanges to reach another follower. The rest of the TTL is for failed exchanges
+/// and for downtime.
 const ROUNDS_PER_TTL: u32 = 5;
 /// Limits the rate of exchanges while a member catches up with many logins.
 const MIN_PAUSE: Duration = Duration::from_millis(100);

@@ -1,7 +1,7 @@
 //! The role of a member's cluster, how the member changes it, and how open calls learn of that.
 //!
-//! The replicated state refuses writes by itself. These checks keep them out of the log, and guard everything that does
-//! not go through it.
+//! The replicated state refuses writes by itself. These checks keep them out of the log, and guard
+//! everything that does not go through it.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
@@ -41,8 +41,9 @@ impl LocalMember {
             .map_or(Ok(()), |role| Err(Refusal::NotPrimary(role)))
     }
 
-    /// The read barrier for clients' data. A demotion that got a response before the call is applied after the barrier, so no
-    /// member responds with data that another cluster has changed since.
+    /// The read barrier for clients' data. A demotion that got a response before the call is
+    /// applied after the barrier, so no member responds with data that another cluster has changed
+    /// since.
     ///
     /// # Errors
     /// [`Refusal::NotPrimary`], and the errors of a read barrier.
@@ -92,8 +93,8 @@ pub(crate) fn own_record(kind: RecordKind, message: &impl Message) -> Record {
     }
 }
 
-/// Tells a stream or a waiting call when it must end: the cluster has stopped serving it, or has taken other permissions
-/// from its source.
+/// Tells a stream or a waiting call when it must end: the cluster has stopped serving it, or has
+/// taken other permissions from its source.
 #[derive(Clone)]
 pub(crate) struct RoleMonitor {
     member: Arc<LocalMember>,

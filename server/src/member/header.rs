@@ -28,7 +28,8 @@ impl Headers {
         self.member_id
     }
 
-    /// Sets the cluster id of all further headers. A standby has that of its source, also after its promotion.
+    /// Sets the cluster id of all further headers. A standby has that of its source, also after its
+    /// promotion.
     pub fn set_cluster_id(&self, cluster_id: u64) {
         self.cluster_id.store(cluster_id, Ordering::Relaxed);
     }
@@ -38,8 +39,8 @@ impl Headers {
         self.raft_term.store(term, Ordering::Relaxed);
     }
 
-    /// Only the headers of a primary have a term. Clients such as Patroni remember the highest term of a cluster id, so a
-    /// standby's own term could make them reject all responses of its source.
+    /// Only the headers of a primary have a term. Clients such as Patroni remember the highest term
+    /// of a cluster id, so a standby's own term could make them reject all responses of its source.
     pub fn set_primary(&self, is_primary: bool) {
         self.is_primary.store(is_primary, Ordering::Relaxed);
     }

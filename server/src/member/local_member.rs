@@ -77,7 +77,8 @@ pub struct LocalMember {
     pub(crate) certificates: Certificates,
     /// Whether the member has caught up with the cluster at least once since it started.
     pub(crate) was_current: AtomicBool,
-    /// Notified when `was_current`, the cluster's role or whether authentication is on may have changed.
+    /// Notified when `was_current`, the cluster's role or whether authentication is on may have
+    /// changed.
     pub(crate) auth_events: watch::Sender<()>,
     /// The certificates that the cluster has revoked.
     pub(crate) revocations: Revocations,

@@ -1,6 +1,6 @@
-//! Counts single calls. A call has a [`CallMeter`] from its first header to its end. Counting costs a
-//! few plain stores, one reading of the clock, and for `top` a look-up of the key in a small table.
-//! Slow and refused calls are logged when they end.
+//! Counts single calls. A call has a [`CallMeter`] from its first header to its end. Counting costs
+//! a few plain stores, one reading of the clock, and for `top` a look-up of the key in a small
+//! table. Slow and refused calls are logged when they end.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -148,7 +148,8 @@ impl CallMeter {
         counted.map_or_else(Arc::default, |counted| counted.client.load.clone())
     }
 
-    /// Notes the token and the certificate's name that the call presents, and returns them as its credential.
+    /// Notes the token and the certificate's name that the call presents, and returns them as its
+    /// credential.
     pub(crate) fn present(
         &mut self,
         token: Option<&str>,

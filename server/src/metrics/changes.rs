@@ -1,4 +1,5 @@
-//! The metrics `keystead_changes_*`: the streams with which backups and standbys read this member's log.
+//! The metrics `keystead_changes_*`: the streams with which backups and standbys read this member's
+//! log.
 
 use keystead_metrics::{Families, SharedCounter};
 

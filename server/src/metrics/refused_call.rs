@@ -1,5 +1,5 @@
-//! Logs the calls that are refused because of who makes them, or because of a limit. Each cause has its own message, by
-//! which the log bounds its rate, so a flood of one kind hides no other.
+//! Logs the calls that are refused because of who makes them, or because of a limit. Each cause has
+//! its own message, by which the log bounds its rate, so a flood of one kind hides no other.
 
 use std::net::SocketAddr;
 

@@ -141,7 +141,8 @@ struct Permits {
 }
 
 impl Permits {
-    /// Waits until another connection may be open. The clients that wait see only a timeout, so the log names the cause.
+    /// Waits until another connection may be open. The clients that wait see only a timeout, so the
+    /// log names the cause.
     async fn take(&mut self) -> OwnedSemaphorePermit {
         let is_due = |warned: Instant| warned.elapsed() >= LIMIT_WARNING_INTERVAL;
         if self.free.available_permits() == 0 && self.warned.is_none_or(is_due) {

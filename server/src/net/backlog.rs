@@ -13,7 +13,8 @@ use crate::budget::{Budget, Share};
 /// The number of unsent bytes at which a connection accepts no further calls. It has room for
 /// several of the largest usual responses.
 const LIMIT_BYTES: usize = 64 << 20;
-/// The limit of a connection that has added to its backlog while the member's budget for responses was exceeded.
+/// The limit of a connection that has added to its backlog while the member's budget for responses
+/// was exceeded.
 const TIGHT_LIMIT_BYTES: usize = 1 << 20;
 
 /// The counter. A connection shares it with the responses that it is sending.

@@ -1,10 +1,11 @@
 //! Makes the TLS handshakes of new clients wait for the work of the connected ones.
 //!
-//! A shard grants a few turns, and then serves all of its ready connections before it grants more. So handshakes slow
-//! down with the shards, but never stop. A thread priority would not do: it has no effect under a container's CPU limit.
+//! A shard grants a few turns, and then serves all of its ready connections before it grants more.
+//! So handshakes slow down with the shards, but never stop. A thread priority would not do: it has
+//! no effect under a container's CPU limit.
 //!
-//! The newest client goes first. In a long queue the oldest is about to give up, so serving in order of arrival would
-//! spend all CPU time on handshakes that their clients abandon.
+//! The newest client goes first. In a long queue the oldest is about to give up, so serving in
+//! order of arrival would spend all CPU time on handshakes that their clients abandon.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

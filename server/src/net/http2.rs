@@ -1,5 +1,6 @@
-//! Serves HTTP requests that are not gRPC calls on HTTP/2 connections. Clients that offer HTTP/2 in the
-//! TLS handshake get it, so browsers, curl and Prometheus send such requests to encrypted ports.
+//! Serves HTTP requests that are not gRPC calls on HTTP/2 connections. Clients that offer HTTP/2 in
+//! the TLS handshake get it, so browsers, curl and Prometheus send such requests to encrypted
+//! ports.
 
 use std::future::{Future, poll_fn};
 
@@ -25,8 +26,8 @@ pub(super) fn is_grpc(headers: &HeaderMap) -> bool {
 
 const GRPC: &[u8] = b"application/grpc";
 
-/// Sends the response, without its body if `only_head`. Stops when the client cancels the request or disconnects,
-/// or stalls while `pool` is short.
+/// Sends the response, without its body if `only_head`. Stops when the client cancels the request
+/// or disconnects, or stalls while `pool` is short.
 pub(super) async fn respond(
     response: impl Future<Output = Response<ResponseBody>>,
     mut respond: SendResponse<Bytes>,

@@ -1,5 +1,5 @@
-//! HTTP requests that are not gRPC calls, and their responses. `http1.rs` and `http2.rs` carry them for
-//! the two versions of the protocol.
+//! HTTP requests that are not gRPC calls, and their responses. `http1.rs` and `http2.rs` carry them
+//! for the two versions of the protocol.
 
 use std::convert::Infallible;
 use std::error::Error;
@@ -66,7 +66,8 @@ pub enum ResponseBody {
 pub struct WebSocketCall {
     /// The largest message that the client may send.
     pub max_message_bytes: usize,
-    /// Takes the client's messages and returns the response. Each of its chunks must be one line of text.
+    /// Takes the client's messages and returns the response. Each of its chunks must be one line of
+    /// text.
     pub start: Box<dyn FnOnce(RequestBody) -> LocalBoxFuture<'static, ResponseBody>>,
 }
 

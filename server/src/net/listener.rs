@@ -1,6 +1,6 @@
-//! The listening sockets for clients and members: TCP ports and Unix sockets. `RunningMember` binds them,
-//! the acceptor accepts connections, and the shards serve those. This file never reads or writes a
-//! connection.
+//! The listening sockets for clients and members: TCP ports and Unix sockets. `RunningMember` binds
+//! them, the acceptor accepts connections, and the shards serve those. This file never reads or
+//! writes a connection.
 
 use std::fs;
 use std::io;
@@ -71,8 +71,8 @@ impl Bound {
 /// Binds every address. A socket file without a listener was left by a killed member and is
 /// replaced. With `share_ports`, other processes may listen on the same ports.
 ///
-/// As in Go, `0.0.0.0` and `[::]` each accept both IPv4 and IPv6, unless `addresses` has the same port
-/// in the other family.
+/// As in Go, `0.0.0.0` and `[::]` each accept both IPv4 and IPv6, unless `addresses` has the same
+/// port in the other family.
 ///
 /// # Errors
 /// The first address that could not be bound, and the reason.

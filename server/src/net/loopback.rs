@@ -24,7 +24,8 @@ use crate::threads::task::spawn_local;
 const PIPE_BYTES: usize = 64 << 10;
 /// The flow-control window. What it lets through is not counted in the budget.
 const WINDOW_BYTES: u32 = 128 << 10;
-/// How often a message is in memory while the gateway converts it: once as it came, and up to twice as text.
+/// How often a message is in memory while the gateway converts it: once as it came, and up to twice
+/// as text.
 const COPIES: usize = 3;
 
 /// The connection. The first call opens it, and dropping it closes it.
@@ -42,7 +43,8 @@ pub struct Requests(Outgoing);
 pub struct Responses {
     state: ResponseState,
     pool: Pool,
-    /// Whether a large message waits for memory. The only response of a call must not: the service holds memory for it.
+    /// Whether a large message waits for memory. The only response of a call must not: the service
+    /// holds memory for it.
     waits: bool,
     reservation: Option<Reservation>,
     /// The memory for the message that is being read.

@@ -80,8 +80,8 @@ pub trait Handler: 'static {
     /// Returns the call counter for a new connection. `remote` is None for a Unix socket.
     fn connected(&self, remote: Option<SocketAddr>) -> Rc<ClientMeter>;
 
-    /// Responds to an HTTP request that is not a gRPC call, on the shard's thread. Dropping the future
-    /// cancels the request.
+    /// Responds to an HTTP request that is not a gRPC call, on the shard's thread. Dropping the
+    /// future cancels the request.
     fn respond(
         &self,
         request: HttpRequest,

@@ -1,6 +1,8 @@
-//! Serves the health checks of the metrics ports while the shards do not: before the member is ready, and while it stops.
+//! Serves the health checks of the metrics ports while the shards do not: before the member is
+//! ready, and while it stops.
 //!
-//! A restart ends none of these waits, so the member is live. Every other request gets the reason why it is not ready.
+//! A restart ends none of these waits, so the member is live. Every other request gets the reason
+//! why it is not ready.
 
 use std::convert::Infallible;
 use std::io;

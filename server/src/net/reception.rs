@@ -46,7 +46,8 @@ pub enum Reception {
 }
 
 impl Reception {
-    /// Whether a connection of this `age` gets GOAWAY in this round, by the library of its first call.
+    /// Whether a connection of this `age` gets GOAWAY in this round, by the library of its first
+    /// call.
     pub(super) fn sends_away(self, is_grpc_library: Option<bool>, age: Duration) -> bool {
         is_grpc_library.map_or(age >= FIRST_CALL, |it| it || self == Self::Evict)
     }
@@ -95,7 +96,8 @@ pub(super) async fn admit(
     }
 }
 
-/// Whether a call comes from one of gRPC's own libraries, which repeat a call that crosses a GOAWAY.
+/// Whether a call comes from one of gRPC's own libraries, which repeat a call that crosses a
+/// GOAWAY.
 pub(super) fn is_grpc_library(headers: &HeaderMap) -> bool {
     let agent = headers.get(USER_AGENT).and_then(|it| it.to_str().ok());
     agent.is_some_and(|it| it.contains("grpc-"))

@@ -1,8 +1,9 @@
 //! Lets a large request in only when the budget has memory for all of it.
 //!
 //! A message begins with its length. Until a large one has its memory, its stream keeps a
-//! [small window](super::frames::StreamWindows), and the little that has arrived is counted as a waiting call. That part is
-//! taken out of the connection's window, so waiting calls block neither keepalives nor the requests that were let in.
+//! [small window](super::frames::StreamWindows), and the little that has arrived is counted as a
+//! waiting call. That part is taken out of the connection's window, so waiting calls block neither
+//! keepalives nor the requests that were let in.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -25,7 +26,8 @@ pub(super) struct RequestBudget {
     small_bytes: usize,
     own: Pool,
     windows: Rc<StreamWindows>,
-    /// The bytes of large requests so far. A client may send them one after the other, so only all together can stall.
+    /// The bytes of large requests so far. A client may send them one after the other, so only all
+    /// together can stall.
     received_bytes: Cell<usize>,
 }
 
@@ -127,8 +129,8 @@ impl Gate {
         }
     }
 
-    /// Call it when nothing more has arrived. `read_bytes` is what the call has read so far, and `incomplete_bytes` the size
-    /// of a message that has begun.
+    /// Call it when nothing more has arrived. `read_bytes` is what the call has read so far, and
+    /// `incomplete_bytes` the size of a message that has begun.
     ///
     /// # Errors
     /// The client has stalled while other calls wait for its memory, or too many calls wait.
@@ -166,7 +168,8 @@ impl Gate {
     /// Ends a message of `bytes`, and returns its memory. The last share is that of the budget.
     ///
     /// # Errors
-    /// The message has more bytes than it announced, because it was compressed, and there is no memory for them.
+    /// The message has more bytes than it announced, because it was compressed, and there is no
+    /// memory for them.
     pub(super) fn complete(&mut self, bytes: usize) -> Result<Vec<Share>, GrpcStatus> {
         let mut memory = match self.incomplete.take().map(|it| *it) {
             Some(Incomplete::Admitted { memory, .. }) => memory,

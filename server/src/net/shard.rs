@@ -30,7 +30,8 @@ pub struct StartShards<F> {
     pub tls: Option<Arc<Handshakes>>,
     /// The clients that wait for those handshakes.
     pub handshake_queue: Arc<HandshakeQueue>,
-    /// The maximum number of open connections. Further ones wait in the listen backlog until one closes.
+    /// The maximum number of open connections. Further ones wait in the listen backlog until one
+    /// closes.
     pub connections: usize,
     /// Creates the handler of the shard with this number.
     pub handler: F,

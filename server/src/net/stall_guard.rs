@@ -1,5 +1,5 @@
-//! Closes a connection whose client has stopped reading its socket while memory is short. What h2, hyper and
-//! tungstenite have queued for a socket is freed only with the connection.
+//! Closes a connection whose client has stopped reading its socket while memory is short. What h2,
+//! hyper and tungstenite have queued for a socket is freed only with the connection.
 
 use std::io::{self, IoSlice};
 use std::net::SocketAddr;

@@ -414,7 +414,8 @@ async fn one_port_serves_http_1_and_grpc() {
 #[tokio::test]
 async fn http_1_headers_have_a_size_limit() {
     let port = Port::open();
-    // The server reads all of it. Unread bytes would reset the connection before the response is read.
+    // The server reads all of it. Unread bytes would reset the connection before the response is
+    // read.
     let mut request = "GET / HTTP/1.1\r\nX-Field: ".to_owned();
     request.push_str(&"x".repeat(super::HEADERS_BYTES - request.len()));
     let response = exchange(port.address, request.into()).await;

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
-/// The stack of a thread. The gateway needs up to 2 MiB for the deepest transaction in a build that is
-/// not optimised. Only the pages that are used take memory.
+/// The stack of a thread. The gateway needs up to 2 MiB for the deepest transaction in a build that
+/// is not optimised. Only the pages that are used take memory.
 const STACK_BYTES: usize = 8 << 20;
-/// An idle reader thread ends after this time, and its heap is trimmed. Reads go to the threads in turn, so with a longer
-/// time occasional lists would keep the heaps of all threads large.
+/// An idle reader thread ends after this time, and its heap is trimmed. Reads go to the threads in
+/// turn, so with a longer time occasional lists would keep the heaps of all threads large.
 const IDLE_READER: Duration = Duration::from_secs(1);
 
 /// Starts a thread with its own runtime. The runtime never leaves the thread, so it can run local

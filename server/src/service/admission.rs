@@ -1,8 +1,8 @@
 //! Slows writers down while the queue of proposals is full.
 //!
-//! A call that writes waits with its message, which counts in the memory budget. When that is used up, HTTP/2's flow control
-//! stops the clients of large writes. Calls take turns in the order of their arrival, but small ones do not wait behind large
-//! ones.
+//! A call that writes waits with its message, which counts in the memory budget. When that is used
+//! up, HTTP/2's flow control stops the clients of large writes. Calls take turns in the order of
+//! their arrival, but small ones do not wait behind large ones.
 
 use std::future::poll_fn;
 use std::task::{Context, Waker};
@@ -51,7 +51,8 @@ impl Admission {
         (!is_ready).then_some(priority)
     }
 
-    /// Reads the call's message, and subtracts that time from its timeout. The next call waits until the permit is dropped.
+    /// Reads the call's message, and subtracts that time from its timeout. The next call waits
+    /// until the permit is dropped.
     ///
     /// # Errors
     /// CANCELLED or DEADLINE_EXCEEDED when the client stops waiting.

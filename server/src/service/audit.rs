@@ -1,5 +1,5 @@
-//! Logs changes of users, roles and members, disconnections and failed logins, each with the caller's name. The member that
-//! got the call writes the line. No line has a password or its hash.
+//! Logs changes of users, roles and members, disconnections and failed logins, each with the
+//! caller's name. The member that got the call writes the line. No line has a password or its hash.
 
 use bytes::Bytes;
 use keystead_proto::etcdserverpb::{
@@ -16,7 +16,8 @@ use crate::error::{Code, GrpcStatus};
 use crate::log_text::shorten;
 use crate::net::grpc::Metadata;
 
-/// A change that has been asked for. If it is dropped before [`Change::end`], the client has stopped waiting.
+/// A change that has been asked for. If it is dropped before [`Change::end`], the client has
+/// stopped waiting.
 pub(super) struct Change<'a> {
     metadata: &'a Metadata,
     /// In the words of the command line. None once the outcome is known.

@@ -1,8 +1,9 @@
 //! Runs a read within the memory budget for responses.
 //!
-//! The size of a response is not known before it is read. So a first attempt gets memory for a typical response. If
-//! that is too little, the attempt measures the rest without reading values, and the next one waits for that much. A
-//! read never waits for memory while it holds some, or a reader thread.
+//! The size of a response is not known before it is read. So a first attempt gets memory for a
+//! typical response. If that is too little, the attempt measures the rest without reading values,
+//! and the next one waits for that much. A read never waits for memory while it holds some, or a
+//! reader thread.
 
 use std::sync::Arc;
 
@@ -48,8 +49,8 @@ pub(super) struct Attempt {
     allowed_bytes: usize,
 }
 
-/// Runs `read` on this thread. None if it would have to wait for the disk or for memory. `copies` says how often its response
-/// is in memory before it is sent.
+/// Runs `read` on this thread. None if it would have to wait for the disk or for memory. `copies`
+/// says how often its response is in memory before it is sent.
 pub(super) fn at_once<T>(
     member: &LocalMember,
     copies: usize,
@@ -91,7 +92,8 @@ impl<T: Send + 'static> BudgetedRead<T> {
         }
     }
 
-    /// Waits for memory and for a thread. A first attempt does not wait for memory: the response may be small.
+    /// Waits for memory and for a thread. A first attempt does not wait for memory: the response
+    /// may be small.
     ///
     /// # Errors
     /// [`Refusal::TooManyRequests`].

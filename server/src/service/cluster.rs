@@ -137,15 +137,17 @@ impl Cluster {
     }
 }
 
-/// Whether the caller may replace its endpoints with the list, as Patroni does through the gateway and clientv3's `Sync`
-/// with a linearizable request. A standby's list would cut it off from the primary; after a refusal it asks its next
-/// endpoint. Keystead's own clients return to their configured endpoints by themselves.
+/// Whether the caller may replace its endpoints with the list, as Patroni does through the gateway
+/// and clientv3's `Sync` with a linearizable request. A standby's list would cut it off from the
+/// primary; after a refusal it asks its next endpoint. Keystead's own clients return to their
+/// configured endpoints by themselves.
 fn may_replace_endpoints(metadata: &Metadata, request: &MemberListRequest) -> bool {
     let may_be_sync = metadata.is_grpc_go && request.linearizable;
     (metadata.through_gateway || may_be_sync) && !metadata.accepts_any_role
 }
 
-/// Whether the leader has refused a removal to protect the quorum. After other errors the member may be gone.
+/// Whether the leader has refused a removal to protect the quorum. After other errors the member
+/// may be gone.
 fn is_refused_removal(status: &GrpcStatus) -> bool {
     let refusals = [Refusal::Unhealthy, Refusal::NotEnoughStarted].map(GrpcStatus::from);
     refusals.iter().any(|it| it.message == status.message)

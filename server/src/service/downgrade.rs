@@ -1,5 +1,5 @@
-//! Downgrades of the cluster by one minor version, with etcd's checks. They change the cluster version and
-//! what Status reports; the stored data has the same format in all versions.
+//! Downgrades of the cluster by one minor version, with etcd's checks. They change the cluster
+//! version and what Status reports; the stored data has the same format in all versions.
 
 use keystead_proto::etcdserverpb::downgrade_request::DowngradeAction;
 use keystead_proto::etcdserverpb::{DowngradeInfo, DowngradeRequest, DowngradeResponse};
@@ -14,7 +14,8 @@ use crate::member::local_member::LocalMember;
 /// A major and a minor version.
 type Version = (u64, u64);
 
-/// Validates, starts or cancels a downgrade. As in etcd, the response has the cluster version before it.
+/// Validates, starts or cancels a downgrade. As in etcd, the response has the cluster version
+/// before it.
 pub(super) async fn respond(
     member: &LocalMember,
     caller: &Caller,

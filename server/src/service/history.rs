@@ -1,4 +1,5 @@
-//! The History service: when keys were changed, and by whom. Its Snapshot is in `snapshot_stream.rs`.
+//! The History service: when keys were changed, and by whom. Its Snapshot is in
+//! `snapshot_stream.rs`.
 
 use std::sync::Arc;
 

@@ -42,7 +42,8 @@ const LEASE_COST_BYTES: u64 = 64;
 /// The most responses to renewals that are queued before the connection must take them.
 const MAX_UNSENT_RESPONSES: usize = 1024;
 
-/// The renewals of one stream that run concurrently. Each may wait for the leader, or for a log entry that clears a checkpoint.
+/// The renewals of one stream that run concurrently. Each may wait for the leader, or for a log
+/// entry that clears a checkpoint.
 const CONCURRENT_RENEWALS: usize = 32;
 
 /// A client that pauses this long between renewals sends them by a timer, long before the deadline.
@@ -207,7 +208,8 @@ impl Lease {
         let status = tokio::select! {
             status = self.renew_until_end(&metadata, &mut incoming, &mut outgoing) => status,
             status = self.member.stream_end(&metadata) => status,
-            // The leader renews, so a client without another endpoint can come back and keep its leases.
+            // The leader renews, so a client without another endpoint can come back and keep its
+            // leases.
             refusal = self.member.falls_behind() => refusal.into(),
             refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
         };
@@ -238,8 +240,8 @@ impl Lease {
         }
     }
 
-    /// Waits for a request, then responds to it and all others that have arrived, so that their responses
-    /// share a frame. Returns false when the client has sent its last request.
+    /// Waits for a request, then responds to it and all others that have arrived, so that their
+    /// responses share a frame. Returns false when the client has sent its last request.
     async fn renew_pending(
         &self,
         metadata: &Metadata,
@@ -327,8 +329,8 @@ fn random_id(member: &LocalMember) -> i64 {
     }
 }
 
-/// Waits for a request, and adds its lease and those of all others that have arrived to `ids`. Returns false when the client
-/// has sent its last request.
+/// Waits for a request, and adds its lease and those of all others that have arrived to `ids`.
+/// Returns false when the client has sent its last request.
 async fn read_pending(incoming: &mut Incoming, ids: &mut Vec<i64>) -> Result<bool, GrpcStatus> {
     let mut next = incoming.message().await?;
     while let Some(message) = next {

@@ -101,8 +101,8 @@ impl LockQueue {
         })
     }
 
-    /// Waits until all earlier entries are gone. After a demotion the entry stays, so that the client keeps its place in
-    /// the cluster that takes over.
+    /// Waits until all earlier entries are gone. After a demotion the entry stays, so that the
+    /// client keeps its place in the cluster that takes over.
     pub(super) async fn wait_until_first(&self, entry: &QueueEntry) -> Result<(), GrpcStatus> {
         let earlier = RangeRequest {
             max_create_revision: entry.create_revision - 1,
@@ -116,7 +116,8 @@ impl LockQueue {
             };
             tokio::select! {
                 deleted = self.wait_deleted(last.key, header.revision) => deleted?,
-                // The entry would otherwise become the first without its client's knowledge, and block the queue.
+                // The entry would otherwise become the first without its client's knowledge, and
+                // block the queue.
                 refusal = self.client.member.behind() => return Err(refusal.into()),
                 refusal = RoleMonitor::new(&self.client.member, Needs::Primary).ended() => return Err(refusal.into()),
             }
@@ -273,8 +274,8 @@ pub(super) fn wait_failed(error: WaitError) -> GrpcStatus {
 }
 
 /// Replaces the code of an error by UNKNOWN. etcd's Lock and Election go through its own client,
-/// which loses the codes of errors and keeps the texts. A refusal by role keeps its code, so that clients
-/// try another endpoint.
+/// which loses the codes of errors and keeps the texts. A refusal by role keeps its code, so that
+/// clients try another endpoint.
 pub(super) fn without_code(status: GrpcStatus) -> GrpcStatus {
     match status.code {
         Code::Cancelled | Code::DeadlineExceeded => status,

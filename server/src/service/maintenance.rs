@@ -217,7 +217,8 @@ impl Maintenance {
         }
     }
 
-    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its condition.
+    /// Returns the member's problems with etcd's texts, its role unless it is a primary, and its
+    /// condition.
     fn errors(&self, leader: u64) -> Vec<String> {
         let no_leader =
             (leader == 0).then(|| GrpcStatus::from(Refusal::NoLeader).message.into_owned());

@@ -1,5 +1,6 @@
-//! Linearizable reads that wait until this member's applied state is current. All reads that arrive in one turn of the
-//! shard wait in one task, and consensus confirms the leadership for all of them together.
+//! Linearizable reads that wait until this member's applied state is current. All reads that arrive
+//! in one turn of the shard wait in one task, and consensus confirms the leadership for all of them
+//! together.
 
 use std::cell::{Cell, RefCell};
 use std::pin::pin;
@@ -16,7 +17,8 @@ use crate::net::Responder;
 use crate::net::grpc::Metadata;
 use crate::threads::task::spawn_local;
 
-/// Reads that may wait on one shard, as many as writes may wait for consensus. Further reads are refused.
+/// Reads that may wait on one shard, as many as writes may wait for consensus. Further reads are
+/// refused.
 const MAX_READS: usize = 16 << 10;
 
 /// The reads of one shard that have arrived in this turn.
@@ -43,8 +45,8 @@ impl PendingReads {
         })
     }
 
-    /// Calls `respond` when the applied state is current. Refuses the read if that takes longer than the server or the
-    /// client allows.
+    /// Calls `respond` when the applied state is current. Refuses the read if that takes longer
+    /// than the server or the client allows.
     pub(super) fn add(
         self: &Rc<Self>,
         metadata: Metadata,
@@ -105,7 +107,8 @@ impl PendingRead {
     }
 }
 
-/// The refusal of a read that took longer than `limit`, which is the client's limit or the server's.
+/// The refusal of a read that took longer than `limit`, which is the client's limit or the
+/// server's.
 pub(super) fn overdue(metadata: &Metadata, limit: Duration) -> GrpcStatus {
     if metadata.timeout == Some(limit) {
         GrpcStatus::deadline_exceeded()

@@ -71,8 +71,9 @@ pub(super) fn stream_message(header: Option<ResponseHeader>, response: &RangeRes
     frame.freeze()
 }
 
-/// A request whose limit is lowered until its rows fit in the memory budget. A client that sets a limit continues while
-/// the response has `more`, but may never ask for fewer keys after an error. kube-apiserver is such a client.
+/// A request whose limit is lowered until its rows fit in the memory budget. A client that sets a
+/// limit continues while the response has `more`, but may never ask for fewer keys after an error.
+/// kube-apiserver is such a client.
 struct Page {
     request: RangeRequest,
     largest_bytes: usize,

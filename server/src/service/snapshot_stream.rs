@@ -1,5 +1,6 @@
-//! The Maintenance service's Snapshot: sends a snapshot file as fast as the client reads. A low-priority thread makes the
-//! messages from the store, so a slow client takes no room for a copy.
+//! The Maintenance service's Snapshot: sends a snapshot file as fast as the client reads. A
+//! low-priority thread makes the messages from the store, so a slow client takes no room for a
+//! copy.
 
 use std::io::{self, Write};
 use std::mem;
@@ -103,7 +104,8 @@ async fn take(
     Ok((taken.map_err(failed)?, permit))
 }
 
-/// The file of a half loaded store would restore without an error, and lack data. So it ends at the last whole revision.
+/// The file of a half loaded store would restore without an error, and lack data. So it ends at the
+/// last whole revision.
 fn whole_revision(member: &LocalMember) -> Result<i64, Refusal> {
     match member.role() {
         Role::Loading => member.reader.whole_revision().ok_or(Refusal::StillLoading),
@@ -136,7 +138,8 @@ async fn send(
     Ok(())
 }
 
-/// Waits until the client can take another message. Hung clients must not keep the next backup from running.
+/// Waits until the client can take another message. Hung clients must not keep the next backup from
+/// running.
 async fn wait_for_client(member: &LocalMember, outgoing: &mut Outgoing) -> Result<(), GrpcStatus> {
     loop {
         match timeout(STALL_LIMIT, outgoing.ready()).await {
@@ -152,8 +155,8 @@ async fn wait_for_client(member: &LocalMember, outgoing: &mut Outgoing) -> Resul
     }
 }
 
-/// Cuts a file into messages as etcd does: first the data, then the digest in a message of its own. A write blocks while
-/// the queue is full, and fails once the call has ended.
+/// Cuts a file into messages as etcd does: first the data, then the digest in a message of its own.
+/// A write blocks while the queue is full, and fails once the call has ended.
 struct Messages {
     blob: Vec<u8>,
     /// The data that no message has carried yet.

@@ -1,5 +1,5 @@
-//! Serves the unary calls that read keys: immediately on the shard's thread if that needs no disk and little memory,
-//! and otherwise from a reader thread.
+//! Serves the unary calls that read keys: immediately on the shard's thread if that needs no disk
+//! and little memory, and otherwise from a reader thread.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -15,7 +15,8 @@ use crate::member::local_member::LocalMember;
 use crate::net::{Backlog, Responder};
 use crate::threads::task::spawn_local;
 
-/// Reads of one shard that may wait for memory or a reader thread, as many as may wait for consensus. Further reads are refused.
+/// Reads of one shard that may wait for memory or a reader thread, as many as may wait for
+/// consensus. Further reads are refused.
 const MAX_READS: usize = 16 << 10;
 
 /// The reads of one shard.
@@ -49,7 +50,8 @@ impl StoreReads {
         self.read_later(responder, read, |frame, responder| responder.respond(frame));
     }
 
-    /// Passes the result of `read` to `then`, with a responder that keeps the memory for it. Refuses the call if the read fails.
+    /// Passes the result of `read` to `then`, with a responder that keeps the memory for it.
+    /// Refuses the call if the read fails.
     pub(super) fn read<T: Send + 'static>(
         self: &Rc<Self>,
         responder: Responder,
@@ -81,7 +83,8 @@ impl StoreReads {
         });
     }
 
-    /// A client that does not read its responses gets no thread and no memory, and has no place in the queue.
+    /// A client that does not read its responses gets no thread and no memory, and has no place in
+    /// the queue.
     async fn finish<T: Send + 'static>(
         &self,
         mut read: BudgetedRead<T>,

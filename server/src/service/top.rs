@@ -1,5 +1,5 @@
-//! The Top service: reports which clients cause load on this member and which keys use its space, and disconnects
-//! clients.
+//! The Top service: reports which clients cause load on this member and which keys use its space,
+//! and disconnects clients.
 
 use std::net::IpAddr;
 use std::sync::Arc;

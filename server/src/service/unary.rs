@@ -1,5 +1,5 @@
-//! Serves unary methods that are rarely called, each call in a task of its own. A method's future is
-//! dropped when its client goes away or its deadline passes.
+//! Serves unary methods that are rarely called, each call in a task of its own. A method's future
+//! is dropped when its client goes away or its deadline passes.
 
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -37,7 +37,8 @@ pub(super) fn serve<Service, Request, Response, Method>(
     serve_encoded(call, encoded);
 }
 
-/// Like [`serve`], for a method with several proposals: it finishes even if its call is cancelled between them.
+/// Like [`serve`], for a method with several proposals: it finishes even if its call is cancelled
+/// between them.
 pub(super) fn serve_to_the_end<Service, Request, Response, Method>(
     call: Call,
     service: &Service,

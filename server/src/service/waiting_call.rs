@@ -1,5 +1,5 @@
-//! Calls that may block for a long time, such as those of Lock and Election. A call is cancelled if its client
-//! disconnects or its deadline passes.
+//! Calls that may block for a long time, such as those of Lock and Election. A call is cancelled if
+//! its client disconnects or its deadline passes.
 
 use std::future::poll_fn;
 use std::time::Duration;

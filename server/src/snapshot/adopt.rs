@@ -1,5 +1,5 @@
-//! Converts a data directory that etcdutl has just restored, so that a member starts on it as etcd would: with the ids and
-//! the members that etcdutl was given.
+//! Converts a data directory that etcdutl has just restored, so that a member starts on it as etcd
+//! would: with the ids and the members that etcdutl was given.
 
 use std::path::Path;
 
@@ -11,12 +11,12 @@ use super::progress::Progress;
 use super::restore::{POSITION, Restore, RestoreError, build};
 use super::source::{LOG, SourceFile};
 
-/// Converts the files of etcd in `data_dir`, and returns the ids of their member. `wal_dir` is the log's own directory, if it
-/// has one. Blocks.
+/// Converts the files of etcd in `data_dir`, and returns the ids of their member. `wal_dir` is the
+/// log's own directory, if it has one. Blocks.
 ///
 /// # Errors
-/// [`DataDirError::Etcd`] if etcd has run on the files: other members of its cluster may have later writes. After every error,
-/// the files are as they were.
+/// [`DataDirError::Etcd`] if etcd has run on the files: other members of its cluster may have later
+/// writes. After every error, the files are as they were.
 pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity, RestoreError> {
     let founding = founding(data_dir, wal_dir)?;
     let identity = founding.identity;
@@ -26,7 +26,8 @@ pub(crate) fn adopt(data_dir: &Path, wal_dir: Option<&Path>) -> Result<Identity,
     };
     let source = SourceFile::open(data_dir, &Progress::default());
     let source = source.map_err(|problem| problem.of(data_dir))?;
-    // etcd may have run with its log elsewhere. etcdutl leaves the database at the entry that adds the last member.
+    // etcd may have run with its log elsewhere. etcdutl leaves the database at the entry that adds
+    // the last member.
     let facts = source.buckets.facts();
     if facts.map_err(|problem| problem.of(data_dir))?.applied.0
         > founding.initial_members.len() as u64

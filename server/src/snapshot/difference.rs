@@ -1,4 +1,5 @@
-//! Reads from a snapshot file what a standby's store lacks. `keystead_state::load` decides what that is.
+//! Reads from a snapshot file what a standby's store lacks. `keystead_state::load` decides what
+//! that is.
 
 use std::path::Path;
 
@@ -40,7 +41,8 @@ impl From<Damage> for DifferenceError {
 }
 
 impl Difference {
-    /// Reads the whole file and compares it with the store. The caller must have checked the file's digest.
+    /// Reads the whole file and compares it with the store. The caller must have checked the file's
+    /// digest.
     pub(crate) fn of(file: &Path, reader: Reader) -> Result<Self, DifferenceError> {
         let source = SourceFile::open(file, &Progress::default())?;
         let facts = source.buckets.facts()?;

@@ -1,5 +1,5 @@
-//! Reads the position at which the history in a snapshot file ends, so that a backup or a standby can resume exactly
-//! there.
+//! Reads the position at which the history in a snapshot file ends, so that a backup or a standby
+//! can resume exactly there.
 
 use std::path::Path;
 
@@ -37,7 +37,8 @@ pub fn read_end_state(path: &Path) -> Result<EndState, FileError> {
     read(path, i64::MAX).map_err(|problem| problem.of(path))
 }
 
-/// The changes of keys at one revision of a snapshot file. `None` if a compaction may have removed some. Blocks.
+/// The changes of keys at one revision of a snapshot file. `None` if a compaction may have removed
+/// some. Blocks.
 ///
 /// # Errors
 /// Those of [`read_end_state`].

@@ -1,5 +1,6 @@
-//! Reads the log of an etcd member to find its last index and the cluster that etcdutl has restored. The index matters
-//! because a member that was killed has log entries that its database lacks.
+//! Reads the log of an etcd member to find its last index and the cluster that etcdutl has
+//! restored. The index matters because a member that was killed has log entries that its database
+//! lacks.
 //!
 //! ```text
 //! file     number 16 hexadecimal digits - first index 16 digits .wal
@@ -87,8 +88,8 @@ pub fn is_in(log: &Path) -> io::Result<bool> {
     Ok(log.is_dir() && !files_with(log, 0)?.is_empty())
 }
 
-/// The cluster of a log that is as etcdutl's restore leaves it: entries of term 1 that add the members, and a snapshot after the
-/// last of them. `None` for any other log.
+/// The cluster of a log that is as etcdutl's restore leaves it: entries of term 1 that add the
+/// members, and a snapshot after the last of them. `None` for any other log.
 ///
 /// # Errors
 /// An I/O error.
@@ -150,7 +151,8 @@ fn founder(entry: &[u8]) -> Option<Member> {
 /// # Errors
 /// An I/O error. A torn end of the log is none.
 pub fn entries_after(log: &Path, applied: u64) -> io::Result<usize> {
-    // The indexes after `applied`, and whether the entry has data. A new leader's first entry has none.
+    // The indexes after `applied`, and whether the entry has data. A new leader's first entry has
+    // none.
     let mut found: Vec<(u64, bool)> = Vec::new();
     for path in files_with(log, applied.saturating_add(1))? {
         let mut file = BufReader::new(File::open(path)?);

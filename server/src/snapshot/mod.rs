@@ -9,14 +9,16 @@
 //! cut      file ─► bolt ─► buckets ─► where its history ends   backups and standbys
 //! compare  file ─► bolt ─► buckets ─► what a store lacks        a standby, through `difference`
 //! ```
-//! `bolt` knows pages, `buckets` etcd's records, `file_error` what may be wrong with a file. Everything here blocks.
+//! `bolt` knows pages, `buckets` etcd's records, `file_error` what may be wrong with a file.
+//! Everything here blocks.
 //!
-//! A snapshot file is streamed from the same export of the store as a snapshot for another member. The first pages
-//! depend on all the others, so the export is read twice: once to compute those pages, and once to send the data. A
-//! restore also reads the file twice: once to verify it and to find the version that each row replaced, which etcd does
-//! not store, and once to fill a new store. Other threads concurrently compute the file's digest and sync the store.
-//! The applied state of the new store lists the new cluster's members, as if its first log entries had written the
-//! data.
+//! A snapshot file is streamed from the same export of the store as a snapshot for another member.
+//! The first pages depend on all the others, so the export is read twice: once to compute those
+//! pages, and once to send the data. A restore also reads the file twice: once to verify it and to
+//! find the version that each row replaced, which etcd does not store, and once to fill a new
+//! store. Other threads concurrently compute the file's digest and sync the store. The applied
+//! state of the new store lists the new cluster's members, as if its first log entries had written
+//! the data.
 
 mod adopt;
 mod bolt;

@@ -19,7 +19,8 @@ impl Progress {
         self.0.done.load(Ordering::Relaxed)
     }
 
-    /// The bytes to read, about: free pages of the file count although they are skipped. 0 until the file is open.
+    /// The bytes to read, about: free pages of the file count although they are skipped. 0 until
+    /// the file is open.
     pub fn total(&self) -> u64 {
         self.0.total.load(Ordering::Relaxed)
     }

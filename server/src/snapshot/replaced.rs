@@ -1,11 +1,13 @@
-//! Finds the version that each row of a file replaced. Keystead's rows record it, and etcd's do not.
+//! Finds the version that each row of a file replaced. Keystead's rows record it, and etcd's do
+//! not.
 //!
 //! ```text
 //! first pass    the changes go to temporary files: all changes of a key to the same one
 //! resolve       one file at a time, with its newest versions in a map
 //! second pass   the results come in the order of the rows
 //! ```
-//! So the memory does not grow with the number of keys. The files have a hash of each key in its place.
+//! So the memory does not grow with the number of keys. The files have a hash of each key in its
+//! place.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -18,11 +20,11 @@ use keystead_mvcc::Revision;
 
 use super::buckets::FileRow;
 
-/// About how many bytes of the snapshot have their changes in one temporary file. The keys of a file are in memory at
-/// once.
+/// About how many bytes of the snapshot have their changes in one temporary file. The keys of a
+/// file are in memory at once.
 const BYTES_PER_PART: u64 = 16 << 20;
-/// The most temporary files, below the usual limit of open files. They are enough for 8 GB, the largest database that etcd
-/// recommends. With more data, the files grow instead.
+/// The most temporary files, below the usual limit of open files. They are enough for 8 GB, the
+/// largest database that etcd recommends. With more data, the files grow instead.
 const MAX_PARTS: u64 = 512;
 /// A change in a temporary file: the hash of the key, the revision, and 1 for a tombstone.
 const CHANGE_BYTES: usize = 16 + 12 + 1;
@@ -33,8 +35,8 @@ pub struct Changes {
     hasher: KeyHasher,
 }
 
-/// Hashes keys to 128 bits. The seeds are random, so no client can choose two keys with the same hash, and by chance no two of a
-/// billion keys have one.
+/// Hashes keys to 128 bits. The seeds are random, so no client can choose two keys with the same
+/// hash, and by chance no two of a billion keys have one.
 struct KeyHasher([RandomState; 2]);
 
 /// The versions that the rows replaced.
@@ -90,8 +92,8 @@ impl Changes {
     }
 }
 
-/// Writes a response for each change: the replaced version, or revision 0. Returns the number of keys that are left.
-/// All parts use the same map `newest`, so that it grows only once.
+/// Writes a response for each change: the replaced version, or revision 0. Returns the number of
+/// keys that are left. All parts use the same map `newest`, so that it grows only once.
 fn resolve_part(
     mut changes: BufReader<File>,
     newest: &mut HashMap<[u8; 16], Revision>,

@@ -1,8 +1,9 @@
-//! Applies a source's records to a snapshot file without a member, and saves the result as another snapshot file. The
-//! restore of a continuous backup does this, and then restores that file as any other.
+//! Applies a source's records to a snapshot file without a member, and saves the result as another
+//! snapshot file. The restore of a continuous backup does this, and then restores that file as any
+//! other.
 //!
-//! The store cannot undo a record. A record that turns out to pass the wanted revision is therefore applied, but never
-//! flushed, and only what was flushed is saved.
+//! The store cannot undo a record. A record that turns out to pass the wanted revision is therefore
+//! applied, but never flushed, and only what was flushed is saved.
 
 use std::io;
 use std::path::Path;
@@ -25,7 +26,8 @@ use crate::config::{Config, REPORTED_VERSION};
 
 /// How many bytes of changes wait in memory for a flush.
 const UNFLUSHED_BYTES: u64 = 16 << 20;
-/// Compacted rows are removed when the store has doubled and grown by this much, because each removal reads all rows.
+/// Compacted rows are removed when the store has doubled and grown by this much, because each
+/// removal reads all rows.
 const GROWTH_BYTES: u64 = 64 << 20;
 /// How many bytes to write to the file at a time.
 const WRITE_BYTES: usize = 1 << 20;
@@ -91,7 +93,8 @@ impl From<ReadError> for ReplayError {
 }
 
 impl Replay {
-    /// Checks a snapshot file, and loads it into a new directory in `scratch`. Dropping the replay removes that.
+    /// Checks a snapshot file, and loads it into a new directory in `scratch`. Dropping the replay
+    /// removes that.
     ///
     /// # Errors
     /// [`ReplayError::Load`] and [`ReplayError::Io`].
@@ -125,8 +128,9 @@ impl Replay {
         self.revision
     }
 
-    /// Applies records of the given format, up to the first change that would pass the revision `last`. Returns false if
-    /// there is such a change; if it was a request, later calls apply nothing. Copied revisions that the store has already are left out.
+    /// Applies records of the given format, up to the first change that would pass the revision
+    /// `last`. Returns false if there is such a change; if it was a request, later calls apply
+    /// nothing. Copied revisions that the store has already are left out.
     ///
     /// # Errors
     /// Every [`ReplayError`] but `Load`.
@@ -164,8 +168,8 @@ impl Replay {
         Ok(true)
     }
 
-    /// One copy may contain several revisions. What it says about ended leases and compaction holds after the last one.
-    /// Returns false if it has revisions after `last`.
+    /// One copy may contain several revisions. What it says about ended leases and compaction holds
+    /// after the last one. Returns false if it has revisions after `last`.
     fn apply_copy(
         &mut self,
         record: &Record,

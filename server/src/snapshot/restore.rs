@@ -1,11 +1,13 @@
-//! Restores a member from a snapshot file, or from the database of an etcd member: `keystead snapshot restore`.
+//! Restores a member from a snapshot file, or from the database of an etcd member:
+//! `keystead snapshot restore`.
 //!
 //! ```text
 //! 1  read the rows: check every page, and find what each row replaced     meanwhile, another thread
 //! 2  read the rows again, and write them to a new store                   computes the file's digest
 //! 3  if both agree, complete the data directory with one rename
 //! ```
-//! Memory does not grow with the file. The new cluster gets ids as any other, and its members start with equal data.
+//! Memory does not grow with the file. The new cluster gets ids as any other, and its members start
+//! with equal data.
 
 use std::fs;
 use std::io;
@@ -37,8 +39,9 @@ const TRANSACTION_BYTES: usize = 8 << 20;
 const BATCH_BYTES: usize = 1 << 20;
 const WAITING_BATCHES: usize = 4;
 
-/// The log position of every restored store. Members with equal data must begin at equal positions, and etcdutl does not keep that
-/// of the snapshot. A position of 1 is that of a member that starts without data.
+/// The log position of every restored store. Members with equal data must begin at equal positions,
+/// and etcdutl does not keep that of the snapshot. A position of 1 is that of a member that starts
+/// without data.
 pub(super) const POSITION: u64 = 2;
 
 /// What to restore.
@@ -48,11 +51,12 @@ pub struct Restore {
     pub file: PathBuf,
     /// Whether to accept a file without a digest, or with a wrong one.
     pub skip_hash_check: bool,
-    /// How to increase the revision. All revisions before the new one are then compacted, so that clients do not take
-    /// new revisions for those that the lost cluster has given them.
+    /// How to increase the revision. All revisions before the new one are then compacted, so that
+    /// clients do not take new revisions for those that the lost cluster has given them.
     pub bump: Bump,
-    /// Whether the leases can be renewed. That is safe only if no write was made after the snapshot: the holder of a lease
-    /// may rely on a key that the file lacks, such as that of a lock.
+    /// Whether the leases can be renewed. That is safe only if no write was made after the
+    /// snapshot: the holder of a lease may rely on a key that the file lacks, such as that of a
+    /// lock.
     pub keep_leases: bool,
 }
 
@@ -145,7 +149,8 @@ pub fn restore(
     Ok(restored)
 }
 
-/// Checks that the member that `config` describes can be restored, before long work on its file. Changes nothing.
+/// Checks that the member that `config` describes can be restored, before long work on its file.
+/// Changes nothing.
 ///
 /// # Errors
 /// Those of [`restore`] that do not concern the file.
@@ -157,7 +162,8 @@ pub fn check_member(config: &Config) -> Result<(), RestoreError> {
     Ok(())
 }
 
-/// Whether a member has ever had data in `data_dir`, so that a restore which is repeated at each start must leave it alone.
+/// Whether a member has ever had data in `data_dir`, so that a restore which is repeated at each
+/// start must leave it alone.
 ///
 /// # Errors
 /// The directory cannot be read, or holds something else.
@@ -180,7 +186,8 @@ pub fn initial_members(config: &Config) -> Result<(u64, Vec<Member>), RestoreErr
     Ok((founding.identity.cluster_id, founding.initial_members))
 }
 
-/// Builds the store in `dir`. Returns what it has, and the incarnation that all members with this state get.
+/// Builds the store in `dir`. Returns what it has, and the incarnation that all members with this
+/// state get.
 pub(super) fn build(
     source: &SourceFile,
     what: &Restore,
@@ -216,8 +223,8 @@ pub(super) fn build(
         Bump::To(_) => return Err(RestoreError::UsedRevision(highest_revision)),
     };
     store.rows(last_row(&mut cut, last, bump)?)?;
-    // Alarms concern the members of the old cluster, but may be the only warning about a file that was not verified. Those
-    // of a promotion say nothing about the data.
+    // Alarms concern the members of the old cluster, but may be the only warning about a file that
+    // was not verified. Those of a promotion say nothing about the data.
     facts
         .tables
         .alarms
@@ -239,8 +246,9 @@ pub(super) fn build(
     Ok((restored, incarnation))
 }
 
-/// Members that are restored separately form a cluster only if this is equal. It leaves out what may differ between two
-/// files with the same state: their pages, and the rows that a compaction may not have removed yet.
+/// Members that are restored separately form a cluster only if this is equal. It leaves out what
+/// may differ between two files with the same state: their pages, and the rows that a compaction
+/// may not have removed yet.
 fn incarnation<'a>(
     revision: i64,
     rows_crc: u32,
@@ -281,8 +289,8 @@ fn read_changes(source: &SourceFile, dir: &Path) -> Result<(Facts, Replaced), Fi
     Ok((facts, changes.resolve(dir)?))
 }
 
-/// Copies all rows to the store. Returns the revision of the last one, 0 if there is none, and a checksum of those after
-/// `compacted`. One thread reads while this one writes.
+/// Copies all rows to the store. Returns the revision of the last one, 0 if there is none, and a
+/// checksum of those after `compacted`. One thread reads while this one writes.
 fn copy_rows(
     buckets: &Buckets,
     replaced: Replaced,
@@ -315,7 +323,8 @@ fn send_rows(
     let mut batch = Batch::default();
     let closed = |_| io::Error::from(io::ErrorKind::BrokenPipe);
     buckets.stamped_rows(|row, stamp| {
-        // The row of a forced promotion has no key but a payload. It replaces nothing, as in the cluster that wrote it.
+        // The row of a forced promotion has no key but a payload. It replaces nothing, as in the
+        // cluster that wrote it.
         let is_bump = row.key.is_empty() && !row.payload.is_empty();
         batch.add(&row, replaced.by(&row)?.filter(|_| !is_bump), stamp);
         if batch.payloads.len() >= BATCH_BYTES {
@@ -326,7 +335,8 @@ fn send_rows(
     Ok(batches.send(batch.take()).map_err(closed)?)
 }
 
-/// Collects rows. Their payloads share one buffer, because an allocation for each would take longer than copying it.
+/// Collects rows. Their payloads share one buffer, because an allocation for each would take longer
+/// than copying it.
 #[derive(Default)]
 struct Batch {
     rows: Vec<Row>,
@@ -380,7 +390,8 @@ fn compacted(facts: &Facts) -> i64 {
         .unwrap_or(-1)
 }
 
-/// The row that a store needs at its newest revision, if the file has none there. It has no key, so no request finds it.
+/// The row that a store needs at its newest revision, if the file has none there. It has no key, so
+/// no request finds it.
 fn last_row(cut: &mut Cut, last: i64, bump: u64) -> Result<Option<Row>, RestoreError> {
     if bump > 0 {
         let bumped = i64::try_from(bump)

@@ -1,8 +1,9 @@
-//! Writes a snapshot file from an export of the store, as a stream: it needs no room on the member's disk.
+//! Writes a snapshot file from an export of the store, as a stream: it needs no room on the
+//! member's disk.
 //!
-//! The file begins with pages that depend on all later ones. So the rows are read twice: first to find these pages and
-//! the file's length, then to write the file. Stamps have a bucket of their own, which doubles the reads. Everything here
-//! blocks.
+//! The file begins with pages that depend on all later ones. So the rows are read twice: first to
+//! find these pages and the file's length, then to write the file. Stamps have a bucket of their
+//! own, which doubles the reads. Everything here blocks.
 
 use std::cell::RefCell;
 use std::io::{self, Write};
@@ -24,7 +25,8 @@ pub(crate) struct Snapshot {
     head: Head,
 }
 
-/// Whether a file has the times and authors of its revisions. Without them it has only what etcd writes.
+/// Whether a file has the times and authors of its revisions. Without them it has only what etcd
+/// writes.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Stamps {
     With,
@@ -38,8 +40,8 @@ struct Rows {
     stamps: Stamps,
 }
 
-/// The tables of `export` as a file stores them, without lease checkpoints. Unless its feature gate is on, etcd never
-/// clears a checkpoint, and would renew the lease only for that time.
+/// The tables of `export` as a file stores them, without lease checkpoints. Unless its feature gate
+/// is on, etcd never clears a checkpoint, and would renew the lease only for that time.
 pub(super) fn file_tables(export: &Export) -> io::Result<SnapshotTables> {
     let mut tables = SnapshotTables::read(export.tables()).map_err(io::Error::other)?;
     for (_, lease) in &mut tables.leases {
@@ -49,9 +51,9 @@ pub(super) fn file_tables(export: &Export) -> io::Result<SnapshotTables> {
 }
 
 impl Snapshot {
-    /// Takes everything that the store has flushed, and reads it once. To include all applied entries, flush first.
-    /// `term` is the current one, and `version` the etcd version of the file, such as `3.6.0`. Revisions above `last`
-    /// are left out.
+    /// Takes everything that the store has flushed, and reads it once. To include all applied
+    /// entries, flush first. `term` is the current one, and `version` the etcd version of the file,
+    /// such as `3.6.0`. Revisions above `last` are left out.
     ///
     /// # Errors
     /// An error of reading the store, or that `is_wanted` has returned false.

@@ -1,4 +1,5 @@
-//! What a snapshot file contains: `keystead snapshot status`. The values are those of `etcdutl snapshot status`.
+//! What a snapshot file contains: `keystead snapshot status`. The values are those of
+//! `etcdutl snapshot status`.
 
 use std::env;
 use std::path::Path;
@@ -26,8 +27,8 @@ pub struct FileStatus {
     pub version: String,
 }
 
-/// Reads a snapshot file, or the database in the data directory of an etcd member. Blocks. As in etcdutl, the digest is not
-/// checked.
+/// Reads a snapshot file, or the database in the data directory of an etcd member. Blocks. As in
+/// etcdutl, the digest is not checked.
 ///
 /// # Errors
 /// Every [`FileProblem`] except those of the digest.

@@ -1,7 +1,7 @@
 //! Gives the space of a large temporary file back in steps.
 //!
-//! The file system frees all blocks of an unlinked file when it is closed. For many gigabytes that takes seconds, and every
-//! sync of the log on the same disk waits meanwhile.
+//! The file system frees all blocks of an unlinked file when it is closed. For many gigabytes that
+//! takes seconds, and every sync of the log on the same disk waits meanwhile.
 
 use std::fs::File;
 use std::io;
@@ -14,11 +14,13 @@ const LARGE_BYTES: u64 = 1 << 30;
 /// How much is freed between two syncs. A disk discards it in about 20 ms.
 const STEP_BYTES: u64 = 64 << 20;
 
-/// An open file that no directory names any more. Dropping it does not block: a thread frees a large one.
+/// An open file that no directory names any more. Dropping it does not block: a thread frees a
+/// large one.
 pub struct UnlinkedFile(File);
 
 impl UnlinkedFile {
-    /// Takes over a file that is open for writing. Its content is destroyed when this value is dropped.
+    /// Takes over a file that is open for writing. Its content is destroyed when this value is
+    /// dropped.
     pub fn new(file: File) -> Self {
         Self(file)
     }

@@ -7,8 +7,8 @@ use keystead_state::{Format, Refusal};
 
 use crate::snapshot::{DifferenceError, FileError};
 
-/// Why [`Standby`](super::Standby) failed. Afterwards, [`place`](super::Standby::place) returns the position from which
-/// to resume.
+/// Why [`Standby`](super::Standby) failed. Afterwards, [`place`](super::Standby::place) returns the
+/// position from which to resume.
 #[derive(Debug, thiserror::Error)]
 pub enum StandbyError {
     /// This member does not lead, or the cluster is no longer where the changes begin.
@@ -27,7 +27,8 @@ pub enum StandbyError {
         /// The store's revision.
         store: i64,
     },
-    /// The source has another history than the store, from about this revision on. Nothing was changed.
+    /// The source has another history than the store, from about this revision on. Nothing was
+    /// changed.
     #[error(
         "the source's history differs from this cluster's at revision {0}, as after a forced promotion or a restore"
     )]
@@ -35,7 +36,8 @@ pub enum StandbyError {
     /// The source's timeline and the store's have no common ancestor. Nothing was changed.
     #[error("the source was restored or replaced, so its history differs from this cluster's")]
     Unrelated,
-    /// The source's records gave another revision here. A load of a snapshot repairs the store or refuses.
+    /// The source's records gave another revision here. A load of a snapshot repairs the store or
+    /// refuses.
     #[error("the source's changes led to revision {store} here, and to revision {expected} there")]
     Diverged {
         /// The store's revision.

@@ -54,7 +54,8 @@ impl Standby {
     }
 }
 
-/// For the revision of a compaction, a store responds with the hash from before it, unless it is asked for its newest.
+/// For the revision of a compaction, a store responds with the hash from before it, unless it is
+/// asked for its newest.
 fn hash(store: &Store, revision: i64) -> Result<HashKv, ReadError> {
     if store.current() == revision {
         let newest = store.hash_kv(0)?;

@@ -1,19 +1,22 @@
-//! The member's side of a standby: it puts the changes of a source into its own log. `tools/standby/src/lib.rs`
-//! introduces the subsystem.
+//! The member's side of a standby: it puts the changes of a source into its own log.
+//! `tools/standby/src/lib.rs` introduces the subsystem.
 //!
 //! ```text
 //! source ─► Replicator ─► Standby::apply, load ─► records FOLLOW ─► the standby's log ─► every member
 //! ```
-//! Each record specifies the cursor at which it begins, and is rejected at any other. The source's records see the same
-//! keys, leases and permissions as on the source, plus a copy of its alarms, so they have the same outcomes. An alarm on
-//! the standby itself pauses the proposals instead.
+//! Each record specifies the cursor at which it begins, and is rejected at any other. The source's
+//! records see the same keys, leases and permissions as on the source, plus a copy of its alarms,
+//! so they have the same outcomes. An alarm on the standby itself pauses the proposals instead.
 //!
-//! Each row of `service/routes.rs` specifies the roles that serve it. What clients see is chosen for Go's clientv3:
+//! Each row of `service/routes.rs` specifies the roles that serve it. What clients see is chosen
+//! for Go's clientv3:
 //!
-//! - A rejected call gets etcd's exact error for learners, so that even a write is retried on the next endpoint. The
-//!   trailer `keystead-role` reports the role.
-//! - Streams are closed with `UNAVAILABLE`, because clientv3 abandons its watches after any other code.
-//! - Response headers carry the source's cluster id, because clients interpret a new id as a restore.
+//! - A rejected call gets etcd's exact error for learners, so that even a write is retried on the
+//!   next endpoint. The trailer `keystead-role` reports the role.
+//! - Streams are closed with `UNAVAILABLE`, because clientv3 abandons its watches after any other
+//!   code.
+//! - Response headers carry the source's cluster id, because clients interpret a new id as a
+//!   restore.
 
 mod error;
 mod history;
@@ -56,8 +59,8 @@ const UNFINISHED: u64 = 0;
 /// How many copies are read ahead of the log: about a megabyte.
 const QUEUED_COPIES: usize = 2;
 
-/// Feeds a member with the changes of a source. Cheap to clone, and usable from any runtime. It does not keep the member
-/// running.
+/// Feeds a member with the changes of a source. Cheap to clone, and usable from any runtime. It
+/// does not keep the member running.
 #[derive(Clone)]
 pub struct Standby {
     member: Weak<LocalMember>,
@@ -71,7 +74,8 @@ pub struct Standby {
 pub struct Progress {
     /// The cluster's role. A cluster without data is a primary here.
     pub role: Role,
-    /// Where the source's changes continue. None if the cluster needs a [load](Standby::load) first.
+    /// Where the source's changes continue. None if the cluster needs a [load](Standby::load)
+    /// first.
     pub cursor: Option<Cursor>,
     /// The store's revision.
     pub revision: i64,
@@ -114,7 +118,8 @@ impl Standby {
         }
     }
 
-    /// The cluster id that clients see: the source's, if the cluster has had one. 0 if the member has stopped.
+    /// The cluster id that clients see: the source's, if the cluster has had one. 0 if the member
+    /// has stopped.
     pub fn cluster_id(&self) -> u64 {
         self.member()
             .map_or(0, |member| member.headers.at(0).cluster_id)
@@ -195,16 +200,16 @@ impl Standby {
         Ok(())
     }
 
-    /// Brings the store to the state of a snapshot file, after which the source's changes continue at `cursor`. The caller
-    /// must have checked the file's digest.
+    /// Brings the store to the state of a snapshot file, after which the source's changes continue
+    /// at `cursor`. The caller must have checked the file's digest.
     ///
-    /// Only rows above the store's revision enter the log. If the file lacks some of them, the standby serves only its
-    /// last consistent revision meanwhile.
+    /// Only rows above the store's revision enter the log. If the file lacks some of them, the
+    /// standby serves only its last consistent revision meanwhile.
     ///
     /// # Errors
-    /// [`StandbyError::Behind`], [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`]: nothing was changed. After
-    /// the others, and if the future is dropped, a part may have been loaded. The next load continues there,
-    /// also with another file.
+    /// [`StandbyError::Behind`], [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`]:
+    /// nothing was changed. After the others, and if the future is dropped, a part may have been
+    /// loaded. The next load continues there, also with another file.
     pub async fn load(
         &self,
         file: &Path,
@@ -236,7 +241,8 @@ impl Standby {
         if follow.loading && matches!(before.role, Role::Standby | Role::Demoted) {
             step_if_understood(&member, term, Step::BeginLoad(true)).await?;
         }
-        // The oldest rows of a file with stamps may have none. The time of this load would make them the newest.
+        // The oldest rows of a file with stamps may have none. The time of this load would make
+        // them the newest.
         let author = (!difference.has_stamps()).then(Author::default);
         if difference.has_stamps() {
             record_authors(&member, term).await?;
@@ -272,7 +278,8 @@ impl Standby {
         propose(&member, term, &follow, author).await
     }
 
-    /// Checks that the store has no revision that the source's timeline lacks. Passes if that cannot be determined.
+    /// Checks that the store has no revision that the source's timeline lacks. Passes if that
+    /// cannot be determined.
     ///
     /// # Errors
     /// [`StandbyError::Contradicts`] and [`StandbyError::Unrelated`].
@@ -334,7 +341,8 @@ impl Standby {
         client_urls(&self.reader)
     }
 
-    /// Renews a lease of a promoted cluster, as a client's keepalive does. Returns whether the lease was renewed.
+    /// Renews a lease of a promoted cluster, as a client's keepalive does. Returns whether the
+    /// lease was renewed.
     pub async fn renew(&self, lease: i64) -> bool {
         let Some(member) = self
             .member
@@ -383,7 +391,8 @@ async fn step_if_understood(member: &LocalMember, term: u64, step: Step) -> Resu
     propose_if_understood(member, term, record).await
 }
 
-/// Skips the record if a member is too old to apply it, so that replication continues during an upgrade.
+/// Skips the record if a member is too old to apply it, so that replication continues during an
+/// upgrade.
 async fn propose_if_understood(
     member: &LocalMember,
     term: u64,
@@ -401,8 +410,8 @@ fn advance(follow: &mut Follow, copy: &CopyRecord, end: Cursor) {
     follow.records = vec![own_record(RecordKind::Copy, copy)];
 }
 
-/// Proposes a record as the leader of `term`, for as long as the flusher needs to make room for it. With an `author`,
-/// revisions that have none from the source are stored as loaded now.
+/// Proposes a record as the leader of `term`, for as long as the flusher needs to make room for it.
+/// With an `author`, revisions that have none from the source are stored as loaded now.
 async fn propose(
     member: &LocalMember,
     term: u64,
@@ -413,12 +422,14 @@ async fn propose(
         author,
         ..own_record(RecordKind::Follow, follow)
     };
-    // The state applies the source's records in spite of the standby's alarms, so they are enforced here. Its quota is not:
-    // the source has admitted the records, and the compaction that frees space comes after them.
+    // The state applies the source's records in spite of the standby's alarms, so they are enforced
+    // here. Its quota is not: the source has admitted the records, and the compaction that frees
+    // space comes after them.
     if let Some(alarm) = member.alarms().first() {
         return Err(StandbyError::Alarm(alarm.alarm().as_str_name()));
     }
-    // A load holds the old state and the new one. If it needs more, the quota is too small for this source.
+    // A load holds the old state and the new one. If it needs more, the quota is too small for this
+    // source.
     let cost = record.payload.len() as u64;
     let needed = member.reader.store().sizes().logical_bytes + cost;
     if follow.loading

@@ -1,4 +1,5 @@
-//! What an operator must know about the cluster's role. The RPC Status, `/health` and the metrics all take it from here.
+//! What an operator must know about the cluster's role. The RPC Status, `/health` and the metrics
+//! all take it from here.
 
 use keystead_proto::internal::{Role, Stage};
 
@@ -61,8 +62,8 @@ impl LocalMember {
         }
     }
 
-    /// What keeps a standby from following and from being promoted. While its source gets no writes, the replicator does
-    /// not notice these.
+    /// What keeps a standby from following and from being promoted. While its source gets no
+    /// writes, the replicator does not notice these.
     fn obstacle(&self) -> Option<String> {
         match (self.role(), self.config.replicator.is_some()) {
             (Role::Primary, _) | (Role::Demoted, false) => return None,

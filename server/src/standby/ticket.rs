@@ -1,8 +1,9 @@
 //! Tickets let a source reject a request of a switchover that the network has delayed.
 //!
-//! A standby gets a ticket from the source, and sends it back with its request to stop or to continue. So a request of
-//! an aborted promotion cannot stop the source later, and an abort cannot restart it after a forced promotion, which
-//! first waits until all tickets of the abort have expired.
+//! A standby gets a ticket from the source, and sends it back with its request to stop or to
+//! continue. So a request of an aborted promotion cannot stop the source later, and an abort cannot
+//! restart it after a forced promotion, which first waits until all tickets of the abort have
+//! expired.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
@@ -11,7 +12,8 @@ use std::time::{Duration, Instant};
 use keystead_proto::internal::Lineage;
 use keystead_proto::replication::Ticket;
 
-/// How long a ticket is valid. It covers a round trip between two sites and a commit at each of them.
+/// How long a ticket is valid. It covers a round trip between two sites and a commit at each of
+/// them.
 pub(crate) const VALIDITY: Duration = Duration::from_secs(3);
 
 /// The random number of this process, and the start of its clock.

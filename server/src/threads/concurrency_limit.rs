@@ -1,5 +1,5 @@
-//! Limits how many calls of a kind read the whole store at once. Each takes a thread, some megabytes and one of LMDB's
-//! readers, which other reads need too.
+//! Limits how many calls of a kind read the whole store at once. Each takes a thread, some
+//! megabytes and one of LMDB's readers, which other reads need too.
 
 use std::sync::Arc;
 

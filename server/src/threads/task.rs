@@ -1,4 +1,5 @@
-//! Starts tasks on this thread. tokio compiles hundreds of functions for each type of task, so all tasks have one type.
+//! Starts tasks on this thread. tokio compiles hundreds of functions for each type of task, so all
+//! tasks have one type.
 
 use futures::future::LocalBoxFuture;
 

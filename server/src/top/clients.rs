@@ -1,5 +1,5 @@
-//! The connections of one shard, and their totals per client. A client is a host, a user and an application, so a
-//! script that reconnects for each call is one client too.
+//! The connections of one shard, and their totals per client. A client is a host, a user and an
+//! application, so a script that reconnects for each call is one client too.
 
 use std::cmp::Reverse;
 use std::collections::HashMap;
@@ -12,12 +12,14 @@ use slab::Slab;
 
 use super::connection::ConnectionLoad;
 
-/// The most clients whose closed connections a shard remembers in a period. Further ones are added up without a name.
+/// The most clients whose closed connections a shard remembers in a period. Further ones are added
+/// up without a name.
 const CLOSED_CLIENTS: usize = 1024;
 /// A response has this many of the busiest clients by each measure.
 const LISTED_CLIENTS: usize = 100;
 
-/// The connections of a shard. Each pair of values is for the start of the previous period and that of the current one.
+/// The connections of a shard. Each pair of values is for the start of the previous period and that
+/// of the current one.
 #[derive(Default)]
 pub(super) struct Connections {
     /// With their counts at those times.

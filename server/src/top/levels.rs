@@ -1,8 +1,8 @@
-//! Keys as a tree, as the web UI shows it: a directory ends with a slash, and a leading slash belongs to the first
-//! name.
+//! Keys as a tree, as the web UI shows it: a directory ends with a slash, and a leading slash
+//! belongs to the first name.
 
-/// The child of a directory that is or contains `key`, and whether it is a directory. The directory is the first
-/// `directory_bytes` of the key.
+/// The child of a directory that is or contains `key`, and whether it is a directory. The directory
+/// is the first `directory_bytes` of the key.
 pub(super) fn child(key: &[u8], directory_bytes: usize) -> (&[u8], bool) {
     let from = directory_bytes.max(1).min(key.len());
     match key[from..].iter().position(|byte| *byte == b'/') {

@@ -1,5 +1,5 @@
-//! The recent load of a member. Counts are kept for the current period and the previous one, so that a single call
-//! returns the rates of the last five to ten seconds.
+//! The recent load of a member. Counts are kept for the current period and the previous one, so
+//! that a single call returns the rates of the last five to ten seconds.
 
 use std::collections::HashMap;
 use std::mem;
@@ -23,12 +23,14 @@ const GRANTED_LEASES: usize = 1 << 14;
 /// The load of all shards.
 pub(crate) struct Load {
     pub(crate) shards: Vec<Arc<ShardLoad>>,
-    /// When the previous period and the current one began. The lock keeps a sample within one period.
+    /// When the previous period and the current one began. The lock keeps a sample within one
+    /// period.
     periods: Mutex<[Instant; 2]>,
     reader: Reader,
 }
 
-/// The load of one shard. Other threads take its locks only to begin a period, and to respond to an operator.
+/// The load of one shard. Other threads take its locks only to begin a period, and to respond to an
+/// operator.
 #[derive(Default)]
 #[repr(align(128))]
 pub(crate) struct ShardLoad {
@@ -140,7 +142,8 @@ impl ShardLoad {
         self.paths.lock()[1].count(key, is_write, bytes as u64);
     }
 
-    /// Notes who got a lease. It counts for that client until it ends, also after the connection has closed.
+    /// Notes who got a lease. It counts for that client until it ends, also after the connection
+    /// has closed.
     pub(crate) fn note_grant(&self, lease: i64, connection: &ConnectionLoad) {
         let mut granted = self.granted.lock();
         if granted.len() < GRANTED_LEASES {

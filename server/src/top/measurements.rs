@@ -1,6 +1,6 @@
-//! Measures the space below prefixes. The duration of a measurement grows with the data under the prefix, so it is not
-//! tied to a call: all callers for the prefix share it, it is cancelled when they stop polling, and its result is
-//! reused for a while.
+//! Measures the space below prefixes. The duration of a measurement grows with the data under the
+//! prefix, so it is not tied to a call: all callers for the prefix share it, it is cancelled when
+//! they stop polling, and its result is reused for a while.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -23,7 +23,8 @@ use crate::watch::KeyRange;
 const WAIT: Duration = Duration::from_secs(1);
 /// A measurement ends when it has not been asked for in this time.
 const ABANDONED_AFTER: Duration = Duration::from_secs(30);
-/// A result is reused for this many times as long as it took, so an open web UI costs a twentieth of a core.
+/// A result is reused for this many times as long as it took, so an open web UI costs a twentieth
+/// of a core.
 const REUSE_FACTOR: u32 = 20;
 /// The most prefixes that are being measured or whose result is kept.
 const PREFIXES: usize = 16;
@@ -121,7 +122,8 @@ impl Measurements {
         let (store, stopping) = (self.store.clone(), self.stopping.clone());
         tokio::spawn(async move {
             let permit = threads.acquire_owned().await;
-            // The priority stays normal, because writers wait while this thread has the store's lock.
+            // The priority stays normal, because writers wait while this thread has the store's
+            // lock.
             spawn_blocking(move || {
                 begun.run(&store, &stopping);
                 drop(permit);
@@ -153,8 +155,8 @@ impl Measurement {
         }));
     }
 
-    /// After a compaction, an operator wants to see its effect. But each result is delivered once, however often
-    /// the store is compacted.
+    /// After a compaction, an operator wants to see its effect. But each result is delivered once,
+    /// however often the store is compacted.
     fn is_outdated(&self, compacted: i64) -> bool {
         let was_delivered = self.was_delivered.load(Ordering::Relaxed);
         self.outcome.borrow().as_ref().is_some_and(|outcome| {

@@ -1,4 +1,5 @@
-//! What `keystead top` shows of a member: the load of its clients, the busiest keys, and what fills the store.
+//! What `keystead top` shows of a member: the load of its clients, the busiest keys, and what fills
+//! the store.
 //!
 //! ```text
 //!   a call's meter ─► connection ─► clients ─┐
@@ -7,11 +8,12 @@
 //!   the store ─► usage ─► measurements ───────────────────────┘
 //! ```
 //!
-//! Each shard counts for itself, in tables of a fixed size. Nothing here changes the store or needs a quorum.
+//! Each shard counts for itself, in tables of a fixed size. Nothing here changes the store or needs
+//! a quorum.
 //!
-//! A response covers two periods of 5 s, so a single call yields rates. Space is measured on demand, by a walk of the index
-//! in steps of 256 versions (`mvcc/src/reading/version_sizes.rs`) that callers share. The command and the web UI aggregate
-//! across members.
+//! A response covers two periods of 5 s, so a single call yields rates. Space is measured on
+//! demand, by a walk of the index in steps of 256 versions (`mvcc/src/reading/version_sizes.rs`)
+//! that callers share. The command and the web UI aggregate across members.
 
 mod clients;
 mod connection;

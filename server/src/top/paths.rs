@@ -1,8 +1,9 @@
 //! Finds the busiest keys and prefixes in bounded memory.
 //!
-//! A call counts for the first few levels of its key. If that level's table is full, it counts for the parent prefix.
-//! When the counts are read, each path with a small share is added to its parent prefix. So one hot key appears by
-//! itself, and a load that is spread over a million keys appears as their prefix. No call is lost or counted twice.
+//! A call counts for the first few levels of its key. If that level's table is full, it counts for
+//! the parent prefix. When the counts are read, each path with a small share is added to its parent
+//! prefix. So one hot key appears by itself, and a load that is spread over a million keys appears
+//! as their prefix. No call is lost or counted twice.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -21,8 +22,8 @@ const LISTED_PART: u64 = 25;
 /// The counts of one shard in one period.
 #[derive(Clone, Default)]
 pub(super) struct Paths {
-    /// Single keys, and then the directories of each level. So many keys cannot take the room of a directory beside
-    /// them.
+    /// Single keys, and then the directories of each level. So many keys cannot take the room of a
+    /// directory beside them.
     levels: [HashMap<Box<[u8]>, Counts>; 1 + LEVELS],
     /// The calls for which no level had room.
     rest: Counts,

@@ -9,7 +9,8 @@ use crate::rpc::KvOperation;
 /// Guarded writes and `once` each wrap the user's transaction in another one.
 const TXN_LEVELS: usize = 4;
 
-/// The key of a request. For a transaction, it is that of its first write, or else of its first read or comparison.
+/// The key of a request. For a transaction, it is that of its first write, or else of its first
+/// read or comparison.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RequestKey<'a> {
     pub(crate) key: &'a [u8],

@@ -1,5 +1,5 @@
-//! Adds up the versions below a prefix by its children. The keys come in order, so only the parent prefixes of the
-//! current key and the largest children are in memory.
+//! Adds up the versions below a prefix by its children. The keys come in order, so only the parent
+//! prefixes of the current key and the largest children are in memory.
 
 use std::cmp::Reverse;
 

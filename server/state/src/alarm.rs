@@ -1,7 +1,8 @@
 //! Raised alarms, and which requests they block.
 //!
-//! One member raises an alarm. It applies to the whole cluster until it is disarmed. A standby also keeps the alarms
-//! of its source, in the table SOURCE_ALARM of the same form, because they decide about the source's records.
+//! One member raises an alarm. It applies to the whole cluster until it is disarmed. A standby also
+//! keeps the alarms of its source, in the table SOURCE_ALARM of the same form, because they decide
+//! about the source's records.
 //!
 //! ```text
 //! table ALARM   key:   member id, 8 bytes | kind of alarm, 4 bytes; both big endian
@@ -37,8 +38,8 @@ pub struct AlarmChange {
     pub raised: bool,
 }
 
-/// What a request does to the store, which decides whether an alarm blocks it. Requests about alarms, members or the
-/// cluster version are never blocked.
+/// What a request does to the store, which decides whether an alarm blocks it. Requests about
+/// alarms, members or the cluster version are never blocked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Effect {
     /// It needs space.
@@ -95,8 +96,9 @@ impl Alarms {
     }
 }
 
-/// Lists, raises or disarms alarms. The response contains the alarm that was raised, even if it was raised before, or the
-/// one that was disarmed. It is empty when there was nothing to disarm, or when the kind or the action is unknown.
+/// Lists, raises or disarms alarms. The response contains the alarm that was raised, even if it was
+/// raised before, or the one that was disarmed. It is empty when there was nothing to disarm, or
+/// when the kind or the action is unknown.
 pub(crate) fn alarm(
     writer: &mut Writer,
     alarms: &mut Alarms,

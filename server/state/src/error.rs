@@ -7,7 +7,8 @@ use crate::nesting::Undecodable;
 use crate::table::MalformedEntry;
 use crate::{Conflict, Refusal};
 
-/// The member must stop applying, because its state would differ from that of the others. The entry was not sealed.
+/// The member must stop applying, because its state would differ from that of the others. The entry
+/// was not sealed.
 #[derive(Debug, thiserror::Error)]
 pub enum Fatal {
     /// This version does not know the kind of a record.

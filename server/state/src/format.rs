@@ -1,10 +1,13 @@
-//! The formats of the replicated state: which records, fields and stored forms a release understands.
+//! The formats of the replicated state: which records, fields and stored forms a release
+//! understands.
 //!
-//! Formats are numbered, and each contains the earlier ones. A cluster moves to a newer format with the first log entry that needs
-//! it, and consensus accepts such an entry only when every member understands it.
+//! Formats are numbered, and each contains the earlier ones. A cluster moves to a newer format with
+//! the first log entry that needs it, and consensus accepts such an entry only when every member
+//! understands it.
 //!
-//! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from [`Format::needed_to_apply`] for the
-//! records that have the addition, and for a `Follow` that contains one.
+//! To add a kind of record or a field of a request, raise [`Format::NEWEST`] and return it from
+//! [`Format::needed_to_apply`] for the records that have the addition, and for a `Follow` that
+//! contains one.
 //! A new stored form may be written once [`Reader::format`](crate::Reader::format) allows it.
 
 use std::fmt;
@@ -22,14 +25,16 @@ impl Format {
     const DOWNGRADES: Self = Self(2);
     /// Adds the records `Follow`, `Copy` and `RoleChange`, and the tables of a standby.
     pub const REPLICATION: Self = Self(3);
-    /// Adds the records `Timeline` and `RoleStep`, and the tables of the lineage and of ending leases.
+    /// Adds the records `Timeline` and `RoleStep`, and the tables of the lineage and of ending
+    /// leases.
     pub const TIMELINES: Self = Self(4);
     /// Adds the author of a record, the stamp of a row, and the record `RecordAuthors`.
     pub const AUTHORS: Self = Self(5);
     /// The newest format that this release understands.
     pub const NEWEST: Self = Self::AUTHORS;
 
-    /// The format with this number. An absent number, which reads as 0, stands for the first format.
+    /// The format with this number. An absent number, which reads as 0, stands for the first
+    /// format.
     pub fn numbered(number: u32) -> Self {
         Self(number).max(Self::FIRST)
     }
@@ -47,8 +52,9 @@ impl Format {
         }
     }
 
-    /// The oldest format that gives this record its outcome. A backup or a standby of that format drops the author. For the
-    /// same reason, the authors inside a `Follow` need no format: the state stores them only if the cluster's allows it.
+    /// The oldest format that gives this record its outcome. A backup or a standby of that format
+    /// drops the author. For the same reason, the authors inside a `Follow` need no format: the
+    /// state stores them only if the cluster's allows it.
     pub fn needed_to_apply(record: &Record) -> Self {
         match record.kind() {
             RecordKind::Downgrade => Self::DOWNGRADES,
@@ -59,8 +65,9 @@ impl Format {
         }
     }
 
-    /// Whether the record may raise the format although a member was not reached. Roles change when machines fail, so they
-    /// must not wait for one. If that member is too old, it applies nothing and exits until it is upgraded.
+    /// Whether the record may raise the format although a member was not reached. Roles change when
+    /// machines fail, so they must not wait for one. If that member is too old, it applies nothing
+    /// and exits until it is upgraded.
     pub fn may_pass_absent_members(record: &Record) -> bool {
         matches!(record.kind(), RecordKind::RoleChange | RecordKind::RoleStep)
     }

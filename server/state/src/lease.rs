@@ -1,7 +1,7 @@
 //! The replicated part of leases: which exist, their time to live and their keys.
 //!
-//! The applier writes it; services read it. It knows no deadlines: the leader decides that a lease has expired, and
-//! proposes its revocation.
+//! The applier writes it; services read it. It knows no deadlines: the leader decides that a lease
+//! has expired, and proposes its revocation.
 //!
 //! ```text
 //! table LEASE   key:   lease id, 8 bytes, big endian
@@ -10,10 +10,11 @@
 //! table ENDING_LEASE   key:   lease id, 8 bytes, big endian
 //!                      value: 1, the version
 //! ```
-//! A lease is *ending* after writes were lost. Its holder may rely on a key that is gone, so it is not renewed any more.
+//! A lease is *ending* after writes were lost. Its holder may rely on a key that is gone, so it is
+//! not renewed any more.
 //!
-//! The keys of a lease are not stored here. Each key contains its lease, so the lists are rebuilt from the keys at
-//! start.
+//! The keys of a lease are not stored here. Each key contains its lease, so the lists are rebuilt
+//! from the keys at start.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -44,8 +45,8 @@ const KEYS_PER_LOCK: usize = 256;
 pub struct LeaseInfo {
     /// The time to live, from each grant or renewal on.
     pub ttl_secs: i64,
-    /// The remaining time at the last checkpoint, with which a new leader continues. `None` if there was no checkpoint
-    /// since the last renewal.
+    /// The remaining time at the last checkpoint, with which a new leader continues. `None` if
+    /// there was no checkpoint since the last renewal.
     pub remaining_secs: Option<i64>,
 }
 
@@ -83,8 +84,8 @@ pub enum LeaseChange {
     },
 }
 
-/// The leases, by id. Only the applier changes them. Services may see a change shortly before the revision that it
-/// belongs to.
+/// The leases, by id. Only the applier changes them. Services may see a change shortly before the
+/// revision that it belongs to.
 pub(crate) struct LeaseTable {
     leases: RwLock<BTreeMap<i64, Lease>>,
     keys_per_lock: usize,
@@ -151,8 +152,8 @@ impl LeaseTable {
             .is_some_and(|lease| lease.is_ending)
     }
 
-    /// The keys of a lease, in order. Empty if the lease does not exist. Keys that change while this runs may or may
-    /// not be included.
+    /// The keys of a lease, in order. Empty if the lease does not exist. Keys that change while
+    /// this runs may or may not be included.
     pub(crate) fn keys(&self, id: i64) -> Vec<Bytes> {
         let mut keys = Vec::new();
         loop {
@@ -204,7 +205,8 @@ impl LeaseTable {
             .collect()
     }
 
-    /// Moves a key from the lease `from` to the lease `to`; 0 stands for no lease. Takes no lock if both are the same.
+    /// Moves a key from the lease `from` to the lease `to`; 0 stands for no lease. Takes no lock if
+    /// both are the same.
     pub(crate) fn move_key(&self, key: &[u8], from: i64, to: i64) {
         if from == to {
             return;
@@ -247,7 +249,8 @@ impl LeaseTable {
     }
 }
 
-/// Grants a lease. The server must have chosen its id and raised its time to live to the minimum before the proposal.
+/// Grants a lease. The server must have chosen its id and raised its time to live to the minimum
+/// before the proposal.
 pub(crate) fn grant(
     writer: &mut Writer,
     lease_table: &LeaseTable,
@@ -271,7 +274,8 @@ pub(crate) fn grant(
     })
 }
 
-/// Revokes a lease and deletes its keys, in order and in one revision. A lease without keys uses no revision.
+/// Revokes a lease and deletes its keys, in order and in one revision. A lease without keys uses no
+/// revision.
 pub(crate) fn revoke(
     writer: &mut Writer,
     lease_table: &LeaseTable,
@@ -295,8 +299,8 @@ pub(crate) fn revoke(
     })
 }
 
-/// Stores the remaining time of leases, for the next leader. A remaining time of 0 stands for the whole time to live.
-/// Leases that no longer exist are skipped.
+/// Stores the remaining time of leases, for the next leader. A remaining time of 0 stands for the
+/// whole time to live. Leases that no longer exist are skipped.
 pub(crate) fn checkpoint(
     writer: &mut Writer,
     lease_table: &LeaseTable,

@@ -1,8 +1,9 @@
 //! The replicated state machine: keys, transactions, leases, alarms, members, users and roles.
 //!
-//! [`State`] applies the entries of the Raft log; services read through [`Reader`]. The same log must give the same
-//! state and the same responses on every member, so nothing here uses a clock, random numbers or I/O other than the
-//! store. [`check`] contains the checks that services run before they propose a request.
+//! [`State`] applies the entries of the Raft log; services read through [`Reader`]. The same log
+//! must give the same state and the same responses on every member, so nothing here uses a clock,
+//! random numbers or I/O other than the store. [`check`] contains the checks that services run
+//! before they propose a request.
 
 // Known bugs, which only builds for tests contain: see tests/failpoints.
 #[macro_use]

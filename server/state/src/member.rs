@@ -1,7 +1,8 @@
-//! The members, the ids of removed members, the cluster's format and version, and the downgrade in progress.
+//! The members, the ids of removed members, the cluster's format and version, and the downgrade in
+//! progress.
 //!
-//! Consensus decides who is a member, with which peer URLs and which role; a membership entry in the log brings the
-//! list. Each member publishes its own name and client URLs.
+//! Consensus decides who is a member, with which peer URLs and which role; a membership entry in
+//! the log brings the list. Each member publishes its own name and client URLs.
 //!
 //! ```text
 //! table MEMBER           key:   member id, 8 bytes, big endian
@@ -103,7 +104,8 @@ impl Members {
         }
     }
 
-    /// Replaces the list of members. Members that stay keep the name and client URLs that they have published.
+    /// Replaces the list of members. Members that stay keep the name and client URLs that they have
+    /// published.
     pub(crate) fn replace(&mut self, writer: &mut Writer, members: Vec<Member>) {
         let mut before = std::mem::take(&mut self.members);
         for mut member in members {
@@ -120,8 +122,8 @@ impl Members {
         }
     }
 
-    /// Sets the name and the client URLs that a member has published. Its peer URLs and its role stay. Ignored if the
-    /// member was removed meanwhile.
+    /// Sets the name and the client URLs that a member has published. Its peer URLs and its role
+    /// stay. Ignored if the member was removed meanwhile.
     pub(crate) fn publish(&mut self, writer: &mut Writer, published: Member) {
         let Some(known) = self.members.get(&published.id) else {
             return;

@@ -1,9 +1,9 @@
 //! Decodes transactions with deep nesting.
 //!
-//! prost refuses more than 100 levels of messages, which are 50 nested transactions, to protect the stack. Transactions
-//! have a higher limit, as in etcd. So a transaction that prost refuses is decoded again by this module. Both the
-//! service that receives a transaction and the applier use it, so that the applier can read whatever the service
-//! accepted.
+//! prost refuses more than 100 levels of messages, which are 50 nested transactions, to protect the
+//! stack. Transactions have a higher limit, as in etcd. So a transaction that prost refuses is
+//! decoded again by this module. Both the service that receives a transaction and the applier use
+//! it, so that the applier can read whatever the service accepted.
 
 use bytes::{Buf, Bytes};
 use keystead_proto::etcdserverpb::request_op::Request;
@@ -13,8 +13,9 @@ use keystead_proto::etcdserverpb::{
 use prost::encoding::{self, DecodeContext, WireType, decode_key, skip_field};
 use prost::{DecodeError, Message};
 
-/// How many transactions may be nested in each other. Each needs at least one of the allowed operations (see
-/// [`crate::requests::check::txn`]), so etcd accepts at most 129 by default. More levels would need more stack.
+/// How many transactions may be nested in each other. Each needs at least one of the allowed
+/// operations (see [`crate::requests::check::txn`]), so etcd accepts at most 129 by default. More
+/// levels would need more stack.
 pub const MAX_NESTED_TXNS: usize = 256;
 
 /// Why a message could not be decoded.

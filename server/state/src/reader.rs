@@ -1,4 +1,5 @@
-//! The read interface of the replicated state, for services: the store, leases, alarms, members, users and roles.
+//! The read interface of the replicated state, for services: the store, leases, alarms, members,
+//! users and roles.
 //!
 //! Any thread may read. Reads return what this member has applied, which may be behind the leader.
 
@@ -81,7 +82,8 @@ impl Shared {
         self.role.store(state.role.into(), Ordering::Release);
     }
 
-    /// Whether a store at `revision` has no keys, leases, users or roles, and has always been a primary's.
+    /// Whether a store at `revision` has no keys, leases, users or roles, and has always been a
+    /// primary's.
     pub(crate) fn is_empty(&self, revision: i64, role_state: &RoleState) -> bool {
         revision == 1
             && *role_state == RoleState::default()
@@ -89,8 +91,8 @@ impl Shared {
             && self.auth.load_auth().revision() == FIRST_REVISION
     }
 
-    /// Runs `check` on the permissions of `caller`. Always passes while authentication is disabled, and for a member's
-    /// own requests, which have no caller.
+    /// Runs `check` on the permissions of `caller`. Always passes while authentication is disabled,
+    /// and for a member's own requests, which have no caller.
     pub(crate) fn authorize(
         &self,
         caller: Option<Caller<'_>>,
@@ -150,8 +152,8 @@ impl Reader {
         self.shared.alarms.read().list(AlarmType::None as i32)
     }
 
-    /// Whether writes that need space are refused: a member has raised NOSPACE, and no member has raised CORRUPT, which
-    /// refuses more.
+    /// Whether writes that need space are refused: a member has raised NOSPACE, and no member has
+    /// raised CORRUPT, which refuses more.
     pub fn no_space(&self) -> bool {
         self.shared.alarms.read().admit(Effect::Grows) == Err(Refusal::NoSpace)
     }
@@ -161,7 +163,8 @@ impl Reader {
         self.shared.members.read().list()
     }
 
-    /// Whether a member with this id was removed. It must not join again, because its earlier votes are forgotten.
+    /// Whether a member with this id was removed. It must not join again, because its earlier votes
+    /// are forgotten.
     pub fn was_removed(&self, member_id: u64) -> bool {
         self.shared.members.read().was_removed(member_id)
     }
@@ -182,12 +185,14 @@ impl Reader {
         role.expect("only roles are stored")
     }
 
-    /// The role, and how the cluster came to have it. It changes after the revisions of the same entry are readable.
+    /// The role, and how the cluster came to have it. It changes after the revisions of the same
+    /// entry are readable.
     pub fn role_state(&self) -> RoleState {
         self.shared.role_state()
     }
 
-    /// The timeline, the switchover and a standby's hold. It changes just before the role of the same entry.
+    /// The timeline, the switchover and a standby's hold. It changes just before the role of the
+    /// same entry.
     pub fn lineage(&self) -> Arc<Lineage> {
         self.shared.lineage()
     }
@@ -197,7 +202,8 @@ impl Reader {
         self.lineage().timeline.clone().filter(|it| it.id != 0)
     }
 
-    /// While a standby loads a snapshot, the last revision at which its store is whole, if it has one.
+    /// While a standby loads a snapshot, the last revision at which its store is whole, if it has
+    /// one.
     pub fn whole_revision(&self) -> Option<i64> {
         let revision = (self.role() == Role::Loading).then(|| self.lineage().whole_revision);
         revision.filter(|revision| *revision > 0)
@@ -219,13 +225,15 @@ impl Reader {
         self.shared.auth.enabled()
     }
 
-    /// The current users and roles. Take them once per call, so that all its checks agree. Cheap, and never blocks.
+    /// The current users and roles. Take them once per call, so that all its checks agree. Cheap,
+    /// and never blocks.
     pub fn auth(&self) -> Arc<Auth> {
         self.shared.auth.load_auth()
     }
 
-    /// Checks whether a caller may run a transaction. The caller must be allowed to read all keys that it compares and
-    /// reads, and to write all keys that it puts and deletes, in both branches and in nested transactions.
+    /// Checks whether a caller may run a transaction. The caller must be allowed to read all keys
+    /// that it compares and reads, and to write all keys that it puts and deletes, in both branches
+    /// and in nested transactions.
     ///
     /// # Errors
     /// As [`Auth::permit_read`].
@@ -234,9 +242,9 @@ impl Reader {
             .authorize(Some(caller), |authorizer| authorizer.txn(txn))
     }
 
-    /// Checks whether a caller may renew or revoke a lease. It must be allowed to write all keys of the lease, or have
-    /// the role root. Any caller may do it if the lease has no keys or does not exist; [`Auth::permit_user`] refuses
-    /// callers without a user.
+    /// Checks whether a caller may renew or revoke a lease. It must be allowed to write all keys of
+    /// the lease, or have the role root. Any caller may do it if the lease has no keys or does not
+    /// exist; [`Auth::permit_user`] refuses callers without a user.
     ///
     /// # Errors
     /// As [`Auth::permit_write`].
@@ -245,8 +253,8 @@ impl Reader {
             .authorize(Some(caller), |authorizer| authorizer.lease_write(id))
     }
 
-    /// Checks whether a caller may list the keys of a lease. It must be allowed to read all of them, or have the role
-    /// root.
+    /// Checks whether a caller may list the keys of a lease. It must be allowed to read all of
+    /// them, or have the role root.
     ///
     /// # Errors
     /// As [`Auth::permit_read`].
@@ -260,8 +268,9 @@ impl Reader {
         self.quota
     }
 
-    /// Whether a request of this cost (see [`crate::costs::quota`]) exceeds the quota. The service must then refuse it and
-    /// propose the alarm NOSPACE. A request that costs nothing never exceeds it.
+    /// Whether a request of this cost (see [`crate::costs::quota`]) exceeds the quota. The service
+    /// must then refuse it and propose the alarm NOSPACE. A request that costs nothing never
+    /// exceeds it.
     pub fn over_quota(&self, cost: u64) -> bool {
         let fits = |quota: u64| self.store.sizes().logical_bytes.saturating_add(cost) < quota;
         cost > 0 && !self.quota.is_none_or(fits)

@@ -1,7 +1,7 @@
 //! Why a request was refused: one error type for the state machine, consensus and the services.
 //!
-//! It is independent of gRPC; the server maps it to codes and etcd's texts. Unless a variant says otherwise, the
-//! request has changed nothing and will not be applied later.
+//! It is independent of gRPC; the server maps it to codes and etcd's texts. Unless a variant says
+//! otherwise, the request has changed nothing and will not be applied later.
 
 use keystead_mvcc::{ReadError, Revision};
 use keystead_proto::internal::Role;
@@ -42,8 +42,8 @@ pub enum Refusal {
     /// The revision is above the store's current revision.
     #[error("the revision is in the future")]
     FutureRevision,
-    /// `ignore_value` or `ignore_lease` was set for a key that does not exist. Also: an operation of a transaction is
-    /// empty.
+    /// `ignore_value` or `ignore_lease` was set for a key that does not exist. Also: an operation
+    /// of a transaction is empty.
     #[error("the key does not exist")]
     KeyNotFound,
     /// A member's peer URLs are not valid.
@@ -115,14 +115,15 @@ pub enum Refusal {
     /// The role has no permission on exactly this range.
     #[error("the role does not have the permission")]
     PermissionNotGranted,
-    /// Authentication cannot be enabled: there is no user root, so no user could manage users and roles.
+    /// Authentication cannot be enabled: there is no user root, so no user could manage users and
+    /// roles.
     #[error("the user root does not exist")]
     RootUserMissing,
     /// Authentication cannot be enabled: the user root does not have the role root.
     #[error("the user root does not have the role root")]
     RootRoleMissing,
-    /// The permission's range is empty. Also: the request would remove the user or the role root while authentication
-    /// is enabled.
+    /// The permission's range is empty. Also: the request would remove the user or the role root
+    /// while authentication is enabled.
     #[error("this change of users and roles is not allowed")]
     InvalidAuthManagement,
     /// Users cannot log in, because authentication is not enabled.
@@ -131,7 +132,8 @@ pub enum Refusal {
     /// The user does not exist or the password is wrong.
     #[error("the user or the password is wrong")]
     AuthFailed,
-    /// The user has no password and cannot log in with one. Also: the hash of a new password is not valid base64.
+    /// The user has no password and cannot log in with one. Also: the hash of a new password is not
+    /// valid base64.
     #[error("the user has no password")]
     NoPasswordUser,
     /// The token is unknown or has expired. Log in again.
@@ -180,7 +182,8 @@ pub enum Refusal {
     /// This member could not read its storage, for the given reason.
     #[error("reading the store failed: {0}")]
     Storage(std::sync::Arc<str>),
-    /// Not every member understands the request, or another one that was forwarded with it. The text names the cause.
+    /// Not every member understands the request, or another one that was forwarded with it. The
+    /// text names the cause.
     #[error("{0}")]
     NotUnderstood(std::sync::Arc<str>),
     /// The response does not fit in this member's memory budget.
@@ -225,12 +228,13 @@ pub enum Refusal {
     /// The request timed out. A write may or may not be applied.
     #[error("the request timed out")]
     Timeout,
-    /// A new leader was elected before the request had a result. A write may or may not be applied. It gets one of etcd's
-    /// timeouts, because applications repeat a call after "leader changed", which etcd returns only for reads.
+    /// A new leader was elected before the request had a result. A write may or may not be applied.
+    /// It gets one of etcd's timeouts, because applications repeat a call after "leader changed",
+    /// which etcd returns only for reads.
     #[error("the request timed out, and the leader was lost meanwhile")]
     LeaderLost,
-    /// The request timed out, and this member had no connection to the leader for part of that time. A write may or may
-    /// not be applied.
+    /// The request timed out, and this member had no connection to the leader for part of that
+    /// time. A write may or may not be applied.
     #[error("the request timed out, and the connection to the leader was lost meanwhile")]
     ConnectionLost,
     /// The member is stopping. A write may or may not be applied.

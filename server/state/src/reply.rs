@@ -10,7 +10,8 @@ use crate::Refusal;
 /// The outcome of one record.
 pub type Outcome = Result<Reply, Refusal>;
 
-/// The response to one record. Its header contains only the revision; the server adds the ids and the term.
+/// The response to one record. Its header contains only the revision; the server adds the ids and
+/// the term.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reply {
     /// A key was written.
@@ -27,9 +28,11 @@ pub enum Reply {
     LeaseRevoke(LeaseRevokeResponse),
     /// Alarms were listed, raised or disarmed.
     Alarm(AlarmResponse),
-    /// A user logged in. Unless simple tokens are used, the token is empty and the server creates one.
+    /// A user logged in. Unless simple tokens are used, the token is empty and the server creates
+    /// one.
     Authenticate(AuthenticateResponse),
-    /// A record without a response of its own: changes of members, users, roles, checkpoints and the cluster version.
+    /// A record without a response of its own: changes of members, users, roles, checkpoints and
+    /// the cluster version.
     Done {
         /// The store's revision after the record.
         revision: i64,

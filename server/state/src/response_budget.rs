@@ -1,15 +1,15 @@
 //! Limits the memory of a response while it is read.
 //!
-//! A budget decides only what the caller gets to see. It never changes what a request does to the state, so members
-//! with different budgets stay equal.
+//! A budget decides only what the caller gets to see. It never changes what a request does to the
+//! state, so members with different budgets stay equal.
 
 use crate::Refusal;
 
 /// What a row of a response takes in memory beside its payload.
 pub(crate) const ROW_BYTES: usize = 80;
 
-/// The bytes that the rows of one response may take. A read that exceeds them drops its rows, and only measures the
-/// rest.
+/// The bytes that the rows of one response may take. A read that exceeds them drops its rows, and
+/// only measures the rest.
 #[derive(Clone, Copy, Debug)]
 pub struct ResponseBudget {
     limit_bytes: usize,
@@ -27,7 +27,8 @@ impl ResponseBudget {
         }
     }
 
-    /// Lets a read that exceeds the limit go on without values, to find its size. It stops beyond `measured_bytes`.
+    /// Lets a read that exceeds the limit go on without values, to find its size. It stops beyond
+    /// `measured_bytes`.
     pub fn measuring_up_to(self, measured_bytes: usize) -> Self {
         Self {
             measured_bytes: measured_bytes.max(self.limit_bytes),

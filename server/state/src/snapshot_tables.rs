@@ -1,7 +1,8 @@
-//! Decodes and encodes the small tables of a store snapshot: leases, alarms, members, users and roles.
+//! Decodes and encodes the small tables of a store snapshot: leases, alarms, members, users and
+//! roles.
 //!
-//! For writing and restoring snapshot files. Writing must not use [`crate::Reader`] for these, because that reads the
-//! current state, which may be newer than the snapshot's keys.
+//! For writing and restoring snapshot files. Writing must not use [`crate::Reader`] for these,
+//! because that reads the current state, which may be newer than the snapshot's keys.
 
 use keystead_mvcc::{Table, TableEntry};
 use keystead_proto::authpb::{Role, User};
@@ -106,9 +107,10 @@ impl SnapshotTables {
         entries.chain(auth).map(entry).collect()
     }
 
-    /// Encodes the further entries of a restored store: its leases are ending unless it may `keep_leases`, and its
-    /// timeline leaves `parent` after the given revision. The members must be equal, so the timeline gets its id later.
-    /// No older release has run the new cluster, so it stores authors from the start.
+    /// Encodes the further entries of a restored store: its leases are ending unless it may
+    /// `keep_leases`, and its timeline leaves `parent` after the given revision. The members must
+    /// be equal, so the timeline gets its id later. No older release has run the new cluster, so it
+    /// stores authors from the start.
     pub fn restore_entries(
         &self,
         keep_leases: bool,

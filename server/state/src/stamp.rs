@@ -1,13 +1,15 @@
-//! Encodes the time and the author of a record as the stamp of its rows, and decodes it for clients.
+//! Encodes the time and the author of a record as the stamp of its rows, and decodes it for
+//! clients.
 //!
 //! ```text
 //! address length 5 bits, cause 3 bits | milliseconds since 1970: 6 | IP address and port: 0, 6 or 18 | the user's name
 //! ```
 //!
-//! The service adds the client's address to the record, and the leader adds the time; nothing is ordered by that time.
-//! `raft/src/peers/agreement.rs` removes the address if the cluster's format lacks authors. Apply stores both in each row
-//! as a stamp, so compaction, defragmentation and snapshots between members need no special handling. Hashes exclude it. A
-//! history query finds its revisions in the index (`mvcc/src/reading/versions.rs`), and maps a time to a revision by binary
+//! The service adds the client's address to the record, and the leader adds the time; nothing is
+//! ordered by that time. `raft/src/peers/agreement.rs` removes the address if the cluster's format
+//! lacks authors. Apply stores both in each row as a stamp, so compaction, defragmentation and
+//! snapshots between members need no special handling. Hashes exclude it. A history query finds its
+//! revisions in the index (`mvcc/src/reading/versions.rs`), and maps a time to a revision by binary
 //! search over the rows.
 
 use std::net::{IpAddr, SocketAddr};

@@ -1,7 +1,8 @@
-//! The small tables that the replicated state keeps alongside the keys, and their numbers in the store.
+//! The small tables that the replicated state keeps alongside the keys, and their numbers in the
+//! store.
 //!
-//! The numbers are stored, so a number must never be reused for another table. The file that owns a table describes its
-//! keys and values; docs/storage-format.md has them all.
+//! The numbers are stored, so a number must never be reused for another table. The file that owns a
+//! table describes its keys and values; docs/storage-format.md has them all.
 
 use bytes::Bytes;
 use keystead_mvcc::Table;

@@ -1,13 +1,13 @@
 //! Shows other threads whether a thread is in an operation that may wait for a disk.
 //!
-//! A thread that hangs in a system call cannot report that. So it only numbers its operations, and an observer that finds the
-//! same number again and again knows that it hangs.
+//! A thread that hangs in a system call cannot report that. So it only numbers its operations, and
+//! an observer that finds the same number again and again knows that it hangs.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// The operations of one thread, which do not overlap. The count rises at each beginning and each end, so it is odd during an
-/// operation.
+/// The operations of one thread, which do not overlap. The count rises at each beginning and each
+/// end, so it is odd during an operation.
 #[derive(Debug, Default)]
 pub struct Activity(AtomicU64);
 
@@ -21,7 +21,8 @@ impl Activity {
         Busy(self)
     }
 
-    /// The number of the operation in progress, if there is one. Later operations have higher numbers.
+    /// The number of the operation in progress, if there is one. Later operations have higher
+    /// numbers.
     pub fn current(&self) -> Option<u64> {
         let count = self.0.load(Relaxed);
         (count % 2 == 1).then_some(count / 2)

@@ -1,9 +1,10 @@
-//! Waiting for the loops that have their own thread (the log's writer, the flusher): sleeps, channels, condition variables
-//! and disk syncs that block the thread.
+//! Waiting for the loops that have their own thread (the log's writer, the flusher): sleeps,
+//! channels, condition variables and disk syncs that block the thread.
 //!
-//! The loops are async functions, so that tests/simulation can run them as tasks in simulated time. Every wait in them uses
-//! this module. On a real thread each wait blocks, so a loop runs from start to end in a single poll and costs no more than
-//! synchronous code. [`simulated`] is a constant `false` in every other build.
+//! The loops are async functions, so that tests/simulation can run them as tasks in simulated time.
+//! Every wait in them uses this module. On a real thread each wait blocks, so a loop runs from
+//! start to end in a single poll and costs no more than synchronous code. [`simulated`] is a
+//! constant `false` in every other build.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -99,7 +100,8 @@ impl Worker {
         }
     }
 
-    /// Like `join_blocking`, for use in `drop`. Does not wait if the caller is the loop itself, or in a simulation.
+    /// Like `join_blocking`, for use in `drop`. Does not wait if the caller is the loop itself, or
+    /// in a simulation.
     pub fn join(self) -> bool {
         match self {
             Self::Thread(thread) if thread.thread().id() == thread::current().id() => true,
@@ -136,8 +138,8 @@ pub(crate) struct WakeSignal {
 }
 
 impl WakeSignal {
-    /// Wakes one waiting loop. Call it after the mutex is unlocked: the woken thread would otherwise get the lock at once
-    /// and hold it until it is scheduled.
+    /// Wakes one waiting loop. Call it after the mutex is unlocked: the woken thread would
+    /// otherwise get the lock at once and hold it until it is scheduled.
     pub(crate) fn notify_one(&self) {
         self.threads.notify_one();
         self.tasks.notify_waiters();
@@ -214,7 +216,8 @@ pub(crate) struct Receiver<T> {
 }
 
 impl<T> Receiver<T> {
-    /// Returns the next value, or `None` after `limit`. The channel never closes, because the loop keeps a sender itself.
+    /// Returns the next value, or `None` after `limit`. The channel never closes, because the loop
+    /// keeps a sender itself.
     pub(crate) async fn receive(&self, limit: Duration) -> Option<T> {
         if !simulated() {
             return self.values.recv_timeout(limit).ok();
@@ -234,8 +237,8 @@ impl<T> Receiver<T> {
 /// The simulated duration of work on a blocking thread.
 const BLOCKING_WORK: Duration = Duration::from_millis(1);
 
-/// Runs `work` on a blocking thread and waits for it. The work is completed even if the caller stops waiting, unless the
-/// runtime stops.
+/// Runs `work` on a blocking thread and waits for it. The work is completed even if the caller
+/// stops waiting, unless the runtime stops.
 ///
 /// # Errors
 /// The runtime is stopping, or the work panicked.

@@ -1,7 +1,7 @@
 //! Terminates the process after a failure that only a restart can repair.
 //!
-//! The core thread and the flusher call [`halt`]; the server's binary calls [`abort_on_panic`]. In a simulation one process
-//! contains many members, so `halt` only stops the calling task there.
+//! The core thread and the flusher call [`halt`]; the server's binary calls [`abort_on_panic`]. In
+//! a simulation one process contains many members, so `halt` only stops the calling task there.
 
 #[cfg(feature = "simulation")]
 pub use in_simulation::take_halts;
@@ -16,8 +16,8 @@ pub fn halt(reason: &str) -> ! {
     keystead_platform::exit_immediately(1)
 }
 
-/// Makes any panic in the process abort it after the panic is logged, because a member must not continue without one of its
-/// tasks. Do not call it in a process that must survive panics.
+/// Makes any panic in the process abort it after the panic is logged, because a member must not
+/// continue without one of its tasks. Do not call it in a process that must survive panics.
 pub fn abort_on_panic() {
     let report = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
@@ -36,7 +36,8 @@ mod in_simulation {
         static HALTS: RefCell<Vec<String>> = const { RefCell::new(Vec::new()) };
     }
 
-    /// Returns why members on this thread would have terminated their process since the last call, and clears the list.
+    /// Returns why members on this thread would have terminated their process since the last call,
+    /// and clears the list.
     pub fn take_halts() -> Vec<String> {
         HALTS.take()
     }

@@ -1,4 +1,5 @@
-//! A member's files, and the threads that write them. This crate knows neither Raft nor what a log entry contains.
+//! A member's files, and the threads that write them. This crate knows neither Raft nor what a log
+//! entry contains.
 //!
 //! | module | job |
 //! |---|---|

@@ -1,5 +1,5 @@
-//! The information that a server passes to the web UI in `context.json`. The content security policy is derived from
-//! it.
+//! The information that a server passes to the web UI in `context.json`. The content security
+//! policy is derived from it.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -41,13 +41,14 @@ pub enum Identity {
 pub enum Hosts {
     /// It may call only these hosts.
     Named,
-    /// The web UI may call any host on the members' ports. With authentication enabled, only users may list the
-    /// members, but the web UI loads before the login.
+    /// The web UI may call any host on the members' ports. With authentication enabled, only users
+    /// may list the members, but the web UI loads before the login.
     Hidden,
 }
 
 impl Context {
-    /// The context of a member. The web UI requests the status of the other members at `client_urls`.
+    /// The context of a member. The web UI requests the status of the other members at
+    /// `client_urls`.
     pub fn of_member<'a>(client_urls: impl IntoIterator<Item = &'a str>, hosts: Hosts) -> Context {
         let urls = client_urls.into_iter();
         Context {
@@ -75,7 +76,8 @@ impl Context {
     }
 }
 
-/// Returns a URL's origin as a content security policy writes it, or None if a browser cannot call it.
+/// Returns a URL's origin as a content security policy writes it, or None if a browser cannot call
+/// it.
 fn origin(url: &str, hosts: Hosts) -> Option<String> {
     let url: Uri = url.parse().ok()?;
     let (scheme, default_port) = match url.scheme_str()? {

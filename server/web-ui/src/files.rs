@@ -19,7 +19,8 @@ impl File {
         FILES.iter().find(|file| file.path == path)
     }
 
-    /// Whether a request says that the browser has this version. A proxy that compresses marks the tag as weak.
+    /// Whether a request says that the browser has this version. A proxy that compresses marks the
+    /// tag as weak.
     pub(crate) fn is_cached(&self, request: &HeaderMap) -> bool {
         let lists = request.get_all(IF_NONE_MATCH).into_iter();
         lists

@@ -1,5 +1,6 @@
-//! Serves the web UI, for a member and for `keystead ui`. The directory `web/` is embedded unchanged, with no
-//! JavaScript build step. This crate does no I/O and does not access the cluster.
+//! Serves the web UI, for a member and for `keystead ui`. The directory `web/` is embedded
+//! unchanged, with no JavaScript build step. This crate does no I/O and does not access the
+//! cluster.
 
 mod context;
 mod files;
@@ -18,14 +19,14 @@ use files::File;
 
 const INDEX: &str = "index.html";
 
-/// The web UI loads only its own files, and the browser refuses to turn any string into markup or code. The sources of
-/// `connect-src` come last, so that origins can be appended.
+/// The web UI loads only its own files, and the browser refuses to turn any string into markup or
+/// code. The sources of `connect-src` come last, so that origins can be appended.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; base-uri 'none'; \
     form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; \
     connect-src 'self'";
 
-/// Responds to a request for `/ui` or a path below it. Returns None if `path` does not belong to the web UI. `path` is
-/// the request's path without the server's own prefix.
+/// Responds to a request for `/ui` or a path below it. Returns None if `path` does not belong to
+/// the web UI. `path` is the request's path without the server's own prefix.
 pub fn respond(
     path: &str,
     request: &Parts,
@@ -55,7 +56,8 @@ pub fn respond(
     }
     let response = head
         .header(CONTENT_SECURITY_POLICY, policy)
-        // The address may hold a secret. With `no-referrer`, some browsers would also hide the origin from this server.
+        // The address may hold a secret. With `no-referrer`, some browsers would also hide the
+        // origin from this server.
         .header(REFERRER_POLICY, "same-origin")
         .header(X_CONTENT_TYPE_OPTIONS, "nosniff")
         .body(body);

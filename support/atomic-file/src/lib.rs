@@ -1,8 +1,9 @@
 //! Writes a file so that neither a reader nor a power failure exposes a part of it.
 //!
-//! The content goes to a [`Draft`] in the target's directory. Syncing the draft makes it [`Staged`], and committing that
-//! renames it and syncs the directory. A symbolic link at the target is replaced, not followed. A `mode` is reduced by
-//! the umask, and has no effect on Windows, where a file inherits the permissions of its directory.
+//! The content goes to a [`Draft`] in the target's directory. Syncing the draft makes it
+//! [`Staged`], and committing that renames it and syncs the directory. A symbolic link at the
+//! target is replaced, not followed. A `mode` is reduced by the umask, and has no effect on
+//! Windows, where a file inherits the permissions of its directory.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
@@ -16,7 +17,8 @@ pub const PRIVATE: u32 = 0o600;
 /// The mode of [`File::create`], which leaves the choice to the umask.
 pub const DEFAULT_MODE: u32 = 0o666;
 
-/// A file that is being written under a temporary name. The target is unchanged after any of its errors.
+/// A file that is being written under a temporary name. The target is unchanged after any of its
+/// errors.
 #[derive(Debug)]
 pub struct Draft {
     file: File,
@@ -37,15 +39,16 @@ impl Draft {
         Ok(Draft { file, path, target })
     }
 
-    /// Creates the draft at `path`, in place of what an interrupted attempt left there. Dropping it removes the file.
+    /// Creates the draft at `path`, in place of what an interrupted attempt left there. Dropping it
+    /// removes the file.
     pub fn at(path: &Path, target: &Path, mode: u32) -> io::Result<Draft> {
         // An old file would keep its mode. If it cannot be removed, the next step fails.
         let _ = fs::remove_file(path);
         Draft::open(path, target, options(mode).create_new(true))
     }
 
-    /// Creates or truncates the draft at `path`, and never removes it. This is for a data directory, where the next start
-    /// recognizes an interrupted step by that name.
+    /// Creates or truncates the draft at `path`, and never removes it. This is for a data
+    /// directory, where the next start recognizes an interrupted step by that name.
     pub fn kept_at(path: &Path, target: &Path, mode: u32) -> io::Result<Draft> {
         let mut draft = Draft::open(path, target, options(mode).create(true).truncate(true))?;
         draft.path.disable_cleanup(true);

@@ -1,7 +1,8 @@
-//! Parses and formats durations in Go's syntax (`100ms`, `1h30m`, `1.5h`), for flags, options and files.
+//! Parses and formats durations in Go's syntax (`100ms`, `1h30m`, `1.5h`), for flags, options and
+//! files.
 //!
-//! No library matches Go: humantime accepts units that etcd refuses, such as `1w`, and go-parse-duration 0.1 has other
-//! error messages and panics on `1µs`.
+//! No library matches Go: humantime accepts units that etcd refuses, such as `1w`, and
+//! go-parse-duration 0.1 has other error messages and panics on `1µs`.
 
 use std::time::Duration;
 

@@ -1,8 +1,10 @@
-//! Known bugs that can be enabled to prove that the tests detect them. Each is one `if` at the place where the bug would occur.
+//! Known bugs that can be enabled to prove that the tests detect them. Each is one `if` at the
+//! place where the bug would occur.
 //!
-//! `tests/failpoints/run` enables one bug at a time with the environment variable `KEYSTEAD_FAILPOINT` and requires that the test for
-//! this place fails. The bugs exist only with debug assertions and the feature `enabled`, which `keystead-tests`
-//! turns on. Otherwise `failpoint!` is the constant `false`.
+//! `tests/failpoints/run` enables one bug at a time with the environment variable
+//! `KEYSTEAD_FAILPOINT` and requires that the test for this place fails. The bugs exist only with
+//! debug assertions and the feature `enabled`, which `keystead-tests` turns on. Otherwise
+//! `failpoint!` is the constant `false`.
 
 /// Whether a bug is enabled, such as `failpoint!(SkipFsync)`.
 #[macro_export]
@@ -14,7 +16,8 @@ macro_rules! failpoint {
 
 macro_rules! declare {
     ($($(#[$description:meta])+ $bug:ident,)+) => {
-        /// A bug that etcd or another store once shipped. `KEYSTEAD_FAILPOINT` takes its name in snake case.
+        /// A bug that etcd or another store once shipped. `KEYSTEAD_FAILPOINT` takes its name in
+        /// snake case.
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
         pub enum Failpoint {
             $($(#[$description])+ $bug,)+
@@ -42,9 +45,11 @@ declare! {
     PurgeTooFar,
     /// A watcher that has just caught up misses the next revision.
     LoseCatchUpEvent,
-    /// A progress notification names a revision whose events were not sent to all watchers of the stream.
+    /// A progress notification names a revision whose events were not sent to all watchers of the
+    /// stream.
     ProgressTooEarly,
-    /// A new leader uses its old deadlines, which lack the renewals that other leaders responded to.
+    /// A new leader uses its old deadlines, which lack the renewals that other leaders responded
+    /// to.
     KeepOldDeadlines,
     /// A vote is reported as saved before it is synced.
     SkipVoteSync,
@@ -52,11 +57,13 @@ declare! {
     RepeatOnResume,
     /// A leader retains its log without limit for a follower that is connected.
     RetainLogForFollower,
-    /// A read joins a read-index round that is already running and may have begun before a write that the read must see.
+    /// A read joins a read-index round that is already running and may have begun before a write
+    /// that the read must see.
     ReuseReadIndex,
     /// After a lost connection, a follower forwards writes again that the leader may have received.
     ForwardLost,
-    /// A connection between members is closed if one message takes long, although its bytes are arriving.
+    /// A connection between members is closed if one message takes long, although its bytes are
+    /// arriving.
     TimeWholeMessages,
     /// Members start the next election before the votes of the last one are synced.
     RetryElectionEarly,
@@ -70,9 +77,11 @@ declare! {
     LeadWithStalledDisk,
     /// A leader with a slow disk transfers its leadership to a member whose disk is just as slow.
     TransferToSlowDisk,
-    /// A follower that has seen the leader's process end campaigns without a majority that has seen it too.
+    /// A follower that has seen the leader's process end campaigns without a majority that has seen
+    /// it too.
     CampaignAlone,
-    /// Every follower that has seen the leader's process end campaigns, not only the one with the longest log.
+    /// Every follower that has seen the leader's process end campaigns, not only the one with the
+    /// longest log.
     CampaignTogether,
     /// A new leader adds no time to leases, although the old one may still renew them.
     SkipLeaseGrace,
@@ -88,7 +97,8 @@ declare! {
     ObeyAnyRemoval,
     /// A member that was restored alone starts although its configuration lists a cluster.
     AcceptLoneRestore,
-    /// An empty member in the start mode `auto` takes a peer that does not respond for an empty one.
+    /// An empty member in the start mode `auto` takes a peer that does not respond for an empty
+    /// one.
     BootstrapWithoutPeers,
     /// A holder is not told that an operator takes its lock away.
     IgnoreRelease,
@@ -204,8 +214,8 @@ mod switch {
         Some((name, *failpoint))
     });
 
-    /// Whether `failpoint` is enabled in this process. The first hit prints a line. `tests/failpoints/run` requires this line, to be sure
-    /// that the test reached the bug.
+    /// Whether `failpoint` is enabled in this process. The first hit prints a line.
+    /// `tests/failpoints/run` requires this line, to be sure that the test reached the bug.
     pub fn enabled(failpoint: Failpoint) -> bool {
         static REPORTED: Once = Once::new();
         let hit = CHOSEN.as_ref().filter(|(_, it)| *it == failpoint);

@@ -5,8 +5,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-/// The bounds of `N` buckets: `lowest`, then twice the one before. They are of the same unit as the values, which is
-/// nanoseconds for durations.
+/// The bounds of `N` buckets: `lowest`, then twice the one before. They are of the same unit as the
+/// values, which is nanoseconds for durations.
 pub const fn doubling<const N: usize>(lowest: u64) -> [u64; N] {
     let mut bounds = [lowest; N];
     let mut index = 1;
@@ -20,7 +20,8 @@ pub const fn doubling<const N: usize>(lowest: u64) -> [u64; N] {
 /// Counts values by size. Any thread may observe: it costs two atomic additions.
 #[derive(Debug)]
 pub struct Histogram {
-    /// The largest value of each bucket, in rising order. One more bucket takes what is above the last.
+    /// The largest value of each bucket, in rising order. One more bucket takes what is above the
+    /// last.
     bounds: &'static [u64],
     counts: Box<[AtomicU64]>,
     sum: AtomicU64,

@@ -1,9 +1,10 @@
-//! The metrics of the member and the tools: counters, gauges and histograms. A scrape reads them while their threads go
-//! on, and writes them through [`Families`].
+//! The metrics of the member and the tools: counters, gauges and histograms. A scrape reads them
+//! while their threads go on, and writes them through [`Families`].
 //!
-//! A [`Counter`] is for what happens with every call. Adding to it is a plain load and a plain store, about a nanosecond,
-//! so it has one writer: of two threads that add at once, one loses its count. Every thread gets its own, and they are
-//! added up when they are read. For what is rarer there are [`SharedCounter`] and [`Histogram`].
+//! A [`Counter`] is for what happens with every call. Adding to it is a plain load and a plain
+//! store, about a nanosecond, so it has one writer: of two threads that add at once, one loses its
+//! count. Every thread gets its own, and they are added up when they are read. For what is rarer
+//! there are [`SharedCounter`] and [`Histogram`].
 
 mod families;
 mod histogram;
@@ -47,7 +48,8 @@ impl Gauge {
     }
 }
 
-/// A count that any thread may add to, for events that happen a few thousand times a second at most.
+/// A count that any thread may add to, for events that happen a few thousand times a second at
+/// most.
 #[derive(Debug, Default)]
 pub struct SharedCounter(AtomicU64);
 

@@ -1,4 +1,5 @@
-//! Converts a tree to the caller's type, and attributes each error to the innermost node that caused it.
+//! Converts a tree to the caller's type, and attributes each error to the innermost node that
+//! caused it.
 
 use std::collections::btree_map;
 use std::slice;

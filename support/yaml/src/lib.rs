@@ -1,7 +1,8 @@
-//! Reads the YAML that people write: the services file, a file to import and a member's configuration.
+//! Reads the YAML that people write: the services file, a file to import and a member's
+//! configuration.
 //!
-//! The syntax is that of libyaml, as in etcd; stricter parsers refuse files that etcd accepts. This crate gives libyaml's
-//! events their meaning:
+//! The syntax is that of libyaml, as in etcd; stricter parsers refuse files that etcd accepts. This
+//! crate gives libyaml's events their meaning:
 //!
 //! ```text
 //! text ──parser──► events ──tree──► nodes with their text and line, maps merged ──deserializer──► the caller's type
@@ -27,12 +28,13 @@ const MAX_WARNINGS: usize = 10;
 
 /// Reads one document of YAML 1.2, with aliases and merge keys.
 ///
-/// Where `T` expects a string, a scalar is the text that the file has. Where `T` takes any type, a number must be
-/// written as JSON would write it, because `1.10` is more often a version than the number 1.1.
+/// Where `T` expects a string, a scalar is the text that the file has. Where `T` takes any type, a
+/// number must be written as JSON would write it, because `1.10` is more often a version than the
+/// number 1.1.
 ///
 /// # Errors
-/// The text is not YAML or does not fit `T`. A tag, a duplicate key and a second document are errors too, because a part
-/// of the file would be ignored.
+/// The text is not YAML or does not fit `T`. A tag, a duplicate key and a second document are
+/// errors too, because a part of the file would be ignored.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
     let root = tree(text)?;
     T::deserialize(&root).map_err(|mistake| mistake.at(root.line).locate(text))
@@ -50,7 +52,8 @@ pub fn tree(text: &str) -> Result<Node, Error> {
     }
 }
 
-/// Reads a document as etcd reads its configuration file, and returns a warning for each part that etcd ignores.
+/// Reads a document as etcd reads its configuration file, and returns a warning for each part that
+/// etcd ignores.
 ///
 /// # Errors
 /// The text is not YAML, or has a number that is not finite.

@@ -1,7 +1,7 @@
 //! The boundary to libyaml, whose port to Rust keeps the interface of C.
 //!
-//! Its serde wrapper is not used: that confuses anchors of the same name, and checks the depth only after the whole text
-//! is parsed, which takes time quadratic in that depth.
+//! Its serde wrapper is not used: that confuses anchors of the same name, and checks the depth only
+//! after the whole text is parsed, which takes time quadratic in that depth.
 
 #![allow(unsafe_code, reason = "libyaml's API")]
 
@@ -57,7 +57,8 @@ impl<'a> Parser<'a> {
 
     pub(crate) fn next_event(&mut self) -> Result<Event, UnlocatedError> {
         let mut raw_event = MaybeUninit::uninit();
-        // SAFETY: The parser is initialized. Success initializes the event, which is copied and then freed once.
+        // SAFETY: The parser is initialized. Success initializes the event, which is copied and
+        // then freed once.
         unsafe {
             if !libyaml::yaml_parser_parse(self.raw, raw_event.as_mut_ptr()).ok {
                 return Err(self.error());
@@ -107,8 +108,8 @@ impl Drop for Parser<'_> {
 /// The parser has returned the event, and it has not been freed.
 unsafe fn copy_event(event: &libyaml::yaml_event_t) -> Event {
     let (data, none) = (&event.data, std::ptr::null_mut());
-    // SAFETY: Each arm reads the member of the union that belongs to the event's type. A scalar's value is allocated
-    // even if it is empty. Anchors and tags are null or C strings.
+    // SAFETY: Each arm reads the member of the union that belongs to the event's type. A scalar's
+    // value is allocated even if it is empty. Anchors and tags are null or C strings.
     unsafe {
         let (kind, anchor, tag) = match event.type_ {
             libyaml::YAML_SCALAR_EVENT => {

@@ -65,7 +65,8 @@ fn float(text: &str) -> Option<Scalar> {
     Number::from_f64(text.parse().ok()?).map(|it| Scalar::Number(Some(it)))
 }
 
-/// The text without its sign. `None` for digits with a leading zero, on whose base the versions of YAML disagree.
+/// The text without its sign. `None` for digits with a leading zero, on whose base the versions of
+/// YAML disagree.
 fn magnitude(text: &str) -> Option<&str> {
     let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
     match unsigned.as_bytes() {

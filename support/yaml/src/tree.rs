@@ -1,4 +1,5 @@
-//! A document as a tree in which each scalar has both its type and its text, aliases are expanded and maps are merged.
+//! A document as a tree in which each scalar has both its type and its text, aliases are expanded
+//! and maps are merged.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -11,7 +12,8 @@ use crate::scalar::Scalar;
 
 /// How deep lists and maps may be nested, as in JSON. It also ends an alias that contains itself.
 const MAX_DEPTH: usize = 128;
-/// What aliases may add to a document. Without a limit, thirty lines could expand to a billion nodes.
+/// What aliases may add to a document. Without a limit, thirty lines could expand to a billion
+/// nodes.
 const MAX_ALIAS_BYTES: usize = 16 << 20;
 /// What a node counts for, in addition to its text.
 const NODE_BYTES: usize = 16;

@@ -1,4 +1,5 @@
-//! Single administrative calls, which the scripts time: readiness, compaction, snapshot, list and status.
+//! Single administrative calls, which the scripts time: readiness, compaction, snapshot, list and
+//! status.
 
 use std::time::{Duration, Instant};
 

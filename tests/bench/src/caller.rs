@@ -107,7 +107,8 @@ impl Caller {
         }
     }
 
-    /// Returns the next request. `None` means that a `fill` client has written its share of the keys.
+    /// Returns the next request. `None` means that a `fill` client has written its share of the
+    /// keys.
     pub fn request<'a>(&mut self, rpcs: &'a Rpcs) -> Option<(&'a Rpc, Bytes)> {
         Some(match self.workload {
             Workload::Put => (&rpcs.put, self.put_random()),

@@ -1,7 +1,8 @@
 //! Clients that each hold a lock with default settings, and take it again when it is lost.
 //!
-//! A client prints `NUMBER holds` or `NUMBER lost`. The end of stdin means that the member has stopped. From then on a
-//! client prints `NUMBER back` once it has its lock and a response from the member.
+//! A client prints `NUMBER holds` or `NUMBER lost`. The end of stdin means that the member has
+//! stopped. From then on a client prints `NUMBER back` once it has its lock and a response from the
+//! member.
 
 use std::path::PathBuf;
 use std::time::Duration;

@@ -1,8 +1,9 @@
-//! Runs a unary workload in a closed loop or at a fixed rate. In a closed loop, each client calls again after each response. At a fixed
-//! rate, a call starts when it is due even if earlier ones are late, so that a stall of the server shows in the percentiles.
+//! Runs a unary workload in a closed loop or at a fixed rate. In a closed loop, each client calls
+//! again after each response. At a fixed rate, a call starts when it is due even if earlier ones
+//! are late, so that a stall of the server shows in the percentiles.
 //!
-//! Each thread has its own runtime, connections and histogram. The main thread sleeps, and reads clocks and counters only at the begin
-//! and end of the measured window.
+//! Each thread has its own runtime, connections and histogram. The main thread sleeps, and reads
+//! clocks and counters only at the begin and end of the measured window.
 
 use std::cell::RefCell;
 use std::io;
@@ -216,8 +217,9 @@ impl Thread {
         )
     }
 
-    /// Makes one call, with its latency counted from `due`. A call that begins within the measured window counts even if it ends later, so
-    /// that a stall at the end of the window is measured. Returns false if the caller has finished its workload.
+    /// Makes one call, with its latency counted from `due`. A call that begins within the measured
+    /// window counts even if it ends later, so that a stall at the end of the window is measured.
+    /// Returns false if the caller has finished its workload.
     async fn call(&self, caller: &mut Caller, connection: &mut Connection, due: Instant) -> bool {
         let Some((rpc, message)) = caller.request(&self.rpcs) else {
             return false;
@@ -243,7 +245,8 @@ async fn closed_loop(thread: Rc<Thread>) -> Result<Histogram<u64>> {
     let here = (thread.plan.clients - thread.index).div_ceil(thread.plan.threads);
     for client in (thread.index..thread.plan.clients).step_by(thread.plan.threads) {
         let mut caller = thread.caller(client);
-        // Each client uses one connection. If there are more connections than clients, each client uses several in turn.
+        // Each client uses one connection. If there are more connections than clients, each client
+        // uses several in turn.
         let (own, all) = (
             clients.len() % thread.connections.len(),
             &thread.connections,

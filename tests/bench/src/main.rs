@@ -1,5 +1,6 @@
-//! `keystead-bench`: a load generator for servers with etcd's v3 API. It uses little CPU itself. A run measures one workload and prints
-//! JSON. The scripts beside this crate run it against etcd and Keystead in turn.
+//! `keystead-bench`: a load generator for servers with etcd's v3 API. It uses little CPU itself. A
+//! run measures one workload and prints JSON. The scripts beside this crate run it against etcd and
+//! Keystead in turn.
 
 mod admin;
 mod caller;
@@ -31,7 +32,8 @@ use crate::wire::Server;
     about = "Measure etcd-compatible servers. The generator itself uses a few microseconds of CPU per call"
 )]
 struct Options {
-    /// The members' client addresses, separated by commas. `https://` before one means TLS. `run` spreads its connections over them; other commands use the first.
+    /// The members' client addresses, separated by commas. `https://` before one means TLS. `run`
+    /// spreads its connections over them; other commands use the first.
     #[arg(
         long,
         global = true,
@@ -39,7 +41,8 @@ struct Options {
         value_delimiter = ','
     )]
     endpoint: Vec<Server>,
-    /// The members' process ids, separated by commas. Their CPU time and disk writes are reported per operation.
+    /// The members' process ids, separated by commas. Their CPU time and disk writes are reported
+    /// per operation.
     #[arg(long, global = true, value_delimiter = ',')]
     pid: Vec<u32>,
     #[command(subcommand)]
@@ -75,7 +78,8 @@ struct Run {
     /// Run until the standard input ends.
     #[arg(long, conflicts_with = "seconds")]
     until_eof: bool,
-    /// Start this many calls per second, even if earlier ones are late. By default each client waits for its response and calls again.
+    /// Start this many calls per second, even if earlier ones are late. By default each client
+    /// waits for its response and calls again.
     #[arg(long)]
     rate: Option<u64>,
     /// The number of different keys.

@@ -12,7 +12,8 @@ use crate::wire::{Connection, Rpc, frame};
 /// The number of keys in a page.
 pub const PAGE_KEYS: i64 = 500;
 
-/// Gives each page to `visit`, with the time that it took. `range` is the RPC. Returns the revision of the list.
+/// Gives each page to `visit`, with the time that it took. `range` is the RPC. Returns the revision
+/// of the list.
 pub async fn list(
     connection: &mut Connection,
     range: &Rpc,

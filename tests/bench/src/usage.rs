@@ -1,4 +1,5 @@
-//! Reads the CPU time and disk writes of processes from /proc. The difference of two readings is the cost of a run.
+//! Reads the CPU time and disk writes of processes from /proc. The difference of two readings is
+//! the cost of a run.
 
 use std::fs;
 use std::time::Duration;
@@ -20,7 +21,8 @@ impl Usage {
     pub fn of(pid: u32) -> Result<Usage> {
         let stat = fs::read_to_string(format!("/proc/{pid}/stat"))
             .with_context(|| format!("no process {pid}"))?;
-        // The program's name may contain spaces. So fields are counted from the closing parenthesis after it, beginning with "state".
+        // The program's name may contain spaces. So fields are counted from the closing parenthesis
+        // after it, beginning with "state".
         let fields: Vec<&str> = stat
             .rsplit(')')
             .next()

@@ -1,5 +1,5 @@
-//! The content of values. A store that compresses must not be measured with one repeated byte, so values are slices of a pool that
-//! resembles real objects, or of random bytes.
+//! The content of values. A store that compresses must not be measured with one repeated byte, so
+//! values are slices of a pool that resembles real objects, or of random bytes.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,8 @@ use fastrand::Rng;
 
 /// The number of positions at which a value can begin. It exceeds the window of common compressors.
 const OFFSETS: usize = 8 << 20;
-/// The number of phrases from which the objects draw, and the number that follow each other in a block.
+/// The number of phrases from which the objects draw, and the number that follow each other in a
+/// block.
 const PHRASES: usize = 160;
 const BLOCK_PHRASES: usize = 8;
 /// The words of a pod.
@@ -54,7 +55,8 @@ impl Values {
     }
 }
 
-/// Blocks of phrases recur within an object, as the fields of a pod's containers and its managed fields do.
+/// Blocks of phrases recur within an object, as the fields of a pod's containers and its managed
+/// fields do.
 fn objects(random: &mut Rng, size_bytes: usize) -> Vec<u8> {
     let words: Vec<_> = WORDS.split_whitespace().collect();
     let mut word = || words[random.usize(..words.len())];

@@ -1,5 +1,6 @@
-//! A minimal gRPC client over the `h2` crate. All workloads use it to keep the generator's CPU use low: no tower, no codec layers, and no
-//! allocation per call except the message. It must never retry or hide an error, because the report counts failed calls.
+//! A minimal gRPC client over the `h2` crate. All workloads use it to keep the generator's CPU use
+//! low: no tower, no codec layers, and no allocation per call except the message. It must never
+//! retry or hide an error, because the report counts failed calls.
 
 use std::future::poll_fn;
 use std::io;
@@ -157,8 +158,8 @@ impl Connection {
     }
 }
 
-/// A socket without vectored writes. With it, h2 combines frames of up to a kilobyte in one write; otherwise it would make a system call
-/// for each frame from 256 bytes on.
+/// A socket without vectored writes. With it, h2 combines frames of up to a kilobyte in one write;
+/// otherwise it would make a system call for each frame from 256 bytes on.
 struct Unvectored<S>(S);
 
 impl<S: AsyncRead + Unpin> AsyncRead for Unvectored<S> {
@@ -258,7 +259,8 @@ impl Stream {
     }
 }
 
-/// Cuts messages out of a stream's chunks. Only a message that spans chunks is copied, and only once.
+/// Cuts messages out of a stream's chunks. Only a message that spans chunks is copied, and only
+/// once.
 #[derive(Default)]
 struct Deframer {
     /// The begin of a message from earlier chunks.

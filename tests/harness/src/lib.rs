@@ -1,4 +1,5 @@
-//! What the tests of all crates share: seeds, skips, waits, small disks and the programs of the oracle.
+//! What the tests of all crates share: seeds, skips, waits, small disks and the programs of the
+//! oracle.
 
 mod oracle;
 mod search;

@@ -20,7 +20,8 @@ pub fn optional_oracle(name: &str) -> Option<PathBuf> {
     uses_oracle().then(|| oracle(name))?
 }
 
-/// Returns the path of a program of the oracle. If it is missing, this reports the running test as skipped.
+/// Returns the path of a program of the oracle. If it is missing, this reports the running test as
+/// skipped.
 pub fn oracle(name: &str) -> Option<PathBuf> {
     assert!(uses_oracle(), r#"this test lacks #[ignore = "needs etcd"]"#);
     let program = build_oracle().map(|directory| directory.join(name));
@@ -31,8 +32,8 @@ pub fn oracle(name: &str) -> Option<PathBuf> {
     program
 }
 
-/// Returns the directory of the programs: `KEYSTEAD_ORACLE`, or else the result of tests/oracle/build, which runs once in
-/// a process. `None` if it cannot build.
+/// Returns the directory of the programs: `KEYSTEAD_ORACLE`, or else the result of
+/// tests/oracle/build, which runs once in a process. `None` if it cannot build.
 pub fn build_oracle() -> Option<&'static Path> {
     static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
     let build = || {

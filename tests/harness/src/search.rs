@@ -1,6 +1,6 @@
-//! How far a run searches. The short run takes the same seed each time and small loops, and fails only if a rule is
-//! broken. The long run (`KEYSTEAD_TEST_LONG`) takes new seeds and long loops, and also fails if something that it
-//! looks for never happened.
+//! How far a run searches. The short run takes the same seed each time and small loops, and fails
+//! only if a rule is broken. The long run (`KEYSTEAD_TEST_LONG`) takes new seeds and long loops,
+//! and also fails if something that it looks for never happened.
 
 use std::env;
 use std::time::{SystemTime, UNIX_EPOCH};

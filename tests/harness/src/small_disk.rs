@@ -7,7 +7,8 @@ use tempfile::TempDir;
 
 use crate::skip::skip;
 
-/// A small file system. It is unmounted when this is dropped. A constructor that returns `None` has reported a skip.
+/// A small file system. It is unmounted when this is dropped. A constructor that returns `None` has
+/// reported a skip.
 pub struct SmallDisk(TempDir);
 
 impl SmallDisk {

@@ -21,7 +21,8 @@ pub async fn eventually<T>(what: &str, mut ask: impl AsyncFnMut() -> Option<T>) 
             return response;
         }
         assert!(begin.elapsed() < TIMEOUT, "gave up waiting for {what}");
-        // An expensive check, such as a command, backs off so that it does not occupy a core. A cheap one does not.
+        // An expensive check, such as a command, backs off so that it does not occupy a core. A
+        // cheap one does not.
         let pause = (4 * asked.elapsed()).min(begin.elapsed() / 10);
         sleep(pause.clamp(MIN_PAUSE, MAX_PAUSE)).await;
     }

@@ -1,4 +1,5 @@
-//! `tests/run` cannot pass without testing: it counts and lists skips, and CI and the long run fail on them.
+//! `tests/run` cannot pass without testing: it counts and lists skips, and CI and the long run fail
+//! on them.
 
 use std::env;
 use std::process::Command;
@@ -79,7 +80,8 @@ fn an_old_rust_is_refused_before_the_build() {
     assert!(code == 1 && text.contains("rustup update"), "{text}");
 }
 
-/// Runs a script in tests/harness, with this test binary as `$0`, and returns its exit code and stdout.
+/// Runs a script in tests/harness, with this test binary as `$0`, and returns its exit code and
+/// stdout.
 fn bash(script: &str) -> (i32, String) {
     let output = Command::new("bash")
         .args(["-c", script])

@@ -1,4 +1,5 @@
-//! A follower in Rust. `../followers.py` describes what it does. An observer and a candidate are closed by dropping them.
+//! A follower in Rust. `../followers.py` describes what it does. An observer and a candidate are
+//! closed by dropping them.
 
 use std::convert::Infallible;
 use std::sync::Arc;

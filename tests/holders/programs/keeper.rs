@@ -1,10 +1,11 @@
 //! Clients that try to keep what they hold: `keeper all|TTL_SECS,... PROFILE...`.
 //!
-//! With `all`, each profile gets a client with default settings that holds a lock, a leadership and a registration, waits
-//! for that lock, and has a watch, a cache and a resolver. With TTLs, it gets one client per TTL that only holds a lock.
+//! With `all`, each profile gets a client with default settings that holds a lock, a leadership and
+//! a registration, waits for that lock, and has a watch, a cache and a resolver. With TTLs, it gets
+//! one client per TTL that only holds a lock.
 //!
-//! The program prints `ready` when all clients are. At the end of stdin it checks them, prints `PROFILE MODE REASON` for
-//! each that has failed, and exits.
+//! The program prints `ready` when all clients are. At the end of stdin it checks them, prints
+//! `PROFILE MODE REASON` for each that has failed, and exits.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -62,7 +63,8 @@ async fn main() -> Result<()> {
     Ok(())
 }
 
-/// `phase` spreads the clients over the renewal interval, so that an event hits some at the worst moment.
+/// `phase` spreads the clients over the renewal interval, so that an event hits some at the worst
+/// moment.
 async fn start(
     client: Client,
     ttl: Option<Duration>,

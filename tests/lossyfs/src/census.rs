@@ -1,4 +1,5 @@
-//! What a sweep over all operations needs from the disk: more operations that can fail, and the critical ones among them.
+//! What a sweep over all operations needs from the disk: more operations that can fail, and the
+//! critical ones among them.
 
 use crate::LossyFs;
 
@@ -24,7 +25,8 @@ impl Census {
 }
 
 impl LossyFs {
-    /// From now on, opening a file or a directory, truncating and allocating are operations that a fault can hit.
+    /// From now on, opening a file or a directory, truncating and allocating are operations that a
+    /// fault can hit.
     pub fn count_all_operations(&self) {
         self.disk.lock().census.counts_all = true;
     }

@@ -1,5 +1,5 @@
-//! The state of the disk in memory: files with their unsynced sectors, and directories with their unsynced changes.
-//! `mount` calls it under a lock. It does no I/O.
+//! The state of the disk in memory: files with their unsynced sectors, and directories with their
+//! unsynced changes. `mount` calls it under a lock. It does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::{OsStr, OsString};
@@ -231,7 +231,8 @@ impl Disk {
     }
 
     pub(crate) fn cut(&mut self, random: &mut impl Rng) {
-        // Some cuts lose everything, some nothing and some a part, because each finds different bugs.
+        // Some cuts lose everything, some nothing and some a part, because each finds different
+        // bugs.
         let kept = [0.0, 0.5, 0.9, 1.0][random.random_range(0..4)];
         for node in self.nodes.values_mut() {
             match node {

@@ -1,9 +1,10 @@
 //! A FUSE file system with a volatile cache, for tests of power cuts.
 //!
-//! Data is durable after a sync of its file, names after a sync of their directory. [`LossyFs::cut`] simulates a power cut: it keeps
-//! a random part of the unsynced sectors and discards the rest. A test runs a server on the mounted file system, kills it, unmounts,
-//! cuts, mounts again and checks what the server still has. The file system can also delay syncs, hold reads and make operations
-//! fail.
+//! Data is durable after a sync of its file, names after a sync of their directory.
+//! [`LossyFs::cut`] simulates a power cut: it keeps a random part of the unsynced sectors and
+//! discards the rest. A test runs a server on the mounted file system, kills it, unmounts, cuts,
+//! mounts again and checks what the server still has. The file system can also delay syncs, hold
+//! reads and make operations fail.
 
 mod census;
 mod disk;
@@ -32,14 +33,16 @@ pub struct LossyFs {
     reads: Arc<Mutex<held_reads::Queue>>,
 }
 
-/// A mounted [`LossyFs`]. Dropping it unmounts the file system, which also discards the kernel's cache of it.
+/// A mounted [`LossyFs`]. Dropping it unmounts the file system, which also discards the kernel's
+/// cache of it.
 pub struct Mounted {
     session: fuser::BackgroundSession,
     at: PathBuf,
 }
 
 impl Mounted {
-    /// Unmounts and waits until no process has an open file. A process that was just forked may still have one for a moment.
+    /// Unmounts and waits until no process has an open file. A process that was just forked may
+    /// still have one for a moment.
     ///
     /// # Errors
     /// The unmount fails.
@@ -66,7 +69,8 @@ impl LossyFs {
         })
     }
 
-    /// Simulates a power cut. `seed` determines which unsynced data is kept. The disk must not be mounted.
+    /// Simulates a power cut. `seed` determines which unsynced data is kept. The disk must not be
+    /// mounted.
     pub fn cut(&self, seed: u64) {
         self.disk.lock().cut(&mut SmallRng::seed_from_u64(seed));
     }
@@ -76,19 +80,21 @@ impl LossyFs {
         self.disk.lock().fail(fault);
     }
 
-    /// Lets a failed sync mark the file's pages as clean, as Linux does. They stay readable, but no later sync saves them.
+    /// Lets a failed sync mark the file's pages as clean, as Linux does. They stay readable, but no
+    /// later sync saves them.
     pub fn drop_pages_of_failed_syncs(&self) {
         self.disk.lock().failed_syncs_drop_pages = true;
     }
 
-    /// Delays every sync, also those that wait already. Other operations are not delayed, even during a sync.
+    /// Delays every sync, also those that wait already. Other operations are not delayed, even
+    /// during a sync.
     pub fn slow_syncs(&self, delay: Duration) {
         self.sync_millis
             .store(delay.as_millis() as u64, Ordering::Relaxed);
     }
 
-    /// Lets syncs hang until the next [`slow_syncs`](Self::slow_syncs). They end by themselves after a test's longest wait,
-    /// because a process cannot be killed during a sync.
+    /// Lets syncs hang until the next [`slow_syncs`](Self::slow_syncs). They end by themselves
+    /// after a test's longest wait, because a process cannot be killed during a sync.
     pub fn hang_syncs(&self) {
         self.slow_syncs(Duration::from_secs(100));
     }

@@ -1,4 +1,5 @@
-//! Serves the disk as a FUSE file system. Each request locks the disk and calls it; all logic is in `disk`.
+//! Serves the disk as a FUSE file system. Each request locks the disk and calls it; all logic is in
+//! `disk`.
 
 use std::ffi::OsStr;
 use std::io;
@@ -19,7 +20,8 @@ use parking_lot::Mutex;
 use crate::disk::{Dir, Disk, File, Node};
 use crate::held_reads::Queue;
 
-/// How long the kernel may cache names and attributes. Long, because all changes go through the kernel.
+/// How long the kernel may cache names and attributes. Long, because all changes go through the
+/// kernel.
 const TTL: Duration = Duration::from_secs(3600);
 
 /// How soon a sync that waits notices a new delay.

@@ -1,4 +1,5 @@
-//! Commands that find their endpoints through DNS, with etcdctl, if it can be built, and with `keystead`.
+//! Commands that find their endpoints through DNS, with etcdctl, if it can be built, and with
+//! `keystead`.
 
 use std::ffi::OsString;
 use std::net::Ipv4Addr;

@@ -1,4 +1,5 @@
-//! A DNS server in this process. It has its own loopback address, because resolvers only use port 53.
+//! A DNS server in this process. It has its own loopback address, because resolvers only use
+//! port 53.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -96,8 +97,8 @@ pub struct Dns {
 }
 
 impl Dns {
-    /// Starts a server. `search` is the search domain of its resolv.conf. Returns `None` and reports a skip if this
-    /// process may not listen on port 53 or mount files.
+    /// Starts a server. `search` is the search domain of its resolv.conf. Returns `None` and
+    /// reports a skip if this process may not listen on port 53 or mount files.
     pub fn start(zone: Zone, search: &str) -> Option<Dns> {
         let address = SocketAddr::from((unused_loopback_address(), PORT));
         let socket = match UdpSocket::bind(address) {

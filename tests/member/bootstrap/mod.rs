@@ -1,8 +1,9 @@
-//! Members that find each other through DNS (`--discovery-srv`) or through another cluster (`registry.rs`).
+//! Members that find each other through DNS (`--discovery-srv`) or through another cluster
+//! (`registry.rs`).
 //!
-//! The tests here run a DNS server and start etcd, if it can be built, and Keystead with it. Both must form the same
-//! cluster from the same records, and refuse invalid records with the same errors. The tests are skipped if this process
-//! may not mount files.
+//! The tests here run a DNS server and start etcd, if it can be built, and Keystead with it. Both
+//! must form the same cluster from the same records, and refuse invalid records with the same
+//! errors. The tests are skipped if this process may not mount files.
 
 mod commands;
 mod dns;
@@ -50,8 +51,8 @@ impl Site {
         })
     }
 
-    /// Prepares a member that uses this DNS server, without starting it. `None` if `kind` is etcd and etcd is not
-    /// installed.
+    /// Prepares a member that uses this DNS server, without starting it. `None` if `kind` is etcd
+    /// and etcd is not installed.
     fn member(&self, kind: Kind, member: usize, dns: &Dns, flags: &[&str]) -> Option<Server> {
         let flags: Vec<_> = flags.iter().map(|&flag| flag.to_owned()).collect();
         let name = format!("m{member}");

@@ -1,4 +1,5 @@
-//! Members that find each other through the keys of another cluster (`--discovery-endpoints`), of etcd or of Keystead.
+//! Members that find each other through the keys of another cluster (`--discovery-endpoints`), of
+//! etcd or of Keystead.
 
 use std::net::SocketAddr;
 
@@ -27,7 +28,8 @@ async fn write(registry: &Server, keys: &[(&str, &str)]) {
     }
 }
 
-/// Prepares a member that finds the others through `registry`. `None` if `kind` is etcd and etcd is not installed.
+/// Prepares a member that finds the others through `registry`. `None` if `kind` is etcd and etcd is
+/// not installed.
 fn member(kind: Kind, name: &str, peer: SocketAddr, registry: &Server) -> Option<Server> {
     let endpoint = registry.address().to_string();
     let flags = ["--discovery-endpoints", &endpoint, "--discovery-token", "t"];
@@ -120,7 +122,8 @@ async fn members_log_in_to_a_cluster_with_users() {
             let mut member = member(kind, "m0", peer, &registry)?;
             member.set_flag("--discovery-user", "root");
             member.set_flag("--discovery-password", password);
-            // etcd limits the login by this flag, and the password's hash takes long on a busy machine.
+            // etcd limits the login by this flag, and the password's hash takes long on a busy
+            // machine.
             member.set_flag("--discovery-dial-timeout", "30s");
             Some(member)
         };

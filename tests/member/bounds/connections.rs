@@ -1,5 +1,5 @@
-//! A client that resets many streams, opens ten thousand watches or announces too large messages uses a limited amount
-//! of memory, and the server still responds to other clients.
+//! A client that resets many streams, opens ten thousand watches or announces too large messages
+//! uses a limited amount of memory, and the server still responds to other clients.
 
 use std::time::Duration;
 
@@ -57,7 +57,8 @@ pub(super) fn framed(message: &impl Message) -> Bytes {
     [&[0][..], &length.to_be_bytes(), &payload].concat().into()
 }
 
-/// Checks that the server responds to another client and that its memory has grown by less than `limit_mb`.
+/// Checks that the server responds to another client and that its memory has grown by less than
+/// `limit_mb`.
 async fn assert_serves_within(server: &Server, before: u64, limit_mb: u64) {
     let other = put("other", "client").send(server.channel());
     timeout(TIMEOUT, other)

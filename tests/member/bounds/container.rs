@@ -155,7 +155,8 @@ async fn stall_lists(server: &Server, size: &Size) -> impl Sized + use<> {
     unread
 }
 
-/// All puts share one buffer. With tonic, encoding them would block this process for seconds, and delay the renewals.
+/// All puts share one buffer. With tonic, encoding them would block this process for seconds, and
+/// delay the renewals.
 async fn write(server: &Server, size: &Size) {
     let request = framed(&put("written", &"v".repeat(MB as usize)));
     let connections = join_all((0..20).map(|_| connect(server))).await;

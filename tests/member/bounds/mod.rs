@@ -1,5 +1,5 @@
-//! Memory and disk space stay bounded with badly behaved clients: a watcher that never reads, a writer that never
-//! pauses, hundreds of idle connections.
+//! Memory and disk space stay bounded with badly behaved clients: a watcher that never reads, a
+//! writer that never pauses, hundreds of idle connections.
 
 mod budget;
 mod bursts;
@@ -82,7 +82,8 @@ async fn watchers_that_never_read_do_not_increase_memory() {
     let before = anonymous_bytes(pid);
     let mut unread = Vec::new();
     for _ in 0..20 {
-        // Each watcher has a connection of its own, whose flow-control window fills after a few events.
+        // Each watcher has a connection of its own, whose flow-control window fills after a few
+        // events.
         let create = WatchRequest {
             request_union: Some(RequestUnion::CreateRequest(watch("k", "", 1))),
         };
@@ -164,7 +165,8 @@ async fn idle_connections_leave_enough_file_descriptors_for_the_log_and_the_stor
     server.restart().await;
     let mut s = Session::new(server);
     s.call(put("k", "first")).await.expect("a put");
-    // More connections than the server may accept with its limit of open files. The kernel queues the others.
+    // More connections than the server may accept with its limit of open files. The kernel queues
+    // the others.
     let idle: Vec<TcpStream> = (0..160)
         .map(|_| TcpStream::connect(s.server().address()).expect("the port listens"))
         .collect();

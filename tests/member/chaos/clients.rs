@@ -1,4 +1,5 @@
-//! Clients that put, compare-and-swap, delete and read a few keys through all members, and record every operation.
+//! Clients that put, compare-and-swap, delete and read a few keys through all members, and record
+//! every operation.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -30,7 +31,8 @@ const FIRST_KEY: &str = "k/";
 const END_KEY: &str = "k0";
 /// After this time a client gives up, and the outcome is unknown.
 pub const RESPONSE_TIMEOUT: Duration = Duration::from_millis(1200);
-/// Large enough that a member which misses a few hundred writes needs a snapshot, and that the snapshot takes several messages.
+/// Large enough that a member which misses a few hundred writes needs a snapshot, and that the
+/// snapshot takes several messages.
 const VALUE_BYTES: usize = 3000;
 /// The longest pause between two operations of one client.
 const MAX_PAUSE_MILLIS: u64 = 24;
@@ -208,7 +210,8 @@ impl Client {
         }
     }
 
-    /// Usually picks another member. Sometimes the client stays, so that it uses a member that has just returned.
+    /// Usually picks another member. Sometimes the client stays, so that it uses a member that has
+    /// just returned.
     fn change_member(&mut self) {
         if !self.random.one_in(4) {
             self.member = self.random.below(self.channels.len() as u64) as usize;
@@ -238,7 +241,8 @@ impl Client {
     }
 }
 
-/// Whether the error guarantees that nothing was written: etcd returns these codes before it proposes anything.
+/// Whether the error guarantees that nothing was written: etcd returns these codes before it
+/// proposes anything.
 pub fn is_refusal(status: &Status) -> bool {
     matches!(
         status.code(),

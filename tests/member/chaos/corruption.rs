@@ -1,5 +1,5 @@
-//! The corruption checks must raise no false alarm during faults, because an alarm stops all writes.
-//! A run enables all of them or none.
+//! The corruption checks must raise no false alarm during faults, because an alarm stops all
+//! writes. A run enables all of them or none.
 
 use keystead_proto::etcdserverpb::AlarmRequest;
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
@@ -8,7 +8,8 @@ use tokio::time::timeout;
 
 use super::RECOVERY_LIMIT;
 
-/// Enables every check. The interval for compaction hashes is short because a member loses them when it restarts.
+/// Enables every check. The interval for compaction hashes is short because a member loses them
+/// when it restarts.
 pub const CHECKS: [&str; 6] = [
     "--feature-gates",
     "InitialCorruptCheck=true,CompactHashCheck=true",
@@ -18,7 +19,8 @@ pub const CHECKS: [&str; 6] = [
     "300ms",
 ];
 
-/// The log lines of a member that finds corruption, one for each check, and the line for an alarm, which may have been disarmed since.
+/// The log lines of a member that finds corruption, one for each check, and the line for an alarm,
+/// which may have been disarmed since.
 const FINDINGS: [&str; 4] = [
     "found data inconsistency with peers",
     "data corruption detected",

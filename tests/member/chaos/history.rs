@@ -1,5 +1,6 @@
-//! The recorded operations of clients, a model of etcd's semantics, and the cluster's history as a watch reports it afterwards.
-//! `clients` and `watchers` record; `linearizability`, `lease_rules` and `watch_rules` check.
+//! The recorded operations of clients, a model of etcd's semantics, and the cluster's history as a
+//! watch reports it afterwards. `clients` and `watchers` record; `linearizability`, `lease_rules`
+//! and `watch_rules` check.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -37,7 +38,8 @@ pub enum Request {
     /// A read that a member responds from its own store, which may be behind.
     Serializable(Op),
     Revoke(i64),
-    /// Runs `then` if the key's mod revision is `expected` (0: the key does not exist), else `otherwise`.
+    /// Runs `then` if the key's mod revision is `expected` (0: the key does not exist), else
+    /// `otherwise`.
     Txn {
         key: Bytes,
         expected: i64,
@@ -46,7 +48,8 @@ pub enum Request {
     },
 }
 
-/// The result of one [`Op`]: the previous key-values for a put or delete, the key-values read for a get.
+/// The result of one [`Op`]: the previous key-values for a put or delete, the key-values read for a
+/// get.
 pub type Found = Vec<KeyValue>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -66,8 +69,8 @@ pub enum Outcome {
     Unknown,
 }
 
-/// One operation of one client. Times are nanoseconds on a clock that all clients share. The checks ignore `returned` if the
-/// outcome is unknown.
+/// One operation of one client. Times are nanoseconds on a clock that all clients share. The checks
+/// ignore `returned` if the outcome is unknown.
 #[derive(Clone)]
 pub struct Operation {
     pub client: usize,
@@ -212,7 +215,8 @@ fn within(content: &Content, key: &Bytes, range_end: &Bytes) -> Found {
         .collect()
 }
 
-/// All changes after the revision `base`, as a watch of all keys reported them after the faults had ended.
+/// All changes after the revision `base`, as a watch of all keys reported them after the faults had
+/// ended.
 pub struct History {
     /// The store's content at each revision, starting with `base`.
     contents: Vec<Content>,
@@ -221,8 +225,9 @@ pub struct History {
 }
 
 impl History {
-    /// Fails if the events can't be a history: a revision is missing, changes a key twice, deletes a key that does not exist, or
-    /// has a create revision or version that does not follow from the revision before.
+    /// Fails if the events can't be a history: a revision is missing, changes a key twice, deletes
+    /// a key that does not exist, or has a create revision or version that does not follow from the
+    /// revision before.
     pub fn new(base: i64, content: Content, events: &[Event]) -> Result<History, String> {
         let mut history = History {
             contents: vec![content],

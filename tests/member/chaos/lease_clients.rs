@@ -1,5 +1,6 @@
-//! Clients that grant leases, attach keys, renew through any member, and then revoke the lease or let it expire. Some leases stay
-//! until the run ends. The clients record all responses about leases, and their operations on keys.
+//! Clients that grant leases, attach keys, renew through any member, and then revoke the lease or
+//! let it expire. Some leases stay until the run ends. The clients record all responses about
+//! leases, and their operations on keys.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -109,7 +110,8 @@ impl LeaseClient {
         self.clock.elapsed().as_nanos() as u64
     }
 
-    /// Returns the lease if the grant got a response. Otherwise the lease may exist too, so it is recorded here.
+    /// Returns the lease if the grant got a response. Otherwise the lease may exist too, so it is
+    /// recorded here.
     async fn grant(&mut self) -> Option<LeaseRecord> {
         let is_permanent = self.random.one_in(8);
         let ttl = 1 + self.random.below(MAX_TTL_SECS) as i64;

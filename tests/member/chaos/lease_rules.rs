@@ -1,7 +1,8 @@
-//! Checks that no lease ended early. A lease ends when a client revokes it, or when its TTL has passed since the last acknowledged
-//! keepalive, through whichever member and under whichever leader. The history says at which revision a lease ended. The latest time of
-//! that end is when a client first saw the revision. The real end may be earlier, so the check may miss an error, but reports no
-//! false ones.
+//! Checks that no lease ended early. A lease ends when a client revokes it, or when its TTL has
+//! passed since the last acknowledged keepalive, through whichever member and under whichever
+//! leader. The history says at which revision a lease ended. The latest time of that end is when a
+//! client first saw the revision. The real end may be earlier, so the check may miss an error, but
+//! reports no false ones.
 
 use std::collections::HashMap;
 
@@ -17,8 +18,9 @@ pub struct LeaseRecord {
     pub renewals: Vec<Renewal>,
 }
 
-/// An acknowledged grant or keepalive. The TTL counts from some moment between `sent` and `returned`, in nanoseconds on the clock of the
-/// operations. A TTL of 0 means that the lease does not exist.
+/// An acknowledged grant or keepalive. The TTL counts from some moment between `sent` and
+/// `returned`, in nanoseconds on the clock of the operations. A TTL of 0 means that the lease does
+/// not exist.
 #[derive(Clone, Debug)]
 pub struct Renewal {
     pub sent: u64,
@@ -43,7 +45,8 @@ pub struct CheckedLeases {
     pub revoked: u64,
 }
 
-/// Returns an error for the first lease that breaks a rule. `expired` has each expired lease with its revision.
+/// Returns an error for the first lease that breaks a rule. `expired` has each expired lease with
+/// its revision.
 pub fn check(
     leases: &[LeaseRecord],
     expired: &[(i64, i64)],
@@ -84,9 +87,11 @@ pub fn check(
 
 /// Relates revisions to time.
 struct Timeline {
-    /// Sorted by revision, with the earliest time at which a response had this revision or a later one.
+    /// Sorted by revision, with the earliest time at which a response had this revision or a later
+    /// one.
     returned: Vec<(i64, u64)>,
-    /// Sorted by time of call, with the lowest revision that a linearizable operation called then or later returned.
+    /// Sorted by time of call, with the lowest revision that a linearizable operation called then
+    /// or later returned.
     called: Vec<(u64, i64)>,
 }
 
@@ -162,7 +167,8 @@ impl LeaseCheck<'_> {
         Ok(())
     }
 
-    /// `response` says that the lease does not exist. Checks that its TTL had passed and that its keys were deleted.
+    /// `response` says that the lease does not exist. Checks that its TTL had passed and that its
+    /// keys were deleted.
     fn check_not_found(
         &self,
         response: &Renewal,
@@ -237,7 +243,8 @@ mod tests {
         }
     }
 
-    /// Lease 7. Each renewal is given by the second at which it was sent and the TTL of its response, which arrived a second later.
+    /// Lease 7. Each renewal is given by the second at which it was sent and the TTL of its
+    /// response, which arrived a second later.
     fn lease(renewals: &[(u64, i64)]) -> LeaseRecord {
         let renewal = |&(sent, ttl_secs): &(u64, i64)| Renewal {
             sent: sent * SECOND,

@@ -1,11 +1,12 @@
-//! The linearizability check. It needs no search for an order, because every response contains a revision: a write takes effect at
-//! its revision, a read directly after it.
+//! The linearizability check. It needs no search for an order, because every response contains a
+//! revision: a write takes effect at its revision, a read directly after it.
 //!
 //! 1. Each response must equal what the model gives at that revision.
-//! 2. Writes of unknown outcome are found in the history by their values, which are unique. A revision that no operation explains
-//!    must be the expiry of a lease; `lease_rules` checks whether the lease could expire then.
-//! 3. No operation may take effect before another one that had returned when it was called. Serializable reads are exempt: they
-//!    may be stale, but must not see the future.
+//! 2. Writes of unknown outcome are found in the history by their values, which are unique. A
+//!    revision that no operation explains must be the expiry of a lease; `lease_rules` checks
+//!    whether the lease could expire then.
+//! 3. No operation may take effect before another one that had returned when it was called.
+//!    Serializable reads are exempt: they may be stale, but must not see the future.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -53,7 +54,8 @@ pub fn check(operations: &[Operation], history: &History) -> Result<CheckedOpera
     Ok(checked)
 }
 
-/// Returns whether the operation wrote. Fails if the response differs from the model's at its revision.
+/// Returns whether the operation wrote. Fails if the response differs from the model's at its
+/// revision.
 fn check_response(
     operation: &Operation,
     response: &Response,
@@ -139,9 +141,10 @@ impl Order {
     }
 }
 
-/// Finds the cause of each revision that no acknowledged operation wrote: an operation of unknown outcome or an expired lease.
-/// A put is identified by its value. For deletions, operations that name a single key come first; a range deletion that stays
-/// pending may still explain any later revision.
+/// Finds the cause of each revision that no acknowledged operation wrote: an operation of unknown
+/// outcome or an expired lease. A put is identified by its value. For deletions, operations that
+/// name a single key come first; a range deletion that stays pending may still explain any later
+/// revision.
 fn explain_other_revisions(
     operations: &[Operation],
     history: &History,
@@ -247,7 +250,8 @@ fn is_range_deletion(request: &Request) -> bool {
     matches!(request, Request::Single(Op::Delete { range_end, .. }) if !range_end.is_empty())
 }
 
-/// For each operation: the highest revision that any operation had returned before this one was called.
+/// For each operation: the highest revision that any operation had returned before this one was
+/// called.
 fn revision_floors(operations: &[Operation], order: &Order) -> Vec<i64> {
     let mut by_call: Vec<usize> = (0..operations.len()).collect();
     by_call.sort_by_key(|index| operations[*index].called);
@@ -271,7 +275,8 @@ fn revision_floors(operations: &[Operation], order: &Order) -> Vec<i64> {
     floors
 }
 
-/// No operation may take effect before one that had returned when it was called. Reads may share a revision, writes may not.
+/// No operation may take effect before one that had returned when it was called. Reads may share a
+/// revision, writes may not.
 fn check_real_time_order(operations: &[Operation], order: &Order) -> Result<(), String> {
     let floors = revision_floors(operations, order);
     for (index, operation) in operations.iter().enumerate() {

@@ -1,11 +1,14 @@
-//! A cluster under random faults: kills, pauses, partitions and slow links, one after another, while clients use all members.
-//! The clients' operations must be linearizable (`linearizability`), watch streams must keep nine rules (`watch_rules`),
-//! leases must not end early (`lease_rules`), and all members must store the same data in the end.
+//! A cluster under random faults: kills, pauses, partitions and slow links, one after another,
+//! while clients use all members. The clients' operations must be linearizable (`linearizability`),
+//! watch streams must keep nine rules (`watch_rules`), leases must not end early (`lease_rules`),
+//! and all members must store the same data in the end.
 //!
-//! A run consists of epochs. At the end of an epoch the test repairs the cluster, reads its history with a watch and checks
-//! what clients and watchers recorded against it. During the next epoch, the store is compacted up to that point.
-//! `KEYSTEAD_CHAOS_CYCLES` sets the number of faults. The short run injects each fault once. The long run continues until every
-//! counted event has happened. It also runs on etcd, which proves that the checkers demand no more than etcd promises.
+//! A run consists of epochs. At the end of an epoch the test repairs the cluster, reads its history
+//! with a watch and checks what clients and watchers recorded against it. During the next epoch,
+//! the store is compacted up to that point. `KEYSTEAD_CHAOS_CYCLES` sets the number of faults. The
+//! short run injects each fault once. The long run continues until every counted event has
+//! happened. It also runs on etcd, which proves that the checkers demand no more than etcd
+//! promises.
 
 mod clients;
 mod corruption;
@@ -51,7 +54,8 @@ const CYCLES: u64 = 23;
 const LONG_CYCLES: u64 = 500;
 /// With five members, fewer cycles reach the same situations.
 const CYCLES_OF_FIVE: u64 = 200;
-/// A long run of Keystead continues for up to this many times its cycles until every counted event has happened.
+/// A long run of Keystead continues for up to this many times its cycles until every counted event
+/// has happened.
 const MAX_EXTENSION: u64 = 3;
 /// Cycles between two checks of the recorded history.
 const EPOCH_CYCLES: u64 = 15;
@@ -100,13 +104,15 @@ async fn five_members_that_lose_two_at_once_stay_consistent() {
     if skip_unless_long() {
         return;
     }
-    // The corruption checks are off, as by default, so that their hashing and requests can't hide a race.
+    // The corruption checks are off, as by default, so that their hashing and requests can't hide a
+    // race.
     let arguments = [&TIMING[..], &TINY_LIMITS].concat();
     let cycles = times("KEYSTEAD_CHAOS_CYCLES", 0, CYCLES_OF_FIVE);
     run(Kind::Keystead, 5, &arguments, cycles).await;
 }
 
-/// Injects `cycles` faults and panics if a checker finds an error. A long run also panics if a counted event never happened.
+/// Injects `cycles` faults and panics if a checker finds an error. A long run also panics if a
+/// counted event never happened.
 async fn run(kind: Kind, members: usize, arguments: &[&str], cycles: u64) {
     let test = thread::current().name().unwrap_or("chaos").to_owned();
     println!("cargo test --test member {test} -- --include-ignored");
@@ -153,7 +159,8 @@ async fn run(kind: Kind, members: usize, arguments: &[&str], cycles: u64) {
     }
 }
 
-/// Puts each member's data on a file system that loses unsynced data in a power cut. Returns no disks if FUSE is not available.
+/// Puts each member's data on a file system that loses unsynced data in a power cut. Returns no
+/// disks if FUSE is not available.
 fn on_lossy_disks(cluster: &mut Cluster) -> Vec<LossyDirectory> {
     let disks: Option<Vec<_>> = (0..cluster.size())
         .map(|_| LossyDirectory::mount())
@@ -166,7 +173,8 @@ fn on_lossy_disks(cluster: &mut Cluster) -> Vec<LossyDirectory> {
     disks
 }
 
-/// A cluster under test and the totals of the checks so far. The field order drops the cluster before its disks.
+/// A cluster under test and the totals of the checks so far. The field order drops the cluster
+/// before its disks.
 struct Run {
     cluster: Cluster,
     channels: Vec<Channel>,
@@ -285,8 +293,9 @@ impl Run {
         self.content = history.content(end).clone();
     }
 
-    /// Compacts `parts` of [`COMPACTIONS`] parts of the previous epoch's revisions, which were checked already. The result does not
-    /// matter: if a fault makes this compaction fail, the next one covers its revisions.
+    /// Compacts `parts` of [`COMPACTIONS`] parts of the previous epoch's revisions, which were
+    /// checked already. The result does not matter: if a fault makes this compaction fail, the next
+    /// one covers its revisions.
     async fn compact(&mut self, parts: usize) {
         let channel = self.random.pick(&self.channels).clone();
         let checked = self.base - self.previous_base;
@@ -349,7 +358,8 @@ impl Run {
         tables
     }
 
-    /// Writes until a write succeeds and returns its revision, which is above those of all earlier acknowledged writes.
+    /// Writes until a write succeeds and returns its revision, which is above those of all earlier
+    /// acknowledged writes.
     async fn last_write(&self, operations: &mut Vec<Operation>) -> i64 {
         let begin = Instant::now();
         for attempt in 0.. {
@@ -424,7 +434,8 @@ impl Run {
         total.reads += checked.reads;
         total.serializable_reads += checked.serializable_reads;
         total.unknown_applied += checked.unknown_applied;
-        // etcd breaks these rules: its old leader may revoke leases that were renewed through the new leader.
+        // etcd breaks these rules: its old leader may revoke leases that were renewed through the
+        // new leader.
         if self.cluster.kind() == Kind::Keystead {
             let checked = lease_rules::check(leases, &checked.expired, &operations, history)
                 .unwrap_or_else(|error| panic!("a lease rule is broken: {error}"));

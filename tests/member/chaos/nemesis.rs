@@ -1,4 +1,5 @@
-//! The nemesis injects one random fault after another: members are killed, paused or partitioned. A seed determines the faults.
+//! The nemesis injects one random fault after another: members are killed, paused or partitioned. A
+//! seed determines the faults.
 
 use std::time::Duration;
 
@@ -26,7 +27,8 @@ const FIVE: usize = 5;
 const MISSED_WRITES: u64 = 250;
 const MISSED_WRITES_TIMEOUT: Duration = Duration::from_secs(4);
 
-/// The part of a snapshot that arrives before the interruption: more than one message of 512 KiB, less than the whole snapshot.
+/// The part of a snapshot that arrives before the interruption: more than one message of 512 KiB,
+/// less than the whole snapshot.
 const MIN_SNAPSHOT_PART_BYTES: u64 = 540 << 10;
 const SNAPSHOT_PART_RANGE_BYTES: u64 = 160 << 10;
 /// The time for an interrupted snapshot to be sent, cut and resumed.
@@ -70,7 +72,8 @@ pub enum Fault {
     Freeze,
     /// Holds back all messages to and from one member.
     Isolate,
-    /// Drops the leader's messages until the others have elected a new leader, so that it must truncate uncommitted entries.
+    /// Drops the leader's messages until the others have elected a new leader, so that it must
+    /// truncate uncommitted entries.
     DeposeLeader,
     /// Breaks and refuses all connections to and from one member.
     RefuseConnections,
@@ -78,7 +81,8 @@ pub enum Fault {
     HoldIncoming,
     /// Holds back all messages from one member.
     HoldOutgoing,
-    /// Stalls the connections to one member's peer port, while its own connections work. Keystead's others must serve meanwhile.
+    /// Stalls the connections to one member's peer port, while its own connections work. Keystead's
+    /// others must serve meanwhile.
     StallPort,
     /// Cuts the link between two members.
     CutOneLink,
@@ -88,7 +92,8 @@ pub enum Fault {
     /// Cuts one member off and reconnects it every 100 ms.
     Flap,
     MoveLeader,
-    /// Removes a member and adds a new one with an empty directory at the same address, as a learner or as a voter.
+    /// Removes a member and adds a new one with an empty directory at the same address, as a
+    /// learner or as a voter.
     Replace,
 }
 
@@ -355,7 +360,8 @@ impl Nemesis {
         }
     }
 
-    /// Kills a follower and waits until it has missed enough writes. Returns the member, which is still down.
+    /// Kills a follower and waits until it has missed enough writes. Returns the member, which is
+    /// still down.
     async fn kill_until_behind(
         &mut self,
         cluster: &mut Cluster,
@@ -443,7 +449,8 @@ impl Nemesis {
         }
     }
 
-    /// A long run repeats this until a leader has truncated entries. Often a snapshot replaces them first.
+    /// A long run repeats this until a leader has truncated entries. Often a snapshot replaces them
+    /// first.
     async fn depose_leader(&mut self, cluster: &Cluster, observations: &Observations) {
         let must_truncate = is_long() && cluster.kind() == Kind::Keystead;
         for _ in 0..if must_truncate {
@@ -457,8 +464,8 @@ impl Nemesis {
         }
     }
 
-    /// Returns true if the old leader truncated entries. It is reconnected as soon as there is a new leader: a moment later it would
-    /// be so far behind that it got a snapshot instead.
+    /// Returns true if the old leader truncated entries. It is reconnected as soon as there is a
+    /// new leader: a moment later it would be so far behind that it got a snapshot instead.
     async fn depose_leader_once(&mut self, cluster: &Cluster, observations: &Observations) -> bool {
         let Some(leader) = observations.leader() else {
             sleep(TRUNCATION_TIMEOUT).await;
@@ -491,7 +498,8 @@ impl Nemesis {
         }
     }
 
-    /// A transfer may fail because the leader has just changed or the target is behind. It is then not counted.
+    /// A transfer may fail because the leader has just changed or the target is behind. It is then
+    /// not counted.
     async fn move_leader(&mut self, cluster: &Cluster, observations: &Observations) {
         let Some(leader) = observations.leader() else {
             return;

@@ -1,4 +1,5 @@
-//! Counts events during a run. A long run fails if an event never happened, because it would prove too little.
+//! Counts events during a run. A long run fails if an event never happened, because it would prove
+//! too little.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -168,7 +169,8 @@ impl fmt::Debug for Count {
     }
 }
 
-/// An event that members log: its name, a text that the log line contains, and a field that must be above 0 for the line to count.
+/// An event that members log: its name, a text that the log line contains, and a field that must be
+/// above 0 for the line to count.
 struct LogLine(&'static str, &'static str, Option<&'static str>);
 
 const KEYSTEAD_LINES: [LogLine; 4] = [

@@ -8,7 +8,8 @@ use keystead_tests::{Cluster, Link, kinds};
 use super::history::{Content, History, Op, Operation, Outcome, Request};
 use super::{clients, linearizability, watchers};
 
-/// A serializable read from an isolated member is stale. The test records it as a linearizable read, which the checker must refuse.
+/// A serializable read from an isolated member is stale. The test records it as a linearizable
+/// read, which the checker must refuse.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_checker_detects_a_stale_read_in_a_real_cluster() {
     for kind in kinds() {

@@ -1,5 +1,5 @@
-//! The nine rules of a watch stream. etcd promises them, and has broken each at some time. Streams are checked against the
-//! cluster's history:
+//! The nine rules of a watch stream. etcd promises them, and has broken each at some time. Streams
+//! are checked against the cluster's history:
 //!
 //! 1. A stream contains only events that match its keys and filters.
 //! 2. Revisions never decrease.
@@ -49,7 +49,8 @@ pub fn check(stream: &Stream, history: &History) -> Result<CheckedEvents, String
 struct Checker<'a> {
     request: &'a WatchCreateRequest,
     history: &'a History,
-    /// The next revision whose events may arrive. 0 until the creation message says where the stream begins.
+    /// The next revision whose events may arrive. 0 until the creation message says where the
+    /// stream begins.
     next: i64,
     /// The fragments so far of an incomplete message.
     fragments: Vec<Event>,

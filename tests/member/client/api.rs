@@ -1,4 +1,5 @@
-//! The conventions of a Rust library: borrowed arguments, streams, serde, `Debug`, and no limit as `Duration::MAX`.
+//! The conventions of a Rust library: borrowed arguments, streams, serde, `Debug`, and no limit as
+//! `Duration::MAX`.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The client gets a token when the server requires one, and a new one whenever the server rejects the old one, for
-//! calls and streams.
+//! The client gets a token when the server requires one, and a new one whenever the server rejects
+//! the old one, for calls and streams.
 
 use std::net::SocketAddr;
 use std::time::Duration;

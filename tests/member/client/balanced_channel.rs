@@ -25,7 +25,8 @@ use tower::service_fn;
 use super::registry::connect;
 use super::{TIMEOUT, eventually};
 
-/// A server that responds with its number. A request for the service `slow` waits until `release` has a permit.
+/// A server that responds with its number. A request for the service `slow` waits until `release`
+/// has a permit.
 struct Backend {
     /// Callers connect through it, so that the test can cut them off.
     relay: Relay,

@@ -1,5 +1,5 @@
-//! A cache has the same keys as the store, also after restarts and compactions. After `sync` it has every earlier
-//! write.
+//! A cache has the same keys as the store, also after restarts and compactions. After `sync` it has
+//! every earlier write.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! Deadlines of calls to a paused member (SIGSTOP), whose kernel still accepts connections and bytes, and to a killed
-//! one.
+//! Deadlines of calls to a paused member (SIGSTOP), whose kernel still accepts connections and
+//! bytes, and to a killed one.
 
 use std::time::{Duration, Instant};
 

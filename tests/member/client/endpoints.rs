@@ -1,4 +1,5 @@
-//! Clients with several endpoints, of which some refuse connections, never respond, or break. All lead to one member.
+//! Clients with several endpoints, of which some refuse connections, never respond, or break. All
+//! lead to one member.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -36,8 +37,8 @@ async fn the_client_skips_endpoints_that_refuse_connections() {
     .await;
 }
 
-/// Writes new keys until one write succeeds. Adds each key with the outcome of its error, or `None` if the write
-/// succeeded.
+/// Writes new keys until one write succeeds. Adds each key with the outcome of its error, or `None`
+/// if the write succeeded.
 async fn write_until_acknowledged(client: &Client, writes: &mut Vec<(String, Option<Outcome>)>) {
     loop {
         let key = format!("k{}", writes.len());

@@ -1,5 +1,5 @@
-//! The leader's process is killed while clients use it. The election timeout is so long that only a failover can explain a new
-//! leader. etcd waits for the timeout, so this runs only on Keystead.
+//! The leader's process is killed while clients use it. The election timeout is so long that only a
+//! failover can explain a new leader. etcd waits for the timeout, so this runs only on Keystead.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! Clients of a cluster whose leader is killed, paused or cut off, and of a cluster whose members are all replaced.
-//! No client loses a watch, a session or a lock, and every reported outcome is correct. With the default TTL, a silent
-//! leader leaves too little time for a busy machine, so those tests are in the long run.
+//! Clients of a cluster whose leader is killed, paused or cut off, and of a cluster whose members
+//! are all replaced. No client loses a watch, a session or a lock, and every reported outcome is
+//! correct. With the default TTL, a silent leader leaves too little time for a busy machine, so
+//! those tests are in the long run.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -16,7 +17,8 @@ use super::{TIMEOUT, client_of, eventually};
 
 /// The client promises ten seconds. The test allows twice that for a busy machine.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(20);
-/// In the long run the fault outlasts the TTL, so a lock survives only if the client renews it through another member.
+/// In the long run the fault outlasts the TTL, so a lock survives only if the client renews it
+/// through another member.
 const FAULT: Duration = TTL.saturating_add(Duration::from_secs(1));
 
 /// Runs a test on a new cluster of three members of each kind, at the same time.
@@ -29,7 +31,8 @@ async fn on_each(test: impl AsyncFn(&mut Cluster)) {
     futures::future::join_all(kinds().map(run)).await;
 }
 
-/// Runs the workload during a fault of the leader and after its repair. The clients reach each member through a relay.
+/// Runs the workload during a fault of the leader and after its repair. The clients reach each
+/// member through a relay.
 async fn with_fault_of_leader(
     fault: impl Fn(&mut Cluster, &[Relay; 3], usize),
     repair: impl AsyncFn(&mut Cluster, &[Relay; 3], usize),
@@ -87,8 +90,9 @@ async fn clients_only_lose_time_when_the_leader_is_paused() {
         |cluster, _, leader| cluster.member(leader).pause(),
         async |cluster, _, leader| match cluster.kind() {
             Kind::Keystead => cluster.member(leader).resume(),
-            // Restart an etcd leader instead of resuming it. A resumed one may revoke leases that its successor has
-            // renewed (etcd issues 15247 and 16822), and the lock would really be lost.
+            // Restart an etcd leader instead of resuming it. A resumed one may revoke leases that
+            // its successor has renewed (etcd issues 15247 and 16822), and the lock would really be
+            // lost.
             Kind::Etcd => cluster.member(leader).launch(),
         },
     )
@@ -137,7 +141,8 @@ async fn a_client_with_one_endpoint_keeps_working_when_all_members_are_replaced(
         };
         let client = Client::connect(options).await.expect("the member runs");
         let client = client.with_deadline(TIMEOUT);
-        // A read that is in progress may return an old list. The second read from now on started later.
+        // A read that is in progress may return an old list. The second read from now on started
+        // later.
         let sync_members = async || {
             let enough = syncs.load(Relaxed) + 2;
             let learned = async || (syncs.load(Relaxed) >= enough).then_some(());
@@ -206,8 +211,8 @@ async fn replace(cluster: &mut Cluster, member: usize) {
     .await;
 }
 
-/// Repeats a change until it succeeds: etcd refuses membership changes until all members were connected for some
-/// seconds.
+/// Repeats a change until it succeeds: etcd refuses membership changes until all members were
+/// connected for some seconds.
 async fn retry(what: &str, mut ask: impl AsyncFnMut() -> Result<(), Error>) {
     let begin = Instant::now();
     while let Err(error) = ask().await {

@@ -11,7 +11,8 @@ use super::{client as connect, eventually, increment, keys_below, number, on_eac
 const WORKERS: usize = 3;
 const ROUNDS: usize = 20;
 
-/// Runs the Go program and the closure `rust` at the same time, on each server. Skips the test if Go is missing.
+/// Runs the Go program and the closure `rust` at the same time, on each server. Skips the test if
+/// Go is missing.
 async fn with_go(thing: &'static str, rust: impl AsyncFn(&mut Server)) {
     let Some(program) = oracle("concurrency") else {
         return;
@@ -123,7 +124,8 @@ async fn every_item_of_a_queue_is_taken_once_by_go_or_rust() {
         }))
         .await;
         let client = connect(server);
-        // Workers take as many items as they add. If one was taken twice, another one would be left.
+        // Workers take as many items as they add. If one was taken twice, another one would be
+        // left.
         eventually("a note of every item", async || {
             let taken = keys_below(&client, TAKEN).await;
             (taken == 2 * (WORKERS * ROUNDS) as i64).then_some(())

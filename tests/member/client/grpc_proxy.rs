@@ -1,4 +1,5 @@
-//! The client behind `etcd grpc-proxy`, which passes on only some headers, and errors without their codes.
+//! The client behind `etcd grpc-proxy`, which passes on only some headers, and errors without their
+//! codes.
 
 use std::time::Duration;
 
@@ -19,7 +20,8 @@ struct Proxy {
 }
 
 impl Proxy {
-    /// Returns a proxy for `server` and a client of it, whose first call waits until the proxy listens.
+    /// Returns a proxy for `server` and a client of it, whose first call waits until the proxy
+    /// listens.
     fn start(server: &Server, credentials: Option<Credentials>, flags: &[&str]) -> (Proxy, Client) {
         let address = free_address();
         let directory = tempfile::tempdir().expect("a directory");
@@ -122,7 +124,8 @@ async fn errors_keep_their_kind_and_outcome_behind_the_proxy_of_etcd() {
     assert_eq!(stored.value, "small");
 }
 
-/// The namespace changes the request's length, so the client cannot tell which message was too large.
+/// The namespace changes the request's length, so the client cannot tell which message was too
+/// large.
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn a_lock_that_is_too_large_for_the_proxy_is_not_requested_again() {

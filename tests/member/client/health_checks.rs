@@ -1,4 +1,5 @@
-//! Registrations with a health check: what this client and Go's resolver see while it fails, and with few permissions.
+//! Registrations with a health check: what this client and Go's resolver see while it fails, and
+//! with few permissions.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -383,7 +384,8 @@ async fn go_keeps_a_shared_address_drops_a_failing_one_and_takes_it_back() {
         assert_eq!(next().await, format!("{address} {address}"));
         first.fail().await;
         assert_eq!(next().await, address);
-        // The second registration moves to the plain key, which Go may report together with the failure above.
+        // The second registration moves to the plain key, which Go may report together with the
+        // failure above.
         let key = second.registration.key();
         eventually("the plain key", async || {
             client.get(key.clone()).await.expect("a read")

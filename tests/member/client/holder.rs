@@ -1,5 +1,5 @@
-//! A holder is told when its key is deleted or an operator takes its lock away, and a lock is busy only while another
-//! client holds it.
+//! A holder is told when its key is deleted or an operator takes its lock away, and a lock is busy
+//! only while another client holds it.
 
 use std::num::NonZeroU32;
 use std::ops::Deref;

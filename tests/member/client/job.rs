@@ -1,4 +1,5 @@
-//! Jobs: of all hosts one runs a job in a period, whatever their clocks say, and all see the result.
+//! Jobs: of all hosts one runs a job in a period, whatever their clocks say, and all see the
+//! result.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -88,7 +89,8 @@ async fn of_many_hosts_one_runs_a_job_and_all_see_its_result() {
                 (result.exit_code, result.output),
                 (round, format!("round {round}"))
             );
-            // Leases of the callers that were too slow are gone, so only that of the period is left.
+            // Leases of the callers that were too slow are gone, so only that of the period is
+            // left.
             let leases = hosts[2].leases().await.expect("a list").len();
             assert_eq!(leases, 1);
             end(&hosts[0], "period").await;

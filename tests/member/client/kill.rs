@@ -1,6 +1,6 @@
-//! A member is killed (kill -9) and restarted while a client writes. Afterwards every reported outcome must be correct:
-//! an acknowledged write is stored at its revision, a `NotApplied` one is not stored, an `Unknown` one may be, and none
-//! was applied twice.
+//! A member is killed (kill -9) and restarted while a client writes. Afterwards every reported
+//! outcome must be correct: an acknowledged write is stored at its revision, a `NotApplied` one is
+//! not stored, an `Unknown` one may be, and none was applied twice.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};

@@ -60,7 +60,8 @@ async fn a_put_can_keep_the_current_value_or_lease() {
     .await;
 }
 
-/// Writes the keys `a` to `d` so that every sort field gives another order. Returns the revision of the first write.
+/// Writes the keys `a` to `d` so that every sort field gives another order. Returns the revision of
+/// the first write.
 async fn four_keys(client: &Client) -> i64 {
     let first = client.put("b", "4").await.expect("a put").header.revision;
     for (key, value) in [("d", "1"), ("a", "3"), ("c", "2"), ("d", "0"), ("d", "1")] {

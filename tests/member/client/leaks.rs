@@ -1,6 +1,6 @@
-//! The client releases memory, descriptors, tasks and leases when watches, sessions and locks close. These are measured
-//! for a whole process, so each measurement runs in a process without other tests: this test binary again, with one of
-//! the ignored tests below.
+//! The client releases memory, descriptors, tasks and leases when watches, sessions and locks
+//! close. These are measured for a whole process, so each measurement runs in a process without
+//! other tests: this test binary again, with one of the ignored tests below.
 
 use std::env;
 use std::fs;
@@ -17,7 +17,8 @@ use super::{TIMEOUT, eventually, keys_below, on_each};
 const MEMBER: &str = "KEYSTEAD_TEST_MEMBER";
 /// How many watches, sessions and locks are open at a time.
 const CONCURRENT: usize = 20;
-/// If the server is slow, the client makes a new connection. Each open stream may then keep an older one, with its task.
+/// If the server is slow, the client makes a new connection. Each open stream may then keep an
+/// older one, with its task.
 const OLD_CONNECTIONS: usize = 3;
 const MB: u64 = 1 << 20;
 
@@ -82,7 +83,8 @@ fn tasks() -> usize {
     runtime.metrics().num_alive_tasks()
 }
 
-/// Opens `CONCURRENT` watches, sessions and locks. Closes every other one explicitly and drops the rest.
+/// Opens `CONCURRENT` watches, sessions and locks. Closes every other one explicitly and drops the
+/// rest.
 async fn round(client: &Client) {
     let watch = || Watch::new(KeyRange::prefix("watched/"));
     let watchers = join_all((0..CONCURRENT).map(|_| client.watch(watch()))).await;
@@ -191,7 +193,8 @@ async fn subprocess_replay() {
     assert!(peak < 24 * MB, "memory grew by {peak} bytes");
 }
 
-/// Watches from the first revision until `events` events have arrived. Returns by how much memory grew at the peak.
+/// Watches from the first revision until `events` events have arrived. Returns by how much memory
+/// grew at the peak.
 async fn read_all(client: &Client, events: usize, txn_puts: usize) -> u64 {
     let before = anonymous_bytes();
     let watch = Watch {

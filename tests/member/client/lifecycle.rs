@@ -1,4 +1,5 @@
-//! The client's background work does not depend on the application's runtime, and ends with `shutdown` or the process.
+//! The client's background work does not depend on the application's runtime, and ends with
+//! `shutdown` or the process.
 
 use std::future::pending;
 use std::time::{Duration, Instant};

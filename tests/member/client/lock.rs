@@ -1,4 +1,5 @@
-//! Locks: only one client holds a lock, a holder learns that it lost the lock, and no key is left behind.
+//! Locks: only one client holds a lock, a holder learns that it lost the lock, and no key is left
+//! behind.
 
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -193,7 +194,8 @@ async fn an_acquisition_cancelled_at_any_moment_leaves_no_key() {
         holder.unlock().await.expect("the lock was held");
         wait_until_empty(&client, "locks/").await;
         for micros in (0..6_000).step_by(100) {
-            // The lock is free now. The guard is dropped whether or not the acquisition finishes in time.
+            // The lock is free now. The guard is dropped whether or not the acquisition finishes in
+            // time.
             let _ = timeout(Duration::from_micros(micros), lock.lock()).await;
         }
         wait_until_empty(&client, "locks/").await;
@@ -275,7 +277,8 @@ async fn a_lock_that_changes_hands_costs_two_requests() {
             let guard = waiting.await.expect("no panic").expect("the lock is free");
             guard.unlock().await.expect("the lock was held");
         }
-        // One creates the key and one removes it. Only the first wait may have to read the queue, after its watch began.
+        // One creates the key and one removes it. Only the first wait may have to read the queue,
+        // after its watch began.
         let sent = transactions.0.load(Relaxed);
         assert!(sent <= 2 * ROUNDS + 1, "{sent} transactions");
     })

@@ -1,6 +1,6 @@
-//! Processes in Rust and Go compete for one lock while they are paused or lose their connection. Each writes its
-//! fencing token while it holds the lock. At the end the server's history must show that only the owner of the lock
-//! wrote, and that tokens never decreased.
+//! Processes in Rust and Go compete for one lock while they are paused or lose their connection.
+//! Each writes its fencing token while it holds the lock. At the end the server's history must show
+//! that only the owner of the lock wrote, and that tokens never decreased.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -31,14 +31,15 @@ const WRITES: usize = 4;
 const HOLDERS: usize = 3;
 /// The number of pairs of faults in a short run.
 const FAULTS: usize = 5;
-/// A long run lasts this long. It continues until a holder that lost the lock had a write refused, but at most for
-/// `EXTRA_RUN` longer.
+/// A long run lasts this long. It continues until a holder that lost the lock had a write refused,
+/// but at most for `EXTRA_RUN` longer.
 const LONG_RUN: Duration = Duration::from_secs(300);
 const EXTRA_RUN: Duration = Duration::from_secs(120);
 /// The time limit of each step.
 const STEP_LIMIT: Duration = Duration::from_secs(60);
 
-/// The Rust holder. [`rust_holder`] runs only this test, in a separate process, until its standard input is closed.
+/// The Rust holder. [`rust_holder`] runs only this test, in a separate process, until its standard
+/// input is closed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "the test below runs it in a separate process"]
 async fn subprocess_holder() {
@@ -76,8 +77,8 @@ struct Holder {
 }
 
 impl Holder {
-    /// Starts `command` with the URL of a new relay to the server, and adds the writes that the lock refused to
-    /// `refused`.
+    /// Starts `command` with the URL of a new relay to the server, and adds the writes that the
+    /// lock refused to `refused`.
     async fn start(
         server: &Server,
         refused: &Arc<AtomicU64>,

@@ -1,5 +1,5 @@
-//! Tests of the Rust client against whole members. Each test runs on Keystead, and in the long run also on etcd, and
-//! expects the same from both. There is one file per part of the client.
+//! Tests of the Rust client against whole members. Each test runs on Keystead, and in the long run
+//! also on etcd, and expects the same from both. There is one file per part of the client.
 
 mod api;
 mod auth;

@@ -1,5 +1,5 @@
-//! `once` runs a transaction exactly once, although responses are lost and members are killed. If the lease of its slot
-//! ends before the response arrives, the client reports an unknown outcome.
+//! `once` runs a transaction exactly once, although responses are lost and members are killed. If
+//! the lease of its slot ends before the response arrives, the client reports an unknown outcome.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -23,7 +23,8 @@ async fn version(client: &Client, key: &'static str) -> i64 {
 
 /// A relay to `server`, and a client with a long deadline that uses it.
 async fn connect_through_relay(server: &keystead_tests::Server) -> (Relay, Client) {
-    // With a second connection, its late failure could make the client dial while responses are discarded.
+    // With a second connection, its late failure could make the client dial while responses are
+    // discarded.
     keystead_client::background::use_runtime_of_this_thread();
     let relay = Relay::before(server.address()).await;
     let client_of_relay = client_of([relay.address()]).with_deadline(TIMEOUT);
@@ -48,7 +49,8 @@ async fn fifty_transactions_with_lost_responses_are_applied_fifty_times() {
                 ..Txn::when([compare]).then(mark("k").then)
             };
             let once = client_of_relay.once(txn);
-            // Creates the slot and the connection, so that only the response of the next transaction is lost.
+            // Creates the slot and the connection, so that only the response of the next
+            // transaction is lost.
             client_of_relay.once(mark("other")).run().await.expect("it succeeds");
             relay.set_each(Link::Open, Link::Discard);
             let lose = async {

@@ -1,5 +1,5 @@
-//! The service registry: this client and Go's resolver find registered endpoints. An endpoint is removed with its owner
-//! and registered again after its session was lost.
+//! The service registry: this client and Go's resolver find registered endpoints. An endpoint is
+//! removed with its owner and registered again after its session was lost.
 
 use std::collections::BTreeSet;
 use std::process::{Command, Stdio};
@@ -47,7 +47,8 @@ pub(super) async fn wait_for_state(registration: &Registration, state: Registrat
     .await;
 }
 
-/// Waits until a healthy registration watches its key: it reacts when the key is overwritten and when it is free.
+/// Waits until a healthy registration watches its key: it reacts when the key is overwritten and
+/// when it is free.
 pub(super) async fn wait_for_watch(operator: &Client, registration: &Registration) {
     let key = std::str::from_utf8(registration.key()).expect("it is text");
     operator.put(key.to_owned(), "").await.expect("written");
@@ -435,7 +436,8 @@ async fn a_registration_is_repeated_after_its_session_was_lost_and_reports_the_r
         assert_ne!(lease(&other, &registration).await, revoked);
         wait_for_addresses(&api, "10.0.0.1:80").await;
 
-        // The server loses all its data. The client registers again, and the resolver finds the endpoint again.
+        // The server loses all its data. The client registers again, and the resolver finds the
+        // endpoint again.
         let seen = registration.state();
         server.kill();
         let data = server.directory().join("data");
@@ -469,8 +471,8 @@ async fn go_and_rust_find_each_others_endpoints() {
             .resolve("services/api")
             .await
             .expect("the keys are readable");
-        // The Go program registers 10.0.0.2:80, waits until it finds the endpoint above, and exits when that is
-        // withdrawn.
+        // The Go program registers 10.0.0.2:80, waits until it finds the endpoint above, and exits
+        // when that is withdrawn.
         let endpoint = format!("http://{}", server.address());
         let mut go = Command::new(&program)
             .args(["-endpoint", &endpoint, "-register", "services/api"])

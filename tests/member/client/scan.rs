@@ -1,4 +1,5 @@
-//! Scans. The client reads one stream from Keystead, and pages from etcd, which does not support the stream.
+//! Scans. The client reads one stream from Keystead, and pages from etcd, which does not support
+//! the stream.
 
 use keystead_client::{Client, Compact, Delete, KeyRange, Kind, Op, Put, Scan, Txn};
 

@@ -133,7 +133,8 @@ async fn a_session_expires_without_a_server() {
             .await
             .expect("granted");
         server.kill();
-        // On a very busy machine this process may not have run in time. The client then reports `Paused`.
+        // On a very busy machine this process may not have run in time. The client then reports
+        // `Paused`.
         let loss = session.lost().await;
         assert!(matches!(loss, Loss::Expired | Loss::Paused), "{loss:?}");
     })

@@ -1,4 +1,5 @@
-//! `stm` runs a function as one transaction: all its reads and writes take effect at one revision, or none does.
+//! `stm` runs a function as one transaction: all its reads and writes take effect at one revision,
+//! or none does.
 
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 

@@ -1,5 +1,6 @@
-//! The client with TLS and certificates on both sides: with etcd, and with Keystead behind a TLS proxy whose
-//! certificates the test can replace while the client runs. `crate::tls` tests the TLS of Keystead itself.
+//! The client with TLS and certificates on both sides: with etcd, and with Keystead behind a TLS
+//! proxy whose certificates the test can replace while the client runs. `crate::tls` tests the TLS
+//! of Keystead itself.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -36,7 +37,8 @@ fn issue(authority: &Authority, name: &str) -> Identity {
     }
 }
 
-/// The TLS settings of a server with a certificate of this CA. It requires one of the same CA from clients.
+/// The TLS settings of a server with a certificate of this CA. It requires one of the same CA from
+/// clients.
 ///
 /// It accepts only P-384, for which the client sends no key share at first.
 fn acceptor(authority: &Authority) -> TlsAcceptor {
@@ -120,8 +122,9 @@ fn client(address: SocketAddr, ca: &str, identity: Option<&Identity>) -> Client 
     .expect("an address is an endpoint")
 }
 
-/// Checks that a put is refused with an error that contains `reason`. Its deadline is short, because the client keeps
-/// trying. So on a busy machine it may pass before the first handshake has ended.
+/// Checks that a put is refused with an error that contains `reason`. Its deadline is short,
+/// because the client keeps trying. So on a busy machine it may pass before the first handshake has
+/// ended.
 async fn refused(client: &Client, reason: &str) {
     let short = client.with_deadline(Duration::from_millis(1500));
     eventually(reason, async || {
@@ -133,7 +136,8 @@ async fn refused(client: &Client, reason: &str) {
     .await;
 }
 
-/// Checks that `address` serves a client only if both sides have and trust certificates of `authority`.
+/// Checks that `address` serves a client only if both sides have and trust certificates of
+/// `authority`.
 async fn assert_requires_trusted_certificates(address: SocketAddr, authority: &Authority) {
     let ca = authority.ca.clone();
     let identity = issue(authority, "client");

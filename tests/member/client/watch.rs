@@ -1,5 +1,5 @@
-//! Watches while the member is killed repeatedly, compacted, and restored from an older backup. At the end, what each
-//! watch reported is compared with the history of the member.
+//! Watches while the member is killed repeatedly, compacted, and restored from an older backup. At
+//! the end, what each watch reported is compared with the history of the member.
 
 use std::collections::HashMap;
 use std::path::Path;
@@ -77,7 +77,8 @@ async fn requested_progress_arrives_although_another_watch_starts_in_the_future(
         assert_eq!(asking.request_progress().await, Ok(revision));
         assert!(matches!(next(&asking).await, Notice::Events { .. }));
         assert_eq!(next(&asking).await, Notice::Progress { revision });
-        // A server ignores progress requests for a watch that starts in the future, so the client makes the notice.
+        // A server ignores progress requests for a watch that starts in the future, so the client
+        // makes the notice.
         let later = watch_from(revision + 9).await;
         assert_eq!(later.request_progress().await, Ok(revision));
         assert_eq!(next(&later).await, Notice::Progress { revision });
@@ -315,7 +316,8 @@ async fn write_and_kill(server: &mut Server, kills: usize) {
     client.put(END, "").await.expect("the member runs");
 }
 
-/// Makes one write to a few shared keys: a put, a deletion or a transaction. Returns whether it was acknowledged.
+/// Makes one write to a few shared keys: a put, a deletion or a transaction. Returns whether it was
+/// acknowledged.
 async fn write(client: &Client, writer: usize, number: usize) -> bool {
     let key = |number: usize| format!("k/{}", number % 9);
     match number % 5 {
@@ -411,8 +413,8 @@ impl<'a> Checker<'a> {
                     events,
                     last,
                 } => {
-                    // Revisions increase. Only a notice that is not marked as the last of its revision may be followed
-                    // by more of it.
+                    // Revisions increase. Only a notice that is not marked as the last of its
+                    // revision may be followed by more of it.
                     let follows = *revision > reached && (open == 0 || open == *revision);
                     assert!(follows, "{revision} after {reached}, {open} not ended");
                     (reached, open) = match last {
@@ -459,7 +461,8 @@ impl<'a> Checker<'a> {
                 "the value before {reported:?}"
             );
         }
-        // A watch with a full buffer has left the stream, so a broken connection may not interrupt it.
+        // A watch with a full buffer has left the stream, so a broken connection may not interrupt
+        // it.
         let interrupted = interruptions > 0 || self.watch.buffer_bytes > 0;
         assert!(interrupted, "the watch was never interrupted");
         format!("{} events, {interruptions} interruptions", reported.len())

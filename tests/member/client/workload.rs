@@ -1,5 +1,6 @@
-//! Clients that run during a fault: writers that record every response, a watch, a session, a client that holds a lock
-//! and one that waits for it. At the end, all that they reported is compared with the stored keys.
+//! Clients that run during a fault: writers that record every response, a watch, a session, a
+//! client that holds a lock and one that waits for it. At the end, all that they reported is
+//! compared with the stored keys.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -17,7 +18,8 @@ use tokio::time::{sleep, timeout};
 
 use super::{TIMEOUT, client_of, eventually};
 
-/// The default TTL of a lock, which the session has too. A client must notice within this time that its member is gone.
+/// The default TTL of a lock, which the session has too. A client must notice within this time that
+/// its member is gone.
 pub const TTL: Duration = Duration::from_secs(10);
 /// A write that takes longer counts as a problem.
 const SLOW_WRITE: Duration = Duration::from_secs(2);
@@ -54,8 +56,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts one client per address; each knows all addresses. The client connected to `affected_member` has the
-    /// watch, the session and the lock.
+    /// Starts one client per address; each knows all addresses. The client connected to
+    /// `affected_member` has the watch, the session and the lock.
     pub async fn start(addresses: [SocketAddr; 3], affected_member: usize) -> Workload {
         let mut clients = Vec::new();
         for address in addresses {
@@ -99,7 +101,8 @@ impl Workload {
         }
     }
 
-    /// Waits until writes succeed quickly again. Returns the time from `fault` to the last failed or slow write.
+    /// Waits until writes succeed quickly again. Returns the time from `fault` to the last failed
+    /// or slow write.
     pub async fn recovery_time(&self, fault: Instant) -> Duration {
         let last_problem = eventually("quick writes", async || {
             let now = Instant::now();
@@ -107,7 +110,8 @@ impl Workload {
             let hangs =
                 |in_progress: &Option<Instant>| in_progress.is_none_or(|it| now - it > SLOW_WRITE);
             let last = ledger.last_problem.iter().flatten().max().copied();
-            // A write that the fault blocks began at about that time, so after twice `SLOW_WRITE` it counts as slow.
+            // A write that the fault blocks began at about that time, so after twice `SLOW_WRITE`
+            // it counts as slow.
             let quiet =
                 last.is_none_or(|last| now - last > SLOW_WRITE) && now - fault > 2 * SLOW_WRITE;
             (quiet && !ledger.in_progress.iter().any(hangs)).then_some(last)
@@ -125,7 +129,8 @@ impl Workload {
         .await;
     }
 
-    /// Checks that guarded writes succeed, the waiting client did not get the lock, and the session is not lost.
+    /// Checks that guarded writes succeed, the waiting client did not get the lock, and the session
+    /// is not lost.
     pub async fn assert_lock_held(&self) {
         eventually("a guarded write", async || {
             match self.guard.put("guarded", "by the first").await {
@@ -198,8 +203,8 @@ impl Workload {
     }
 }
 
-/// A client that knows all `addresses` and is connected to `address`. A client picks a random endpoint, so this tries
-/// until one fits.
+/// A client that knows all `addresses` and is connected to `address`. A client picks a random
+/// endpoint, so this tries until one fits.
 async fn client_that_uses(addresses: [SocketAddr; 3], address: SocketAddr) -> Client {
     let served_by = async |client: &Client| {
         let read = client.range(Range::new(KeyRange::key("any"))).await;

@@ -1,4 +1,5 @@
-//! Members with long round trips between them. The simulation sweeps them up to 1.5 election timeouts.
+//! Members with long round trips between them. The simulation sweeps them up to 1.5 election
+//! timeouts.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use tokio::time::sleep;
 
 use super::put;
 
-/// With the default timers, the last confirmation of a majority is no longer valid for the leader after this time.
+/// With the default timers, the last confirmation of a majority is no longer valid for the leader
+/// after this time.
 const IDLE: Duration = Duration::from_millis(800);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

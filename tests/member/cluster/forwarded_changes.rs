@@ -1,4 +1,5 @@
-//! Membership changes through a follower. A change that was made must be reported as a success, as in etcd.
+//! Membership changes through a follower. A change that was made must be reported as a success, as
+//! in etcd.
 
 use std::time::Duration;
 
@@ -117,7 +118,8 @@ async fn every_kind_of_change_succeeds_with_and_without_a_dead_member() {
     }
 }
 
-/// The removal revokes the member's certificate, which closes the connection on which the leader would respond.
+/// The removal revokes the member's certificate, which closes the connection on which the leader
+/// would respond.
 #[tokio::test]
 async fn a_follower_removes_itself_and_another_one_the_leader_with_mutual_tls() {
     let mut site = Deployment::init(3);

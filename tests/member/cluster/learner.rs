@@ -33,7 +33,8 @@ async fn a_learner_catches_up_is_promoted_and_exits_after_its_removal() {
     }
 }
 
-/// A busy Go client whose endpoints include the learner must find the voter for its keepalives. With etcd it may not.
+/// A busy Go client whose endpoints include the learner must find the voter for its keepalives.
+/// With etcd it may not.
 async fn renew_with_go_client(cluster: &Cluster, voter: usize) {
     let Some(program) = oracle("concurrency") else {
         return;

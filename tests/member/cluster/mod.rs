@@ -1,5 +1,5 @@
-//! Clusters as operators use them: started with flags, controlled with etcdctl, changed while they run, and without
-//! their leader.
+//! Clusters as operators use them: started with flags, controlled with etcdctl, changed while they
+//! run, and without their leader.
 
 mod catch_up;
 mod distance;
@@ -52,8 +52,8 @@ async fn read(cluster: &Cluster, member: usize, key: &str) -> Option<Vec<u8>> {
     rows.into_iter().next().map(|row| row.value.to_vec())
 }
 
-/// Adds a member through another one. Repeats the request until the member is listed, because a request may fail although
-/// it had its effect.
+/// Adds a member through another one. Repeats the request until the member is listed, because a
+/// request may fail although it had its effect.
 async fn add_member(cluster: &Cluster, through: usize, addition: MemberAddRequest) {
     let begin = Instant::now();
     while let Err(status) = addition.clone().send(cluster.channel(through)).await {
@@ -67,8 +67,8 @@ async fn add_member(cluster: &Cluster, through: usize, addition: MemberAddReques
     }
 }
 
-/// Runs etcdctl and returns its output. `None` if it is not installed. Does not block the runtime, which forwards the
-/// traffic between the members.
+/// Runs etcdctl and returns its output. `None` if it is not installed. Does not block the runtime,
+/// which forwards the traffic between the members.
 async fn etcdctl(addresses: &[SocketAddr], words: &[&str]) -> Option<String> {
     let endpoints: Vec<_> = addresses.iter().map(SocketAddr::to_string).collect();
     let words: Vec<_> = words.iter().map(|&word| word.to_owned()).collect();
@@ -253,7 +253,8 @@ async fn members_are_added_and_removed_through_any_member() {
         assert_eq!(added.members.len(), 4, "through m{member}");
         let again = addition.send(cluster.channel(member)).await;
         let again = again.expect_err("a member with this URL exists");
-        // If both requests come within the same second, the ids are equal, too, and the error may name either.
+        // If both requests come within the same second, the ids are equal, too, and the error may
+        // name either.
         assert!(again.message().contains("already exist"), "{again}");
         let removal = MemberRemoveRequest { id: learner };
         let removed = removal.send(cluster.channel(member)).await;
@@ -262,8 +263,8 @@ async fn members_are_added_and_removed_through_any_member() {
     }
 }
 
-/// The log entry that adds the second voter cannot be committed without it, but the new voter must read the member list
-/// before it joins.
+/// The log entry that adds the second voter cannot be committed without it, but the new voter must
+/// read the member list before it joins.
 #[tokio::test]
 async fn a_single_member_grows_to_three_and_a_member_with_a_wiped_directory_is_refused() {
     let mut cluster = Cluster::prepare_with_spares(Kind::Keystead, 1, 2, &[])

@@ -1,5 +1,5 @@
-//! A store that is not in the system's cache. Its file is on `lossyfs`, where the tests decide when a read gets a response, so
-//! none of them measures time.
+//! A store that is not in the system's cache. Its file is on `lossyfs`, where the tests decide when
+//! a read gets a response, so none of them measures time.
 
 mod neighbours;
 mod read_ahead;
@@ -46,11 +46,13 @@ impl ColdMember {
         self.0.server.channel()
     }
 
-    /// Restarts the member, which empties the cache of the store's file: FUSE does that whenever a file is opened.
+    /// Restarts the member, which empties the cache of the store's file: FUSE does that whenever a
+    /// file is opened.
     async fn cool(&mut self) {
         self.0.server.terminate();
         self.0.server.restart().await;
-        // The first renewal after a restart may wait for the log, which clears the lease's checkpoint.
+        // The first renewal after a restart may wait for the log, which clears the lease's
+        // checkpoint.
         keep_alive(self.channel(), LEASE).await.expect("a renewal");
     }
 

@@ -1,4 +1,5 @@
-//! While a request waits for the disk, the other clients of its shard and the member's consensus go on.
+//! While a request waits for the disk, the other clients of its shard and the member's consensus go
+//! on.
 
 use std::pin::pin;
 
@@ -144,8 +145,8 @@ async fn a_write_that_waits_for_the_disk_does_not_stop_consensus() {
             status.expect("a status").raft_index
         };
         while_waiting(&member, what, write, 100 * at + 50, async {
-            // These puts are applied only after the waiting entry, but the core thread commits them. The first index may
-            // still be that before the waiting entry.
+            // These puts are applied only after the waiting entry, but the core thread commits
+            // them. The first index may still be that before the waiting entry.
             let before = committed().await;
             eventually("later entries to be committed", async || {
                 tokio::spawn(put("later", "v").send(channel.clone()));
@@ -164,7 +165,8 @@ async fn a_warm_store_turns_cold_again_after_one_wait() {
         return;
     };
     member.cool().await;
-    // The hash brings all rows into the cache. The ranges find them there, which makes the store warm.
+    // The hash brings all rows into the cache. The ranges find them there, which makes the store
+    // warm.
     HashRequest {}.send(member.channel()).await.expect("hashed");
     for _ in 0..2 {
         range("k", "l").send(member.channel()).await.expect("read");
@@ -176,7 +178,8 @@ async fn a_warm_store_turns_cold_again_after_one_wait() {
     while_waiting(&member, what, read, 500, async {}).await;
 }
 
-/// Starts `read`, and keeps it waiting for the disk until a keepalive, a count and `meanwhile` get a response.
+/// Starts `read`, and keeps it waiting for the disk until a keepalive, a count and `meanwhile` get
+/// a response.
 async fn while_waiting(
     member: &ColdMember,
     what: &str,

@@ -16,7 +16,8 @@ use crate::conformance::requests::{compact, delete_range, put, range, watch};
 
 /// Without read-ahead, each thread waits for one page at a time.
 const TOGETHER_BYTES: u64 = 32 << 10;
-/// The first reads of a start do not count: when LMDB opens the file, the system reads ahead of its head.
+/// The first reads of a start do not count: when LMDB opens the file, the system reads ahead of its
+/// head.
 const HEAD_BYTES: u64 = 384 << 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
@@ -90,7 +91,8 @@ async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
     let written = put("x", "").send(member.channel()).await.expect("written");
     let done = compact(revision(written.header)).send(member.channel());
     done.await.expect("compacted");
-    // The stop interrupts the next compaction. It continues without its hash, which would have read every row.
+    // The stop interrupts the next compaction. It continues without its hash, which would have read
+    // every row.
     member
         .0
         .server
@@ -116,7 +118,8 @@ async fn a_compaction_reads_ahead_for_the_rows_that_it_removes() {
     .await;
 }
 
-/// Runs `work` on a disk that responds in rounds. Requires that one round has many pages, and returns the bytes of all rounds.
+/// Runs `work` on a disk that responds in rounds. Requires that one round has many pages, and
+/// returns the bytes of all rounds.
 async fn reads_ahead(what: &str, held: HeldReads, work: impl Future<Output = ()>) -> u64 {
     reads_ahead_after(0, what, held, work).await
 }

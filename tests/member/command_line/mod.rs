@@ -1,4 +1,5 @@
-//! What the commands of `keystead` read from the standard input and from variables, in the forms that people type.
+//! What the commands of `keystead` read from the standard input and from variables, in the forms
+//! that people type.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Output, Stdio};

@@ -184,7 +184,8 @@ async fn call_all(s: &mut Session) {
     locks(s).await;
 }
 
-/// Leaves out ranges that end before they begin: whether etcd allows those depends on the shape of its permission tree.
+/// Leaves out ranges that end before they begin: whether etcd allows those depends on the shape of
+/// its permission tree.
 async fn reads(s: &mut Session) {
     for (key, range_end) in [
         ("a/1", ""),
@@ -320,7 +321,8 @@ async fn txns(s: &mut Session) {
     s.call(txn(vec![], vec![], vec![])).await.ok();
 }
 
-/// Alice may read and write the key of lease 1, may do neither with that of lease 2, and may only read that of lease 3.
+/// Alice may read and write the key of lease 1, may do neither with that of lease 2, and may only
+/// read that of lease 3.
 async fn leases(s: &mut Session) {
     s.call(grant(77, 600)).await.ok();
     s.call(grant(78, 600)).await.ok();

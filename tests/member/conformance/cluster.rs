@@ -28,8 +28,8 @@ fn update(id: u64, url: &str) -> MemberUpdateRequest {
     }
 }
 
-/// The ids of the member itself and of the learner, or zero. They differ between servers, so they must not appear in
-/// the transcript.
+/// The ids of the member itself and of the learner, or zero. They differ between servers, so they
+/// must not appear in the transcript.
 async fn ids(s: &Session) -> (u64, u64) {
     let mut client = ClusterClient::new(s.channel());
     let list = client.member_list(MemberListRequest::default()).await;
@@ -42,7 +42,8 @@ async fn ids(s: &Session) -> (u64, u64) {
     (id(false), id(true))
 }
 
-/// Calls an RPC whose request has an id that differs between servers, and records `what` instead of the request.
+/// Calls an RPC whose request has an id that differs between servers, and records `what` instead of
+/// the request.
 async fn call<R: Unary>(s: &mut Session, what: &str, request: R) {
     match request.send(s.channel()).await {
         Ok(mut response) => {
@@ -110,7 +111,8 @@ async fn a_learner_that_never_starts_can_be_added_updated_and_removed() {
         let list = || MemberListRequest { linearizable: true };
         s.call(add(&[ELSEWHERE], true)).await.ok();
         s.call(list()).await.ok();
-        // An id is a hash of the URLs and the current second, so the error for equal URLs would depend on the clock.
+        // An id is a hash of the URLs and the current second, so the error for equal URLs would
+        // depend on the clock.
         s.call(add(&[ELSEWHERE, "http://127.0.0.1:2"], true))
             .await
             .ok();

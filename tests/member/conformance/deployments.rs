@@ -1,5 +1,6 @@
-//! The flags, variables and files with which deployment tools start a member, on etcd and on Keystead. Each server has a
-//! host of its own, so the settings keep their usual ports and may listen on all addresses.
+//! The flags, variables and files with which deployment tools start a member, on etcd and on
+//! Keystead. Each server has a host of its own, so the settings keep their usual ports and may
+//! listen on all addresses.
 
 use std::fs;
 
@@ -322,8 +323,8 @@ async fn a_listener_on_all_addresses_serves_each_family_that_the_host_has() {
     }
 }
 
-/// The system connects to each of the host's addresses from that same address, which is not in the certificate of the member
-/// that connects.
+/// The system connects to each of the host's addresses from that same address, which is not in the
+/// certificate of the member that connects.
 #[tokio::test]
 #[ignore = "needs network namespaces"]
 async fn members_on_a_host_with_two_addresses_accept_each_other_with_set_member_local_addr() {

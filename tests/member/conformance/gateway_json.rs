@@ -3,7 +3,8 @@
 use keystead_tests::{Kind, Server, Session, mask_json, on_both, post};
 use serde_json::Value;
 
-/// Records the response. Of a refusal it records only the code, because each server has its own words.
+/// Records the response. Of a refusal it records only the code, because each server has its own
+/// words.
 async fn read(s: &mut Session, path: &str, body: &str) {
     let response = post(s.server().address(), &format!("/v3/{path}"), body).await;
     let (head, text) = (response.head(), response.text().await);
@@ -97,7 +98,8 @@ async fn names_enums_nulls_and_lists_are_read_as_protojson_reads_them() {
     .await;
 }
 
-/// Sends `depth` transactions, each in the previous one. Returns the status and the response without its header.
+/// Sends `depth` transactions, each in the previous one. Returns the status and the response
+/// without its header.
 async fn nest(server: &Server, depth: usize) -> String {
     let (open, close) = (r#"{"success":[{"request_txn":"#, "}]}");
     let innermost = r#"{"success":[{"request_range":{"key":"YQ=="}}]}"#;

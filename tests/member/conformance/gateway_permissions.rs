@@ -1,5 +1,5 @@
-//! Who may call what over the JSON gateway: every method of etcd's services, called without a user, with an invalid token,
-//! and as a reader, a writer and root.
+//! Who may call what over the JSON gateway: every method of etcd's services, called without a user,
+//! with an invalid token, and as a reader, a writer and root.
 
 use std::collections::BTreeSet;
 
@@ -140,7 +140,8 @@ const NOT_CALLED: [&str; 6] = [
     "KV/RangeStream",
 ];
 
-/// Creates the users `root`, `reader` and `writer`, whose password is their name, and enables authentication.
+/// Creates the users `root`, `reader` and `writer`, whose password is their name, and enables
+/// authentication.
 async fn add_users(s: &mut Session) {
     for (name, permission) in [("root", ""), ("reader", "READ"), ("writer", "READWRITE")] {
         let user = format!(r#"{{"name":"{name}","password":"{name}"}}"#);

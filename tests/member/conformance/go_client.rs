@@ -1,5 +1,5 @@
-//! etcd's own Go client and its concurrency package (tests/oracle/concurrency) with both servers. The Go program starts
-//! and restarts the server itself.
+//! etcd's own Go client and its concurrency package (tests/oracle/concurrency) with both servers.
+//! The Go program starts and restarts the server itself.
 
 use std::process::Command;
 use std::thread;

@@ -1,4 +1,5 @@
-//! Headers that strict HTTP libraries refuse and etcd accepts, and the log of what Keystead refuses.
+//! Headers that strict HTTP libraries refuse and etcd accepts, and the log of what Keystead
+//! refuses.
 
 use std::time::{Duration, Instant};
 

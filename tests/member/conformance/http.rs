@@ -39,8 +39,8 @@ pub(super) async fn call_as(
     let response = http(s.server().address(), request, body).await;
     let head = response.head();
     let text = response.text().await;
-    // A stream has one JSON document per line. The number of lines of a snapshot differs between the servers, so only
-    // the last is recorded.
+    // A stream has one JSON document per line. The number of lines of a snapshot differs between
+    // the servers, so only the last is recorded.
     let first = match path {
         "maintenance/snapshot" => text.lines().count().saturating_sub(1),
         _ => 0,
@@ -242,7 +242,8 @@ async fn malformed_requests_and_deadlines_have_the_same_status() {
         let observe = Request::post("/v3/election/observe").header("grpc-timeout", "1S");
         let response = http(s.server().address(), observe, r#"{"name":"bm9wZQ=="}"#).await;
         let head = response.head();
-        // etcd's text depends on whether the timer of its gateway or that of its gRPC server fires first.
+        // etcd's text depends on whether the timer of its gateway or that of its gRPC server fires
+        // first.
         let reset = "stream terminated by RST_STREAM with error code: CANCEL";
         let text = mask_json(&response.text().await).replace(reset, "context deadline exceeded");
         s.note(format!("{head} {text}"));
@@ -361,7 +362,8 @@ async fn separate_ports_for_http_and_metrics_serve_nothing_else() {
             "--listen-metrics-urls",
             &format!("http://{metrics_port}"),
         ];
-        // `start` waits with a gRPC call, so this also shows that the client port still serves gRPC.
+        // `start` waits with a gRPC call, so this also shows that the client port still serves
+        // gRPC.
         let Some(server) = Server::start(kind, &flags, &[]).await else {
             continue;
         };
@@ -389,7 +391,8 @@ async fn separate_ports_for_http_and_metrics_serve_nothing_else() {
     }
 }
 
-/// Sends `begin` on a new connection. Returns whether the server closes it without an HTTP/1.1 response of status 200.
+/// Sends `begin` on a new connection. Returns whether the server closes it without an HTTP/1.1
+/// response of status 200.
 async fn closes(address: SocketAddr, begin: &[u8]) -> bool {
     let mut socket = TcpStream::connect(address).await.expect("the port listens");
     socket.write_all(begin).await.expect("sent");

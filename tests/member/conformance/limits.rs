@@ -1,4 +1,5 @@
-//! Requests that are too large, too deeply nested or unknown, and that the server still works after them.
+//! Requests that are too large, too deeply nested or unknown, and that the server still works after
+//! them.
 
 use std::error::Error as _;
 
@@ -29,7 +30,8 @@ async fn requests_above_the_request_limit_and_above_the_message_limit_get_differ
     .await;
 }
 
-/// A transaction's response whose nested responses stay encoded, because prost decodes at most 50 levels.
+/// A transaction's response whose nested responses stay encoded, because prost decodes at most 50
+/// levels.
 #[derive(Clone, PartialEq, prost::Message)]
 struct Outline {
     #[prost(bool, tag = "2")]
@@ -147,8 +149,8 @@ async fn the_server_still_responds_after_ten_thousand_cancelled_calls() {
             let calls = (0..100).map(|number| {
                 let mut client = KvClient::new(s.channel());
                 let request = put(&format!("cancelled-{batch}-{number}"), "v");
-                // The deadline is long enough to send the call and too short to get its response. Dropping the call
-                // resets its stream.
+                // The deadline is long enough to send the call and too short to get its response.
+                // Dropping the call resets its stream.
                 async move {
                     tokio::time::timeout(std::time::Duration::from_micros(200), client.put(request))
                         .await
@@ -160,8 +162,8 @@ async fn the_server_still_responds_after_ten_thousand_cancelled_calls() {
         let mut client = KvClient::new(s.channel());
         eventually("an answer", async || {
             let response = client.put(put("after", "v")).await;
-            // h2's client closes its connection after many late responses to cancelled calls. That error has a source; a
-            // server's refusal has none.
+            // h2's client closes its connection after many late responses to cancelled calls. That
+            // error has a source; a server's refusal has none.
             if let Err(status) = &response {
                 assert!(status.source().is_some(), "{status:?}");
             }

@@ -1,4 +1,5 @@
-//! `/metrics`: the families that both servers report after the same work, with their types, help texts and labels.
+//! `/metrics`: the families that both servers report after the same work, with their types, help
+//! texts and labels.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,8 @@ use keystead_tests::{Kind, Server, Unary as _, http};
 
 use super::requests::{compact, delete, get, grant, put};
 
-/// Families of etcd without a counterpart, by the beginnings of their names. docs/differences.md gives the reasons.
+/// Families of etcd without a counterpart, by the beginnings of their names. docs/differences.md
+/// gives the reasons.
 const MISSING: [&str; 11] = [
     "go_",
     "promhttp_",

@@ -1,5 +1,6 @@
-//! Runs the same steps on real etcd and on Keystead and compares responses, error codes and texts. There is one file per
-//! service. `programs` generates random steps to find differences that no written test covers.
+//! Runs the same steps on real etcd and on Keystead and compares responses, error codes and texts.
+//! There is one file per service. `programs` generates random steps to find differences that no
+//! written test covers.
 
 mod auth;
 mod cluster;

@@ -1,6 +1,6 @@
-//! Random programs of nested transactions, ranges with every option, puts with leases, deletes, compactions and
-//! watches. Both servers must return the same responses, events and HashKV hashes. `KEYSTEAD_PROGRAMS` sets how many
-//! programs run.
+//! Random programs of nested transactions, ranges with every option, puts with leases, deletes,
+//! compactions and watches. Both servers must return the same responses, events and HashKV hashes.
+//! `KEYSTEAD_PROGRAMS` sets how many programs run.
 
 use keystead_proto::etcdserverpb::compare::{CompareResult, TargetUnion};
 use keystead_proto::etcdserverpb::{
@@ -12,8 +12,8 @@ use keystead_tests::{Kind, Random, Session, on_both, seed, times};
 
 use super::requests::{compare, everything, op, txn, watch};
 
-/// Few keys, so that operations often use the same ones. At most twelve, because Go's sort is stable only up to that
-/// size and ties must have the same order.
+/// Few keys, so that operations often use the same ones. At most twelve, because Go's sort is
+/// stable only up to that size and ties must have the same order.
 const KEYS: [&str; 10] = [
     "a",
     "ab",
@@ -41,8 +41,8 @@ async fn random_programs_produce_the_same_responses_events_and_hash() {
     }
 }
 
-/// What the generator knows about the store. Both servers respond alike, so the same seed generates the same program for
-/// both.
+/// What the generator knows about the store. Both servers respond alike, so the same seed generates
+/// the same program for both.
 pub struct Program {
     random: Random,
     revision: i64,
@@ -83,14 +83,16 @@ impl Program {
         s.note("events as they happened");
         live.events_until(s, revision).await;
         let before = s.transcript_len();
-        // etcd starts a watcher before it stores the option `prev_kv`, so on a busy machine the first events can miss it.
+        // etcd starts a watcher before it stores the option `prev_kv`, so on a busy machine the
+        // first events can miss it.
         if !self.replay(s, revision).await && s.server().kind() == Kind::Etcd {
             s.truncate_transcript(before);
             self.replay(s, revision).await;
         }
     }
 
-    /// Watches the history up to `revision`. Returns whether each event that should have a previous value has one.
+    /// Watches the history up to `revision`. Returns whether each event that should have a previous
+    /// value has one.
     async fn replay(&self, s: &mut Session, revision: i64) -> bool {
         let mut history = s.watch();
         let start = self.compacted.max(1);
@@ -155,8 +157,8 @@ impl Program {
             0 => self.some_revision(),
             _ => self.compacted + self.random.below(span.div_ceil(3)) as i64,
         };
-        // After a compaction at revision 0, etcd responds to every HashKV of the newest revision with the hash of that
-        // time.
+        // After a compaction at revision 0, etcd responds to every HashKV of the newest revision
+        // with the hash of that time.
         let revision = revision.max(1);
         if s.call(CompactionRequest {
             revision,
@@ -219,8 +221,9 @@ impl Program {
         }
     }
 
-    /// A delete that does not reach to the end of the key space. etcd's check for keys that a transaction writes twice
-    /// misses such a delete, and etcd then crashes if the same transaction also puts a deleted key with `ignore_value`.
+    /// A delete that does not reach to the end of the key space. etcd's check for keys that a
+    /// transaction writes twice misses such a delete, and etcd then crashes if the same transaction
+    /// also puts a deleted key with `ignore_value`.
     fn bounded_delete(&mut self) -> DeleteRangeRequest {
         let delete = self.delete();
         let range_end = if delete.range_end == "\0" {

@@ -6,7 +6,8 @@ use keystead_tests::{Session, on_both};
 
 use super::requests::{FROM_KEY, compact, delete, everything, get, put, range};
 
-/// Writes eight keys with different versions, revisions and orders of values. One of them is deleted and created again.
+/// Writes eight keys with different versions, revisions and orders of values. One of them is
+/// deleted and created again.
 async fn fill(s: &mut Session) {
     for (key, value) in [
         ("a", "9"),
@@ -157,8 +158,8 @@ async fn every_sort_target_and_order_works_with_and_without_limits() {
     on_both(async |s| {
         fill(s).await;
         for order in [SortOrder::None, SortOrder::Ascend, SortOrder::Descend] {
-            // Keys with equal versions have no defined order, so VERSION is sorted only over keys with different
-            // versions.
+            // Keys with equal versions have no defined order, so VERSION is sorted only over keys
+            // with different versions.
             for target in [
                 SortTarget::Key,
                 SortTarget::Create,

@@ -1,5 +1,5 @@
-//! KV.RangeStream. It is new in etcd 3.7 and the tests compare with etcd 3.6, so these tests compare it with Range on
-//! the same member.
+//! KV.RangeStream. It is new in etcd 3.7 and the tests compare with etcd 3.6, so these tests
+//! compare it with Range on the same member.
 
 use keystead_proto::etcdserverpb::RangeRequest;
 use keystead_proto::etcdserverpb::kv_client::KvClient;
@@ -9,7 +9,8 @@ use tonic::Code;
 
 use super::requests::{compact, delete, everything, get, put, range};
 
-/// Reads a stream and joins its parts: the pairs, and the header revision, `count` and `more` of the last part.
+/// Reads a stream and joins its parts: the pairs, and the header revision, `count` and `more` of
+/// the last part.
 async fn stream(
     s: &Session,
     request: RangeRequest,

@@ -1,4 +1,5 @@
-//! Starting a member: exit codes and messages of refused settings, the configuration file, Unix sockets.
+//! Starting a member: exit codes and messages of refused settings, the configuration file, Unix
+//! sockets.
 
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr, UnixDatagram};
@@ -8,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use keystead_tests::{Kind, Server, both_kinds, optional_oracle, oracle};
 
-/// Starts a server that must exit with an error. Returns its exit code and its log. `None` if `kind` is etcd and etcd
-/// is not installed.
+/// Starts a server that must exit with an error. Returns its exit code and its log. `None` if
+/// `kind` is etcd and etcd is not installed.
 async fn refused(
     kind: Kind,
     arguments: &[&str],
@@ -149,8 +150,8 @@ async fn invalid_settings_are_refused_with_the_exit_code_and_message_of_etcd() {
     }
 }
 
-/// A server that reads its configuration from a file in `directory`. The file has `options` and the server's addresses
-/// and data directory.
+/// A server that reads its configuration from a file in `directory`. The file has `options` and the
+/// server's addresses and data directory.
 fn from_file(kind: Kind, directory: &Path, options: &str) -> Option<Server> {
     let file = directory.join(format!("{kind:?}.yml"));
     let arguments = [

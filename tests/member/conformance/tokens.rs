@@ -1,4 +1,5 @@
-//! Auth tokens: when they expire, what signed tokens contain, and how each member treats the tokens of the others.
+//! Auth tokens: when they expire, what signed tokens contain, and how each member treats the tokens
+//! of the others.
 
 use std::fs;
 use std::path::Path;
@@ -94,8 +95,8 @@ async fn an_unused_simple_token_expires() {
         log_in(s, "root", "rootpw").await;
         let begin = Instant::now();
         loop {
-            // Waits longer than the TTL before each use, because a use renews the token. etcd removes expired tokens
-            // once a second.
+            // Waits longer than the TTL before each use, because a use renews the token. etcd
+            // removes expired tokens once a second.
             tokio::time::sleep(Duration::from_millis(6100)).await;
             let read = get("a/1").send_as(s.channel(), s.token()).await;
             if let Err(status) = read {
@@ -392,8 +393,8 @@ async fn a_token_is_valid_on_every_member() {
                 let channel = cluster.channel(other);
                 let begin = Instant::now();
                 while let Err(status) = put("a/k", "v").send_as(channel.clone(), alice).await {
-                    // An etcd member refuses a token until it has applied the login. Keystead waits for the login
-                    // before it responds.
+                    // An etcd member refuses a token until it has applied the login. Keystead waits
+                    // for the login before it responds.
                     let unknown = status.message() == "etcdserver: invalid auth token";
                     let behind = kind == Kind::Etcd && unknown && begin.elapsed() < TIMEOUT;
                     assert!(behind, "{kind:?} {member} {other}: {status}");
@@ -428,7 +429,8 @@ async fn a_token_is_valid_on_every_member() {
             }
         }
         if kind == Kind::Keystead {
-            // For a token from a future revision, etcd waits until the client's deadline, so only Keystead is tested.
+            // For a token from a future revision, etcd waits until the client's deadline, so only
+            // Keystead is tested.
             let future = Some("lettersofchance.99999999");
             let read = get("a/k").send_as(cluster.channel(2), future).await;
             assert_eq!(
@@ -436,7 +438,8 @@ async fn a_token_is_valid_on_every_member() {
                 Code::Unauthenticated
             );
         }
-        // A member that responds to a linearizable read has applied everything before it, including the new password.
+        // A member that responds to a linearizable read has applied everything before it, including
+        // the new password.
         let root = login("root", "rootpw").send(cluster.channel(1)).await;
         let root = root.expect("the password is right").token;
         let given = login("alice", "alicepw").send(cluster.channel(0)).await;
@@ -453,8 +456,8 @@ async fn a_token_is_valid_on_every_member() {
     }
 }
 
-/// The member does not know yet that authentication is enabled. It must not serve a watch before it has caught up, as
-/// in etcd.
+/// The member does not know yet that authentication is enabled. It must not serve a watch before it
+/// has caught up, as in etcd.
 #[tokio::test]
 async fn a_member_that_missed_enabling_authentication_refuses_watches_without_a_token() {
     let mut cluster = Cluster::start(Kind::Keystead, 3, &CHEAP)
@@ -482,7 +485,8 @@ async fn a_member_that_missed_enabling_authentication_refuses_watches_without_a_
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let first_response = tokio::spawn(first_of_watch(channel.clone()));
-    // Gives the member time for a wrong response. On a slow machine the test may miss one, but it cannot fail by mistake.
+    // Gives the member time for a wrong response. On a slow machine the test may miss one, but it
+    // cannot fail by mistake.
     tokio::time::sleep(Duration::from_millis(500)).await;
     for member in [leader, other] {
         cluster.member(member).resume();

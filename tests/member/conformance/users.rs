@@ -1,4 +1,5 @@
-//! What the tests with authentication share: short constructors for its requests, and two users to begin with.
+//! What the tests with authentication share: short constructors for its requests, and two users to
+//! begin with.
 
 use keystead_proto::authpb::Permission;
 use keystead_proto::authpb::permission::Type;
@@ -108,8 +109,8 @@ pub(super) async fn log_in(s: &mut Session, name: &str, password: &str) {
     s.set_token(token.ok());
 }
 
-/// Creates the users root and alice and enables authentication. Alice may read and write the keys from `a/` up to `c`,
-/// read below `r/`, write below `w/`, and read every key from `x` on.
+/// Creates the users root and alice and enables authentication. Alice may read and write the keys
+/// from `a/` up to `c`, read below `r/`, write below `w/`, and read every key from `x` on.
 pub(super) async fn enable(s: &mut Session) {
     for (name, password) in [("root", "rootpw"), ("alice", "alicepw")] {
         s.call(user_add(name, password)).await.ok();

@@ -1,5 +1,5 @@
-//! The raw headers and trailers of responses, also to requests that violate the rules of HTTP or gRPC. gRPC libraries
-//! hide the former and do not send the latter, so these tests use h2 directly.
+//! The raw headers and trailers of responses, also to requests that violate the rules of HTTP or
+//! gRPC. gRPC libraries hide the former and do not send the latter, so these tests use h2 directly.
 
 use std::time::Duration;
 
@@ -22,7 +22,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 const GRPC: (&str, &str) = ("content-type", "application/grpc");
 const INVALID_MESSAGE: &[u8] = &[0, 0, 0, 0, 2, 0xff, 0xff];
 
-/// Sends one request and describes the response: its HTTP status, and its headers and trailers in their order.
+/// Sends one request and describes the response: its HTTP status, and its headers and trailers in
+/// their order.
 async fn send(server: &mut Server, path: &str, headers: &[(&str, &str)], body: &[u8]) -> String {
     send_within(TIMEOUT, server, path, headers, body).await
 }
@@ -96,7 +97,8 @@ async fn describe(response: Response<h2::RecvStream>, is_unary: bool) -> String 
         text = text.replace(subtype, "");
     }
 
-    // Each server's decoder describes the error in its own words, so only the beginning is compared.
+    // Each server's decoder describes the error in its own words, so only the beginning is
+    // compared.
     for prefix in ["unmarshalling request: ", "the received message: "] {
         if let Some(at) = text.find(prefix) {
             text.truncate(at + prefix.len());

@@ -1,4 +1,5 @@
-//! Runs all corruption checks at short intervals beside load, compactions, defragmentations and restarts. None may raise a false alarm.
+//! Runs all corruption checks at short intervals beside load, compactions, defragmentations and
+//! restarts. None may raise a false alarm.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

@@ -1,5 +1,6 @@
-//! The three corruption checks, on Keystead and on etcd. Each must find a member whose data differs from the others. The alarm names this
-//! member and stops all writes until it is disarmed. `false_alarms` tests that healthy members raise no alarm.
+//! The three corruption checks, on Keystead and on etcd. Each must find a member whose data differs
+//! from the others. The alarm names this member and stops all writes until it is disarmed.
+//! `false_alarms` tests that healthy members raise no alarm.
 
 mod false_alarms;
 mod found_by;
@@ -64,8 +65,8 @@ async fn alarms(cluster: &Cluster, member: usize) -> Option<Vec<(u64, i32)>> {
     Some(listed.iter().map(|it| (it.member_id, it.alarm)).collect())
 }
 
-/// Waits until member `member` lists an alarm, which must be CORRUPT for the member `corrupt_id`. etcd may name another member, depending
-/// on which one leads.
+/// Waits until member `member` lists an alarm, which must be CORRUPT for the member `corrupt_id`.
+/// etcd may name another member, depending on which one leads.
 async fn expect_alarm(cluster: &Cluster, member: usize, corrupt_id: u64) {
     let raised = eventually("an alarm", async || {
         alarms(cluster, member).await.filter(|it| !it.is_empty())
@@ -86,8 +87,8 @@ async fn id_of(cluster: &Cluster, member: usize) -> u64 {
         .member_id
 }
 
-/// Writes a value, stops a follower and alters the value on its disk. Returns the index of the other follower, then the index and id of
-/// the altered one.
+/// Writes a value, stops a follower and alters the value on its disk. Returns the index of the
+/// other follower, then the index and id of the altered one.
 async fn alter_a_follower(cluster: &mut Cluster, alter: fn(Kind, &Path)) -> (usize, usize, u64) {
     put(cluster, 0, WRITTEN).await.expect("a write");
     cluster.assert_equal().await;
@@ -109,7 +110,8 @@ fn alter_with_valid_checksums(kind: Kind, data: &Path) {
     }
 }
 
-/// Rebuilds the store from its own rows with the altered value, which gives every row a new checksum.
+/// Rebuilds the store from its own rows with the altered value, which gives every row a new
+/// checksum.
 fn alter_rows(store: &Path) {
     let options = Options::default();
     let opened = Store::open(store, &options).expect("no process uses the store");
@@ -167,7 +169,8 @@ fn replaced(bytes: &[u8], count: &mut usize) -> Vec<u8> {
     bytes
 }
 
-/// Runs the real etcdctl, if it is installed. It runs on a separate thread, because this runtime forwards the members' connections.
+/// Runs the real etcdctl, if it is installed. It runs on a separate thread, because this runtime
+/// forwards the members' connections.
 async fn etcdctl(cluster: &Cluster, member: usize, arguments: &[&str]) -> Option<Output> {
     let endpoint = cluster.members()[member].address().to_string();
     let arguments: Vec<_> = arguments

@@ -1,8 +1,9 @@
-//! A member is killed (kill -9) under load, repeatedly. After each restart, every acknowledged write must be stored at
-//! its revision, every transaction must be stored completely or not at all, and no two writes may have the same
-//! revision. `KEYSTEAD_CRASH_CYCLES` sets the number of kills. With tiny limits, the long run continues until the log
-//! was purged, a segment recycled, and the store flushed, compacted, defragmented and checkpointed; it fails if one of
-//! these never happens. These tests prove recovery, not fsync, because the page cache survives a kill.
+//! A member is killed (kill -9) under load, repeatedly. After each restart, every acknowledged
+//! write must be stored at its revision, every transaction must be stored completely or not at all,
+//! and no two writes may have the same revision. `KEYSTEAD_CRASH_CYCLES` sets the number of kills.
+//! With tiny limits, the long run continues until the log was purged, a segment recycled, and the
+//! store flushed, compacted, defragmented and checkpointed; it fails if one of these never happens.
+//! These tests prove recovery, not fsync, because the page cache survives a kill.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -169,7 +170,8 @@ async fn read(server: &Server, prefix: &str) -> (HashMap<String, i64>, i64) {
     (stored, response.header.expect("a header").revision)
 }
 
-/// Runs writers and kills the member after a random number of writes. Returns the acknowledged writes.
+/// Runs writers and kills the member after a random number of writes. Returns the acknowledged
+/// writes.
 async fn load_and_kill(
     server: &mut Server,
     cycle: u64,
@@ -247,7 +249,8 @@ async fn write(
                 .await
                 .map(|response| response.header)
         };
-        // A failed write may have been applied or not, so it is not recorded. The next write uses another key.
+        // A failed write may have been applied or not, so it is not recorded. The next write uses
+        // another key.
         let Ok(Some(header)) = revision else { continue };
         newest.fetch_max(header.revision as u64, Relaxed);
         acknowledged.push((key, header.revision));

@@ -1,5 +1,5 @@
-//! `--initial-cluster-state=auto` in real processes, and the probes of a member that waits. The simulation searches the
-//! mode's decisions under faults.
+//! `--initial-cluster-state=auto` in real processes, and the probes of a member that waits. The
+//! simulation searches the mode's decisions under faults.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;

@@ -1,5 +1,5 @@
-//! Members with slow disks, and power cuts of all members. These tests run on Keystead only, because an etcd member
-//! responds only after its own disk has synced.
+//! Members with slow disks, and power cuts of all members. These tests run on Keystead only,
+//! because an etcd member responds only after its own disk has synced.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,8 @@ const SLOW_SYNC: Duration = Duration::from_millis(500);
 /// Several election timeouts, so that there would be an election if heartbeats waited for the disk.
 const LOAD_TIME: Duration = Duration::from_secs(6);
 
-/// Starts three members with a separate disk each. `None` if this process may not mount file systems.
+/// Starts three members with a separate disk each. `None` if this process may not mount file
+/// systems.
 async fn cluster_on_disks() -> Option<(Vec<LossyDirectory>, Cluster)> {
     let disks: Option<Vec<_>> = (0..3).map(|_| LossyDirectory::mount()).collect();
     let disks = disks?;
@@ -92,8 +93,9 @@ async fn a_follower_with_a_slow_disk_delays_no_write_and_serves_current_reads() 
 const CUTS: u64 = 4;
 const WRITERS: usize = 6;
 
-/// The store is flushed often and its disk syncs immediately. The disk of the log syncs slowly and loses unsynced data
-/// at a power cut. If a flush passed the synced log, the store would contain entries that the log has lost.
+/// The store is flushed often and its disk syncs immediately. The disk of the log syncs slowly and
+/// loses unsynced data at a power cut. If a flush passed the synced log, the store would contain
+/// entries that the log has lost.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs FUSE"]
 async fn a_log_on_a_slower_disk_than_the_store_survives_power_cuts_of_all_members() {

@@ -4,7 +4,8 @@ use keystead_tests::{Authority, Kind, Server, free_address};
 
 use super::logs;
 
-/// A member of each program, not started. Their flags describe one cluster. `None` if etcd is not installed.
+/// A member of each program, not started. Their flags describe one cluster. `None` if etcd is not
+/// installed.
 fn mixed_cluster(scheme: &str, flags: &[&str]) -> Option<[Server; 2]> {
     let peers = [free_address(), free_address()];
     let urls = peers.map(|peer| format!("{scheme}://{peer}"));

@@ -1,5 +1,5 @@
-//! Members whose data have another history than their cluster's, and the recovery from quorum loss. `tests/cluster_roles`
-//! searches for such cases on a cluster of `keystead init`.
+//! Members whose data have another history than their cluster's, and the recovery from quorum loss.
+//! `tests/cluster_roles` searches for such cases on a cluster of `keystead init`.
 
 use std::collections::BTreeMap;
 use std::process::Command;
@@ -41,7 +41,8 @@ pub(super) fn save(cluster: &mut Cluster, name: &str) -> String {
     file
 }
 
-/// Kills a member, and replaces its data with a snapshot. `flags` are those of the member that the restore gets.
+/// Kills a member, and replaces its data with a snapshot. `flags` are those of the member that the
+/// restore gets.
 fn restore_with(server: &mut Server, file: &str, flags: &[&str]) {
     server.kill();
     server.wipe();
@@ -260,7 +261,8 @@ async fn a_history_that_an_older_copy_began_is_not_mixed_with_the_original_one()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_of_a_majority_survives_a_restart_beside_a_wrongly_recovered_one() {
-    // With this timeout, a busy machine too restarts a member within the grace period of the other one.
+    // With this timeout, a busy machine too restarts a member within the grace period of the other
+    // one.
     let cluster = Cluster::start(Kind::Keystead, 3, &["--election-timeout", "3000"]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
     put_eventually(&cluster, 0, "k", "old").await;

@@ -58,8 +58,8 @@ async fn a_resumed_old_leader_responds_to_no_stale_read_and_neither_revokes_nor_
         cluster.member(old).pause();
         let new = leader_among(cluster, &others, old).await;
         put_eventually(cluster, new, "k", "new").await;
-        // One lease is renewed through the new leader until long after the old leader would have revoked it. The other
-        // one expires.
+        // One lease is renewed through the new leader until long after the old leader would have
+        // revoked it. The other one expires.
         let renewals = tokio::spawn(renew_repeatedly(cluster.channel(new), renewed));
         sleep(Duration::from_secs(TTL_SECS as u64 + 1)).await;
         eventually("the other lease to expire", async || {
@@ -72,7 +72,8 @@ async fn a_resumed_old_leader_responds_to_no_stale_read_and_neither_revokes_nor_
             ttl.expect("a response") > 0,
             "the new leader did not renew the lease"
         );
-        // These calls wait in the sockets of the paused leader. It handles them first when it is resumed.
+        // These calls wait in the sockets of the paused leader. It handles them first when it is
+        // resumed.
         let pending_reads: Vec<_> = channels
             .iter()
             .map(|channel| tokio::spawn(timeout(RESPONSE_LIMIT, read(channel.clone()))))
@@ -156,8 +157,8 @@ async fn a_leader_that_is_stopped_transfers_its_leadership_first() {
     }
 }
 
-/// Stops the leader and restarts it. Returns the time from the signal until another member leads, and the number of
-/// terms that this took.
+/// Stops the leader and restarts it. Returns the time from the signal until another member leads,
+/// and the number of terms that this took.
 async fn transfer_leadership(cluster: &mut Cluster) -> (Duration, u64) {
     let old = cluster.leader().await;
     let term = cluster

@@ -76,7 +76,8 @@ async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_l
         let leader = cluster.leader().await;
         let followers = [(leader + 1) % 3, (leader + 2) % 3];
         let lease = grant(cluster, leader, "kept").await;
-        // With this write, only the surviving leader can win the next election that involves the first follower.
+        // With this write, only the surviving leader can win the next election that involves the
+        // first follower.
         cluster.member(followers[0]).kill();
         put_eventually(cluster, leader, "k", "v").await;
         cluster.member(followers[1]).kill();
@@ -100,7 +101,8 @@ async fn a_leader_without_a_quorum_steps_down_and_that_time_does_not_count_for_l
 
 /// A TTL that does not expire during the test.
 pub(super) const LONG_TTL_SECS: i64 = 600;
-/// How much of the TTL has passed when the leader changes, and how much of that a checkpoint must preserve at least.
+/// How much of the TTL has passed when the leader changes, and how much of that a checkpoint must
+/// preserve at least.
 const AGE_SECS: i64 = 5;
 const MIN_CHECKPOINT_SECS: i64 = 2;
 
@@ -152,8 +154,8 @@ async fn wait_until_aged(cluster: &Cluster, lease: i64) {
     .await;
 }
 
-/// Moves the leadership to another member. Returns the remaining seconds of the lease right after the change, or
-/// slightly more if the calls were slow.
+/// Moves the leadership to another member. Returns the remaining seconds of the lease right after
+/// the change, or slightly more if the calls were slow.
 async fn ttl_after_leader_change(cluster: &Cluster, lease: i64) -> i64 {
     let begin = Instant::now();
     let old = cluster.leader().await;

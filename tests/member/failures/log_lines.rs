@@ -1,4 +1,5 @@
-//! What members log when things go wrong, and when nothing does. Start scripts and alerts read these lines.
+//! What members log when things go wrong, and when nothing does. Start scripts and alerts read
+//! these lines.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};

@@ -11,8 +11,8 @@ use tonic::{Code, Request, Status};
 use super::stalled_disk::page;
 use super::{TIMING, eventually, get, leader_among, on_each, put, put_eventually};
 
-/// The member waited for the majority. etcd has another code for requests that arrive after it has noticed the loss of
-/// its leader.
+/// The member waited for the majority. etcd has another code for requests that arrive after it has
+/// noticed the loss of its leader.
 fn assert_timed_out(refused: &Status) {
     let is_expected = match refused.code() {
         Code::Unavailable => refused
@@ -93,7 +93,8 @@ async fn an_isolated_leader_commits_nothing_and_follows_the_new_leader() {
         stale.expect_err("an isolated member cannot respond to a linearizable read");
         cluster.network().heal();
         cluster.ready().await;
-        // The write to the old leader may still succeed now, but it must not replace the committed value.
+        // The write to the old leader may still succeed now, but it must not replace the committed
+        // value.
         let _ = lost.await.expect("the task does not panic");
         sleep(Duration::from_millis(100)).await;
         cluster.assert_equal().await;

@@ -1,4 +1,5 @@
-//! Single faults at critical moments, on Keystead and, in the long run, on etcd. `chaos` tests random faults.
+//! Single faults at critical moments, on Keystead and, in the long run, on etcd. `chaos` tests
+//! random faults.
 
 mod auto_start;
 mod bootstrap;

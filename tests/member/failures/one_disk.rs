@@ -1,5 +1,6 @@
-//! Any one disk fault on any one of three members: the other two serve without an alarm, a client of the faulty member
-//! keeps its lock, and freeing the disk or replacing the member restores full health. The simulation checks the times.
+//! Any one disk fault on any one of three members: the other two serve without an alarm, a client
+//! of the faulty member keeps its lock, and freeing the disk or replacing the member restores full
+//! health. The simulation checks the times.
 //!
 //! The long run gives each fault to the leader and to a follower; the default run to one of them.
 

@@ -1,4 +1,5 @@
-//! Members that cannot join because of their flags or because they were removed. Both programs log the same reason.
+//! Members that cannot join because of their flags or because they were removed. Both programs log
+//! the same reason.
 
 use keystead_proto::etcdserverpb::MemberRemoveRequest;
 use keystead_tests::{Cluster, Unary, kinds};

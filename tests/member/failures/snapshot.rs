@@ -1,5 +1,5 @@
-//! Snapshots between members over connections that break or hang. On Keystead only, because etcd does not resume a
-//! snapshot.
+//! Snapshots between members over connections that break or hang. On Keystead only, because etcd
+//! does not resume a snapshot.
 
 use std::path::PathBuf;
 
@@ -12,8 +12,8 @@ const VALUES: usize = 96;
 const VALUE_BYTES: usize = 64 << 10;
 const STORE_BYTES: u64 = (VALUES * VALUE_BYTES) as u64;
 
-/// Starts a cluster with a stopped member that is so far behind that it needs a snapshot. Returns the indexes of the
-/// leader, the third member and the stopped one.
+/// Starts a cluster with a stopped member that is so far behind that it needs a snapshot. Returns
+/// the indexes of the leader, the third member and the stopped one.
 async fn cluster_with_lagging_member() -> (Cluster, [usize; 3]) {
     let arguments = [&TIMING[..], &TINY_LIMITS].concat();
     let cluster = Cluster::start(Kind::Keystead, 3, &arguments).await;
@@ -22,8 +22,8 @@ async fn cluster_with_lagging_member() -> (Cluster, [usize; 3]) {
     let (third, lagging) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.member(lagging).kill();
     let logs = [leader, third].map(|member| cluster.member(member).directory().join("data"));
-    // Each value fills a log segment. When the oldest segment is two further, the log no longer has the first value, so
-    // the stopped member needs a snapshot.
+    // Each value fills a log segment. When the oldest segment is two further, the log no longer has
+    // the first value, so the stopped member needs a snapshot.
     let oldest = logs.each_ref().map(|log| oldest_segment(log));
     let purged_until = oldest.map(|oldest| oldest.expect("the member has a log") + 2);
     let value = "v".repeat(VALUE_BYTES);
@@ -89,7 +89,8 @@ async fn a_snapshot_resumes_after_each_broken_connection() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_member_sends_the_snapshot_when_the_sender_hangs() {
     let (mut cluster, [leader, third, lagging]) = cluster_with_lagging_member().await;
-    // The messages of the leader are delayed, so that it can be paused before the first part of the store arrives.
+    // The messages of the leader are delayed, so that it can be paused before the first part of the
+    // store arrives.
     let late = Link::Slow(std::time::Duration::from_millis(300));
     cluster.network().set(leader, lagging, late);
     cluster.member(lagging).launch();
@@ -107,7 +108,8 @@ async fn another_member_sends_the_snapshot_when_the_sender_hangs() {
     })
     .await;
     let received = logged_numbers(&mut cluster, lagging, "taking a snapshot", "from");
-    // There is only one if it was complete before the sender was paused, which can happen on a busy machine.
+    // There is only one if it was complete before the sender was paused, which can happen on a busy
+    // machine.
     println!("snapshots received from {received:?}");
     cluster.network().heal();
     cluster.member(leader).resume();

@@ -23,7 +23,8 @@ pub(super) async fn page(server: &Server, path: &str, code: &str) -> String {
     .await
 }
 
-/// Waits until the member reports an age for its oldest `uncommitted` or `unapplied` entry, or reports none.
+/// Waits until the member reports an age for its oldest `uncommitted` or `unapplied` entry, or
+/// reports none.
 async fn backlog(server: &Server, kind: &str, exists: bool) {
     let name = format!("keystead_oldest_{kind}_entry_age_seconds");
     eventually(&name, async || {
@@ -82,7 +83,8 @@ async fn leader_is_replaced(disk_name: &str) {
     })
     .await;
 
-    // While only its store hangs, the member applies entries until it reaches the limit of unflushed bytes.
+    // While only its store hangs, the member applies entries until it reaches the limit of
+    // unflushed bytes.
     if disk_name == "log" {
         backlog(server, "unapplied", true).await;
         let status = timeout(TIMEOUT, end(&mut events)).await;

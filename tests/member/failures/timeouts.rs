@@ -13,7 +13,8 @@ use super::{TIMING, put, put_eventually};
 const SEND_TIME: Duration = Duration::from_millis(500);
 /// Long enough for both members to notice the broken connection, but too short for an election.
 const BREAK_TIME: Duration = Duration::from_millis(150);
-/// The number of attempts: on a busy machine, the cluster may elect another leader while the links are cut.
+/// The number of attempts: on a busy machine, the cluster may elect another leader while the links
+/// are cut.
 const TRIES: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -41,8 +42,8 @@ async fn lose_a_write(kind: Kind) {
     panic!("{kind:?}: {errors:?}");
 }
 
-/// Writes through a follower whose connection to the leader loses the write and then breaks, while the leader stays the
-/// same. Returns the error.
+/// Writes through a follower whose connection to the leader loses the write and then breaks, while
+/// the leader stays the same. Returns the error.
 async fn lost_write(cluster: &Cluster) -> Status {
     loop {
         let leader = cluster.leader().await;

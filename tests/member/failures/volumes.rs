@@ -39,7 +39,8 @@ pub(super) async fn stops(server: &mut Server, reason: &str) {
     server.kill();
 }
 
-/// Copies a member's data, lets the member acknowledge another write, and stops it. Returns the copy.
+/// Copies a member's data, lets the member acknowledge another write, and stops it. Returns the
+/// copy.
 async fn outdated_copy(cluster: &mut Cluster, member: usize) -> PathBuf {
     let server = cluster.member(member);
     let older = server.directory().join("older");

@@ -57,7 +57,8 @@ async fn run(server: &Server, line: &str) -> (i32, String, String) {
     (code, text(output.stdout), text(output.stderr))
 }
 
-/// Runs commands that must succeed, which are separated by `; `. Returns the output of the last one.
+/// Runs commands that must succeed, which are separated by `; `. Returns the output of the last
+/// one.
 pub async fn ok(server: &Server, lines: &str) -> String {
     let mut last = String::new();
     for line in lines.split("; ") {

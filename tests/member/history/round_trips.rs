@@ -1,4 +1,5 @@
-//! Properties of random histories, on Keystead and on etcd: undo and import each restore exactly an earlier state.
+//! Properties of random histories, on Keystead and on etcd: undo and import each restore exactly an
+//! earlier state.
 
 use std::collections::BTreeMap;
 

@@ -33,8 +33,9 @@ impl Dig {
         text
     }
 
-    /// The status, the flags `aa`, `tc` and `ra`, and the sorted records of each section. A record of the authority
-    /// section begins with `^` and an additional one with `+`. An SOA record is shown without its data.
+    /// The status, the flags `aa`, `tc` and `ra`, and the sorted records of each section. A record
+    /// of the authority section begins with `^` and an additional one with `+`. An SOA record is
+    /// shown without its data.
     pub async fn ask(&self, nameserver: &Nameserver, words: &str) -> Vec<String> {
         let text = self.output(nameserver, words).await;
         let between = |start: &str, end: char| {

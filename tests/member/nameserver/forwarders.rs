@@ -1,5 +1,5 @@
-//! The resolvers of the manual in front of a nameserver, and a server that stands for the rest of DNS. None of them
-//! asks another server.
+//! The resolvers of the manual in front of a nameserver, and a server that stands for the rest of
+//! DNS. None of them asks another server.
 
 use std::fs;
 use std::net::{IpAddr, SocketAddr};
@@ -26,7 +26,8 @@ pub struct Forwarder {
 }
 
 impl Forwarder {
-    /// Starts a server that knows the names below `test` in `hosts`, which has the form of a hosts file.
+    /// Starts a server that knows the names below `test` in `hosts`, which has the form of a hosts
+    /// file.
     pub async fn upstream(hosts: &str) -> Option<Forwarder> {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let file = directory.path().join("hosts");

@@ -1,5 +1,5 @@
-//! `keystead dns` with the programs that use it. `process` runs the command, and `dig` asks it. `programs` finds the
-//! others and their recipes, and `forwarders` puts resolvers in front of it.
+//! `keystead dns` with the programs that use it. `process` runs the command, and `dig` asks it.
+//! `programs` finds the others and their recipes, and `forwarders` puts resolvers in front of it.
 
 mod dig;
 pub mod forwarders;

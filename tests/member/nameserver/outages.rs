@@ -1,4 +1,5 @@
-//! The nameserver while its cluster is down, refuses it, or has forgotten the changes that it missed.
+//! The nameserver while its cluster is down, refuses it, or has forgotten the changes that it
+//! missed.
 
 use std::time::Duration;
 

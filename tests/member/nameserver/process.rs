@@ -14,8 +14,8 @@ pub struct Nameserver {
 }
 
 impl Nameserver {
-    /// Starts the command with further arguments, and waits until it listens. It looks up host names only if the
-    /// arguments name an upstream server.
+    /// Starts the command with further arguments, and waits until it listens. It looks up host
+    /// names only if the arguments name an upstream server.
     pub async fn start(server: &Server, arguments: &[&str]) -> Nameserver {
         let (dns, http) = (free_address(), free_address());
         let addresses = [

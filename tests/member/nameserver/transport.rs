@@ -1,4 +1,5 @@
-//! Sizes, EDNS, requests that are no plain queries, and the bounds of TCP. None of this depends on the cluster's kind.
+//! Sizes, EDNS, requests that are no plain queries, and the bounds of TCP. None of this depends on
+//! the cluster's kind.
 
 use std::collections::BTreeSet;
 

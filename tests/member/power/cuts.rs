@@ -1,5 +1,5 @@
-//! Power cuts under load: many on the same disk, and some during the first moments of a new member. `KEYSTEAD_POWER_CUTS` and
-//! `KEYSTEAD_FIRST_CUTS` set their numbers.
+//! Power cuts under load: many on the same disk, and some during the first moments of a new member.
+//! `KEYSTEAD_POWER_CUTS` and `KEYSTEAD_FIRST_CUTS` set their numbers.
 
 use std::time::{Duration, Instant};
 

@@ -1,5 +1,6 @@
-//! Flips one bit in a file of a stopped member. Then the member must exit and name the file, or refuse to serve the damaged
-//! rows, or give only correct responses. `KEYSTEAD_FLIPS` sets the number of flipped bits per test.
+//! Flips one bit in a file of a stopped member. Then the member must exit and name the file, or
+//! refuse to serve the damaged rows, or give only correct responses. `KEYSTEAD_FLIPS` sets the
+//! number of flipped bits per test.
 
 use std::fs;
 use std::os::unix::process::ExitStatusExt;
@@ -77,7 +78,8 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
                     reported += 1;
                     continue;
                 }
-                // A member may meet a damaged page of the store at any time, for example in a flush.
+                // A member may meet a damaged page of the store at any time, for example in a
+                // flush.
                 Err(Failure::Disconnected(error)) if is_store => {
                     let ended = exit_status(&mut server).await;
                     ended.unwrap_or_else(|| panic!("{what}: {error}"))
@@ -105,7 +107,8 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
     );
 }
 
-/// The connections of a process close before its exit status is known, so this waits for the status.
+/// The connections of a process close before its exit status is known, so this waits for the
+/// status.
 async fn exit_status(server: &mut Server) -> Option<ExitStatus> {
     let began = Instant::now();
     while server.ended().is_none() && began.elapsed() < EXIT_TIMEOUT {
@@ -114,7 +117,8 @@ async fn exit_status(server: &mut Server) -> Option<ExitStatus> {
     server.ended()
 }
 
-/// Creates a data directory by writing to a member and restarting it a few times. Returns what it must contain.
+/// Creates a data directory by writing to a member and restarting it a few times. Returns what it
+/// must contain.
 async fn create_member(data: &Path, random: &mut Random) -> History {
     let mut history = History::default();
     let mut server = Server::keystead_at(data, &TINY_LIMITS);

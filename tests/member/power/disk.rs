@@ -1,5 +1,5 @@
-//! A member whose data directory is on a file system that loses unsynced data in a power cut. Used by `cuts`, `faults`, `chaos`,
-//! `cold` and `space`.
+//! A member whose data directory is on a file system that loses unsynced data in a power cut. Used
+//! by `cuts`, `faults`, `chaos`, `cold` and `space`.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt as _;
@@ -9,7 +9,8 @@ use keystead_lossyfs::{HeldReads, LossyFs, Mounted};
 use keystead_tests::Server;
 use tempfile::TempDir;
 
-/// A temporary directory with a mounted `lossyfs`. The field order matters: the mount is dropped before its directory.
+/// A temporary directory with a mounted `lossyfs`. The field order matters: the mount is dropped
+/// before its directory.
 pub struct LossyDirectory {
     mounted: Option<Mounted>,
     pub disk: LossyFs,
@@ -38,7 +39,8 @@ impl LossyDirectory {
         })
     }
 
-    /// The data directory. It is below the mount's root, so that a cut can also lose the directory itself.
+    /// The data directory. It is below the mount's root, so that a cut can also lose the directory
+    /// itself.
     pub fn data(&self) -> PathBuf {
         self.at.path().join("member/data")
     }
@@ -51,7 +53,8 @@ impl LossyDirectory {
         self.disk.hold_reads(file.expect("the store has it").ino())
     }
 
-    /// Cuts the power of the disk: it keeps synced data and a part of the rest, which `seed` determines. The member must be dead.
+    /// Cuts the power of the disk: it keeps synced data and a part of the rest, which `seed`
+    /// determines. The member must be dead.
     pub fn cut(&mut self, seed: u64) {
         let mounted = self.mounted.take().expect("the disk is mounted");
         mounted.unmount().expect("no process uses the disk");
@@ -68,7 +71,8 @@ pub struct OnLossyDisk {
 }
 
 impl OnLossyDisk {
-    /// A member on an empty disk, not started yet. If FUSE is not available, prints this and returns `None`.
+    /// A member on an empty disk, not started yet. If FUSE is not available, prints this and
+    /// returns `None`.
     pub fn prepare(arguments: &[&str]) -> Option<OnLossyDisk> {
         let directory = LossyDirectory::mount()?;
         let server = Server::keystead_at(&directory.data(), arguments);
@@ -79,7 +83,8 @@ impl OnLossyDisk {
         self.directory.data()
     }
 
-    /// Cuts the power: kills the member; its disk keeps synced data and a part of the rest, which `seed` determines.
+    /// Cuts the power: kills the member; its disk keeps synced data and a part of the rest, which
+    /// `seed` determines.
     pub fn cut(&mut self, seed: u64) {
         self.server.kill();
         self.directory.cut(seed);

@@ -1,5 +1,6 @@
-//! Disk errors while a member starts or works: one operation fails, or all after it too. The member may exit with an error or continue,
-//! but when the disk works again it must have every acknowledged write. `KEYSTEAD_DISK_FAULTS` sets the number of faults per test.
+//! Disk errors while a member starts or works: one operation fails, or all after it too. The member
+//! may exit with an error or continue, but when the disk works again it must have every
+//! acknowledged write. `KEYSTEAD_DISK_FAULTS` sets the number of faults per test.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,8 @@ use super::load::Load;
 
 const FAULTS: u64 = 8;
 const LONG_FAULTS: u64 = 250;
-/// The fault hits one of this many operations after the begin of a start. A start takes about 20 operations.
+/// The fault hits one of this many operations after the begin of a start. A start takes about 20
+/// operations.
 const OPERATIONS: u64 = 400;
 /// The duration of the load, unless all writers fail earlier.
 const LOAD: Duration = Duration::from_millis(300);
@@ -76,7 +78,8 @@ async fn fail_and_check(errno: Errno, lasting: bool) {
                     }
                     None => survived += u64::from(member.directory.disk.operations() > hit),
                 }
-                // A write may hang. Killing the member closes the load's connections, so that the load can stop.
+                // A write may hang. Killing the member closes the load's connections, so that the
+                // load can stop.
                 member.server.kill();
                 load.stop().await
             }

@@ -1,5 +1,6 @@
-//! The expected content of a member at every revision that is not compacted, and the comparison with the member. Each revision must be
-//! the result of exactly one write. After a restart, the checks find out which unanswered writes took effect.
+//! The expected content of a member at every revision that is not compacted, and the comparison
+//! with the member. Each revision must be the result of exactly one write. After a restart, the
+//! checks find out which unanswered writes took effect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error as _;
@@ -78,7 +79,8 @@ impl History {
             .0
     }
 
-    /// Checks a restarted member against the history and the responses of the last round, and adds the round to the history.
+    /// Checks a restarted member against the history and the responses of the last round, and adds
+    /// the round to the history.
     pub async fn check(&mut self, round: Round, channel: &Channel, random: &mut Random) {
         let (found, newest) = read(channel, 0).await.expect("a restarted member responds");
         self.add_revisions(&round, newest, channel).await;
@@ -95,7 +97,8 @@ impl History {
         self.acknowledged += round.acknowledged.len() as u64;
     }
 
-    /// Finds the write of each new revision: an acknowledged one, else an unanswered one that explains the member's content.
+    /// Finds the write of each new revision: an acknowledged one, else an unanswered one that
+    /// explains the member's content.
     async fn add_revisions(&mut self, round: &Round, newest: i64, channel: &Channel) {
         let known = self.newest();
         for (operation, revision) in &round.acknowledged {
@@ -152,7 +155,8 @@ impl History {
         assert_eq!(self.leases, found, "the member's leases");
     }
 
-    /// The member must be compacted at least up to the last acknowledged compaction, and only to a revision that was requested.
+    /// The member must be compacted at least up to the last acknowledged compaction, and only to a
+    /// revision that was requested.
     async fn check_compaction(&mut self, round: &Round, channel: &Channel) {
         let newest = self.newest();
         let hash = hash(channel, newest)
@@ -231,7 +235,8 @@ impl History {
         self.hash = Some(now);
     }
 
-    /// Reads everything from a member whose files may be damaged. It must respond correctly or with DATA_LOSS.
+    /// Reads everything from a member whose files may be damaged. It must respond correctly or with
+    /// DATA_LOSS.
     ///
     /// # Errors
     /// A description of the first wrong response.
@@ -321,7 +326,8 @@ impl History {
     }
 }
 
-/// Removes the unanswered write that explains the member's content at a revision, and returns that content.
+/// Removes the unanswered write that explains the member's content at a revision, and returns that
+/// content.
 async fn find_unanswered(
     unanswered: &mut Vec<Operation>,
     before: &State,

@@ -1,5 +1,6 @@
-//! Concurrent writers, with compactions, defragmentations and snapshots beside them. A writer works until it must stop or a write
-//! fails. It has its own keys and lease, and sends one write at a time. A failed write may have taken effect.
+//! Concurrent writers, with compactions, defragmentations and snapshots beside them. A writer works
+//! until it must stop or a write fails. It has its own keys and lease, and sends one write at a
+//! time. A failed write may have taken effect.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +17,8 @@ use super::model::Operation;
 
 const WRITERS: u64 = 8;
 const KEYS_PER_WRITER: u64 = 12;
-/// The number of recent revisions that a compaction keeps, so that the effects of unanswered writes can still be read.
+/// The number of recent revisions that a compaction keeps, so that the effects of unanswered writes
+/// can still be read.
 const KEPT_REVISIONS: i64 = 60;
 
 /// The requests and responses between two restarts of the member.
@@ -38,7 +40,8 @@ pub struct Load {
 }
 
 impl Load {
-    /// Starts writing. `round` must be new for this member: it makes values and lease ids unique. `leases` are the existing leases.
+    /// Starts writing. `round` must be new for this member: it makes values and lease ids unique.
+    /// `leases` are the existing leases.
     pub fn start(
         channel: &Channel,
         round: u64,
@@ -200,7 +203,8 @@ impl Writer {
     }
 }
 
-/// Compacts in half of the rounds, and defragments and reads a snapshot in some, each at a random time.
+/// Compacts in half of the rounds, and defragments and reads a snapshot in some, each at a random
+/// time.
 async fn maintenance(channel: Channel, newest: Arc<AtomicI64>, mut random: Random) -> Round {
     let mut round = Round::default();
     let pause = async |random: &mut Random| {

@@ -1,4 +1,5 @@
-//! Runs each recipe as the manual has it, with other ports. A program that is missing is reported as a skip.
+//! Runs each recipe as the manual has it, with other ports. A program that is missing is reported
+//! as a skip.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -74,7 +75,8 @@ impl Fronts {
         fronts
     }
 
-    /// Waits until the fronts with a template send this line of a header, whose name is in lower case.
+    /// Waits until the fronts with a template send this line of a header, whose name is in lower
+    /// case.
     pub async fn send_header(&self, line: &str) {
         for (name, entrance) in self
             .entrances
@@ -153,7 +155,8 @@ impl Fronts {
         self.nginxes.push(nginx);
     }
 
-    /// The template's command starts first, so its first reloads fail, as they may when a host boots.
+    /// The template's command starts first, so its first reloads fail, as they may when a host
+    /// boots.
     async fn nginx_with_template(&mut self, program: &Path, server: &Server) {
         let (directory, address) = self.place("nginx-template");
         let (nginx, configuration) = (program.to_string_lossy(), nginx_configuration(&directory));
@@ -231,7 +234,8 @@ fn nginx_configuration(directory: &Path) -> String {
         .map(|kind| format!("{kind}_temp_path {at}/{kind};"))
         .concat();
     let http = format!("access_log off; {paths} include {at}/api.conf;");
-    // Started by root, this build would give its workers a group that Debian lacks. For others the line has no effect.
+    // Started by root, this build would give its workers a group that Debian lacks. For others the
+    // line has no effect.
     let text = format!(
         "user root root; daemon off; pid {at}/pid; error_log stderr; events {{}} http {{ {http} }}"
     );

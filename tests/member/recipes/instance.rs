@@ -20,7 +20,8 @@ pub struct Instance {
 }
 
 impl Instance {
-    /// Starts an instance and registers it. Its port stays open until it is killed or the test ends.
+    /// Starts an instance and registers it. Its port stays open until it is killed or the test
+    /// ends.
     pub async fn start(server: &Server, address: SocketAddr) -> Instance {
         let listener = TcpListener::bind(address).await.expect("a free port");
         let is_serving = Arc::new(AtomicBool::new(true));
@@ -76,7 +77,8 @@ impl Instance {
         registration.stop(Signal::KILL);
     }
 
-    /// A stopped instance responds with an error. Proxies would hide a refused connection by trying another instance.
+    /// A stopped instance responds with an error. Proxies would hide a refused connection by trying
+    /// another instance.
     pub fn set_serving(&self, is_serving: bool) {
         self.is_serving.store(is_serving, SeqCst);
     }

@@ -20,7 +20,8 @@ use crate::nameserver::forwarders::look_up;
 /// The clients of each entrance, and the pause between a client's requests.
 const CLIENTS: usize = 2;
 const PAUSE: Duration = Duration::from_millis(20);
-/// A front has stopped using an instance if this many requests of each client in a row go elsewhere.
+/// A front has stopped using an instance if this many requests of each client in a row go
+/// elsewhere.
 const WINDOW: usize = 25;
 
 /// How a client reaches the service.
@@ -59,7 +60,8 @@ impl Load {
         }
     }
 
-    /// Waits until every client's latest requests, all made after this call, have reached exactly these instances.
+    /// Waits until every client's latest requests, all made after this call, have reached exactly
+    /// these instances.
     pub async fn reaches_only(&self, instances: &[Instance]) {
         let expected = BTreeSet::from_iter(instances.iter().map(|it| it.address));
         let marks = Vec::from_iter(self.clients.iter().map(|it| it.1.lock().len()));

@@ -1,5 +1,5 @@
-//! The manual's recipes for DNS and templates, with their real programs. All `fronts` stand before the same
-//! `instance`s, and each is under `load` while the instances change.
+//! The manual's recipes for DNS and templates, with their real programs. All `fronts` stand before
+//! the same `instance`s, and each is under `load` while the instances change.
 
 mod fronts;
 mod instance;

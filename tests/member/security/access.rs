@@ -35,8 +35,8 @@ const DENIALS: [&str; 4] = [
     "invalid auth token",
 ];
 
-/// Each caller's profile, and the most that it may do. None if it may not connect. Profiles that end in `-http` have a
-/// password and use the gateway.
+/// Each caller's profile, and the most that it may do. None if it may not connect. Profiles that
+/// end in `-http` have a password and use the gateway.
 const CALLERS: [(&str, Option<Needs>); 11] = [
     ("../no-certificate", None),
     // As in etcd, a certificate without a common name may do over gRPC what every user may.
@@ -55,7 +55,8 @@ const CALLERS: [(&str, Option<Needs>); 11] = [
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Primary,
-    /// It was down during the deletions and revocations, and has not reached a quorum since its start.
+    /// It was down during the deletions and revocations, and has not reached a quorum since its
+    /// start.
     Starting,
     NoQuorum,
     Learner,

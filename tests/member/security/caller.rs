@@ -1,4 +1,5 @@
-//! One connection with a profile's certificate. It makes each call once, over gRPC or HTTP, and never retries.
+//! One connection with a profile's certificate. It makes each call once, over gRPC or HTTP, and
+//! never retries.
 
 use std::path::Path;
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! The life cycle of certificates: new keys, revocation, a lost administrator and the rotation of the CAs.
+//! The life cycle of certificates: new keys, revocation, a lost administrator and the rotation of
+//! the CAs.
 
 use std::fs;
 use std::time::Duration;

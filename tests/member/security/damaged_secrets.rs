@@ -1,5 +1,6 @@
-//! Damages each kind of file that holds a secret, as shells, editors and secret stores do. Whether the file is then
-//! accepted or refused, no output has any part of the secret. The long run also applies every pair of damages.
+//! Damages each kind of file that holds a secret, as shells, editors and secret stores do. Whether
+//! the file is then accepted or refused, no output has any part of the secret. The long run also
+//! applies every pair of damages.
 
 use std::collections::HashSet;
 use std::fs;
@@ -37,7 +38,8 @@ const DAMAGES: [Damage; 16] = [
     |text| text.repeat(2),
 ];
 
-/// A file in the cluster directory, its intact text, the secret in that, and a command that reads the file.
+/// A file in the cluster directory, its intact text, the secret in that, and a command that reads
+/// the file.
 struct Case {
     file: &'static str,
     text: String,

@@ -32,7 +32,8 @@ pub(super) const DIAGNOSTIC: [&str; 5] = [
     "Health/Watch",
 ];
 
-/// Methods that would change the member's state or wait, so only callers without permission try them.
+/// Methods that would change the member's state or wait, so only callers without permission try
+/// them.
 pub(super) const DISRUPTIVE: [&str; 7] = [
     "Cluster/MemberAdd",
     "Maintenance/Defragment",

@@ -1,4 +1,5 @@
-//! Clusters of `keystead init`: who may call what, the life cycle of certificates, and secrets in outputs.
+//! Clusters of `keystead init`: who may call what, the life cycle of certificates, and secrets in
+//! outputs.
 
 mod access;
 mod caller;

@@ -1,4 +1,5 @@
-//! Plants a secret wherever one can be given, well-formed and malformed, and searches all outputs for it.
+//! Plants a secret wherever one can be given, well-formed and malformed, and searches all outputs
+//! for it.
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -15,7 +16,8 @@ use super::caller::Caller;
 const PLANTED: &str = "PLANTED";
 const KEY: &str = "-----BEGIN PRIVATE KEY-----\nPLANTED\n-----END PRIVATE KEY-----";
 
-/// Runs a command that must fail. Words are separated by `|`, and those before `keystead` are variables. Returns the output.
+/// Runs a command that must fail. Words are separated by `|`, and those before `keystead` are
+/// variables. Returns the output.
 fn failure(line: &str, file: &str) -> String {
     let directory = tempfile::tempdir().expect("a directory");
     fs::write(directory.path().join("file"), file).expect("written");
@@ -34,7 +36,8 @@ fn failure(line: &str, file: &str) -> String {
     text
 }
 
-/// Refuses each request as S3 does a wrong signature: it quotes the headers. Returns the URL. It ends with the process.
+/// Refuses each request as S3 does a wrong signature: it quotes the headers. Returns the URL. It
+/// ends with the process.
 pub(super) fn echoing_storage() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
     let url = format!("http://{}", listener.local_addr().expect("an address"));

@@ -1,4 +1,5 @@
-//! Standbys from `keystead cert standby`: one profile reaches all sites, whichever of them is the primary.
+//! Standbys from `keystead cert standby`: one profile reaches all sites, whichever of them is the
+//! primary.
 
 use std::fs;
 

@@ -1,5 +1,5 @@
-//! Every command honours `-w json` or refuses it, and none lets stored text act on a terminal. A command that is missing
-//! from the table fails the test.
+//! Every command honours `-w json` or refuses it, and none lets stored text act on a terminal. A
+//! command that is missing from the table fails the test.
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,5 +1,5 @@
-//! What the binary does for the container image: its default address, its health check, signals as PID 1, a
-//! read-only file system, and snapshots without a shell.
+//! What the binary does for the container image: its default address, its health check, signals as
+//! PID 1, a read-only file system, and snapshots without a shell.
 
 use std::fs::{self, File};
 use std::time::Duration;

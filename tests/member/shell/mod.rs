@@ -1,4 +1,5 @@
-//! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/oracle/compare-etcdctl` compares the rest.
+//! What `keystead` has beyond etcdctl, on Keystead and on etcd. `tests/oracle/compare-etcdctl`
+//! compares the rest.
 
 mod command_tree;
 mod container;
@@ -41,12 +42,14 @@ fn command<A: AsRef<OsStr>>(server: &Server, arguments: impl IntoIterator<Item =
     command
 }
 
-/// Runs a command, which is split at spaces. Returns its exit code, its output and its error output.
+/// Runs a command, which is split at spaces. Returns its exit code, its output and its error
+/// output.
 async fn run(server: &Server, line: &str) -> (i32, String, String) {
     finish(&mut command(server, line.split(' '))).await
 }
 
-/// Runs any program, with a time limit that allows for a busy machine. Returns what [`run`] returns.
+/// Runs any program, with a time limit that allows for a busy machine. Returns what [`run`]
+/// returns.
 async fn finish(command: &mut Command) -> (i32, String, String) {
     let output = command.kill_on_drop(true).output();
     let output = tokio::time::timeout(Duration::from_secs(180), output).await;

@@ -139,7 +139,8 @@ async fn only_the_second_debian_package_takes_the_place_of_etcd() {
     ] {
         assert!(root.join("usr/share").join(file).is_file(), "{file}");
     }
-    // Only a first installation turns compaction on. Aliases keep the script away from this machine's systemd.
+    // Only a first installation turns compaction on. Aliases keep the script away from this
+    // machine's systemd.
     let script = r#"alias systemd-sysusers=: systemctl=:; eval "$(dpkg-deb -I "$0" postinst)""#;
     for earlier_version in ["0.0.1", ""] {
         let mut postinst = Command::new("sh");

@@ -1,5 +1,5 @@
-//! The programs of `lock`, `once` and `register`: their process group ends before the next holder starts, whatever ends
-//! the command.
+//! The programs of `lock`, `once` and `register`: their process group ends before the next holder
+//! starts, whatever ends the command.
 
 use std::io::Write;
 use std::process::Stdio;

@@ -11,7 +11,8 @@ use crate::conformance::requests::{get, put};
 
 const BUMP: i64 = 1_000_000;
 
-/// Starts three members, saves a snapshot and deletes all their data. Returns the snapshot and its revision.
+/// Starts three members, saves a snapshot and deletes all their data. Returns the snapshot and its
+/// revision.
 async fn lost_cluster() -> (Cluster, TempDir, PathBuf, i64) {
     let cluster = Cluster::start(Kind::Keystead, 3, &TINY_LIMITS).await;
     let mut cluster = cluster.expect("only etcd may be missing");

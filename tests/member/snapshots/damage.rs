@@ -1,4 +1,5 @@
-//! Files that cannot be restored. Each is refused with a sentence that names the cause, and leaves no data directory.
+//! Files that cannot be restored. Each is refused with a sentence that names the cause, and leaves
+//! no data directory.
 
 use std::fs;
 use std::path::Path;

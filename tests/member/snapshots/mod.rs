@@ -79,7 +79,8 @@ async fn contents(s: &mut Session) -> Vec<String> {
         s.call(at(everything())).await.ok();
         s.call(HashKvRequest { revision }).await.ok();
     }
-    // Servers list leases by their end, which is the same for leases that a restore began at the same time.
+    // Servers list leases by their end, which is the same for leases that a restore began at the
+    // same time.
     let mut found = s.take_transcript();
     let mut leases = s.call(LeaseLeasesRequest {}).await.expect("a list").leases;
     s.take_transcript();

@@ -1,4 +1,5 @@
-//! What etcd's runbooks do with the directory `member/`: they remove it, and replace it by one that etcdutl has restored.
+//! What etcd's runbooks do with the directory `member/`: they remove it, and replace it by one that
+//! etcdutl has restored.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -106,7 +107,8 @@ async fn a_restored_directory_on_which_etcd_has_run_is_refused() {
         return;
     };
     let (mut s, file) = with_snapshot().await;
-    // With a log elsewhere, the one that etcdutl wrote stays as it is. The write stays in that other log.
+    // With a log elsewhere, the one that etcdutl wrote stays as it is. The write stays in that
+    // other log.
     let log = s.server().directory().join("wal").display().to_string();
     let flags = ["--wal-dir", &log, "--backend-batch-interval=1h"];
     let mut etcd = Server::prepare(Kind::Etcd, &flags, &[]).expect("it is installed");

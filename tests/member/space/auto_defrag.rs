@@ -84,7 +84,8 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     let leftover = data.join("member/store/env-00000002/marker");
     fs::write(&leftover, "").expect("the copy has this directory");
 
-    // The files cannot tell that a copy has begun: while the start removes the leftover, they look the same.
+    // The files cannot tell that a copy has begun: while the start removes the leftover, they look
+    // the same.
     let copies = |server: &Server| server.log().matches("starting automatic").count();
     let (held, earlier) = (directory.hold_store_reads(), copies(&server));
     server.launch();
@@ -106,7 +107,8 @@ async fn an_automatic_copy_survives_a_kill_and_makes_way_for_a_requested_one() {
     assert_eq!(retry_while_busy(&server, HashRequest {}).await.hash, hash);
 }
 
-/// Responds to one read after the other until `is_done`. A copy needs many, so it cannot begin and end in between.
+/// Responds to one read after the other until `is_done`. A copy needs many, so it cannot begin and
+/// end in between.
 async fn respond_until(held: &HeldReads, is_done: impl Fn() -> bool) {
     eventually("the member to go on", async || {
         held.respond_to_first();

@@ -1,4 +1,5 @@
-//! Disks of a cluster that fill together or one after another. `failures/one_disk.rs` tests a single one.
+//! Disks of a cluster that fill together or one after another. `failures/one_disk.rs` tests a
+//! single one.
 
 use keystead_proto::etcdserverpb::DefragmentRequest;
 use keystead_tests::{Cluster, Kind, Server, SmallDisk, Unary, eventually};
@@ -51,7 +52,8 @@ async fn fill_and_recover(sizes_mib: [u64; 3]) -> Option<usize> {
         .await
         .expect("a compaction");
 
-    // A member that ran out of space long before the others cannot receive the deletion, and needs a larger disk.
+    // A member that ran out of space long before the others cannot receive the deletion, and needs
+    // a larger disk.
     if sizes_mib[0] < sizes_mib[1] {
         disks[0].remount("size=72m");
     }

@@ -1,4 +1,5 @@
-//! The Debian package's default retention compacts new clusters, and leaves the history of other clusters alone.
+//! The Debian package's default retention compacts new clusters, and leaves the history of other
+//! clusters alone.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +44,8 @@ async fn until_it_compacts(server: &Server) {
     .await;
 }
 
-/// Starts two members from the package. The first creates the cluster with `flags`, and the second joins it.
+/// Starts two members from the package. The first creates the cluster with `flags`, and the second
+/// joins it.
 async fn grown_cluster(flags: &[String]) -> Cluster {
     let cluster = Cluster::prepare_with_spares(Kind::Keystead, 1, 1, &[]).await;
     let mut cluster = cluster.expect("it is built");

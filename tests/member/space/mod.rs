@@ -1,5 +1,6 @@
-//! A member on a full disk keeps all acknowledged writes, serves reads and refuses writes that need space, also after
-//! a kill -9. An operator frees space as with etcd: delete, compact, defragment, `etcdctl alarm disarm`.
+//! A member on a full disk keeps all acknowledged writes, serves reads and refuses writes that need
+//! space, also after a kill -9. An operator frees space as with etcd: delete, compact, defragment,
+//! `etcdctl alarm disarm`.
 
 mod auto_defrag;
 mod auto_disarm;
@@ -56,7 +57,8 @@ async fn a_member_on_a_full_copy_on_write_disk_keeps_its_data_and_accepts_writes
     }
 }
 
-/// New files inherit the flag of their directory. Without it, space that was reserved for the log does not stay reserved.
+/// New files inherit the flag of their directory. Without it, space that was reserved for the log
+/// does not stay reserved.
 #[tokio::test]
 #[ignore = "needs root and mkfs.btrfs"]
 async fn copy_on_write_is_off_for_the_log_and_the_store() {
@@ -94,8 +96,8 @@ async fn fill_and_recover(disk: &SmallDisk) {
     );
     wait_for_alarm(&server, true).await;
 
-    // If the alarm is disarmed before space was freed, the member raises it again, early enough to keep room for its
-    // own writes.
+    // If the alarm is disarmed before space was freed, the member raises it again, early enough to
+    // keep room for its own writes.
     disarm(&server).await;
     let newest = fill(&server).await;
     wait_for_alarm(&server, true).await;

@@ -1,4 +1,5 @@
-//! Snapshots, hashes and defragmentations do not cost the writers their space, however slow or frequent they are.
+//! Snapshots, hashes and defragmentations do not cost the writers their space, however slow or
+//! frequent they are.
 
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
 use keystead_proto::etcdserverpb::{

@@ -1,4 +1,5 @@
-//! The TLS options of `keystead register --check`. The checked server is the member itself, which requires a certificate.
+//! The TLS options of `keystead register --check`. The checked server is the member itself, which
+//! requires a certificate.
 
 use std::process::Stdio;
 

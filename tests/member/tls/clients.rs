@@ -1,5 +1,5 @@
-//! Which clients may connect: certificate checks, generated certificates, plain text and TLS on one port, and silent
-//! connections.
+//! Which clients may connect: certificate checks, generated certificates, plain text and TLS on one
+//! port, and silent connections.
 
 use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
@@ -128,8 +128,8 @@ async fn silent_connections_do_not_delay_other_clients() {
     let silent = (0..300).map(|_| TcpStream::connect(server.address()));
     let silent = join_all(silent).await;
     assert!(silent.iter().all(Result::is_ok));
-    // Each client opens a new connection while the silent ones wait. A handshake may take ten seconds, as in etcd, so
-    // all must be faster than one timed-out handshake.
+    // Each client opens a new connection while the silent ones wait. A handshake may take ten
+    // seconds, as in etcd, so all must be faster than one timed-out handshake.
     let begin = Instant::now();
     for number in 0..3 {
         let new = client(&server, ca, None).with_deadline(TIMEOUT);

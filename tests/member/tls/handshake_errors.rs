@@ -1,4 +1,5 @@
-//! The log says in words why a handshake failed, and a client that leaves or stalls costs the others nothing.
+//! The log says in words why a handshake failed, and a client that leaves or stalls costs the
+//! others nothing.
 
 use keystead_tests::{Kind, eventually};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

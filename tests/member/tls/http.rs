@@ -1,4 +1,5 @@
-//! Plain HTTP over TLS. Most clients offer HTTP/2 in the handshake and then use it for such requests, too.
+//! Plain HTTP over TLS. Most clients offer HTTP/2 in the handshake and then use it for such
+//! requests, too.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -44,7 +45,8 @@ async fn ask(stream: TlsStream<TcpStream>, method: &str, path: &str, body: &'sta
     let request = Request::builder()
         .method(method)
         .uri(format!("https://localhost{path}"));
-    // Without this header, etcd's gateway calls the services as the user in the server's own certificate.
+    // Without this header, etcd's gateway calls the services as the user in the server's own
+    // certificate.
     let request = request.header("accept", "*/*");
     let request = request.body(()).expect("a valid request");
     let (response, mut sent) = requests.send_request(request, false).expect("sent");

@@ -28,7 +28,8 @@ fn cluster(size: usize, flags: impl Fn(usize) -> Vec<String>) -> Vec<Server> {
     (0..size).map(start).collect()
 }
 
-/// The flags for a member with this certificate that accepts only peers with one of the common names `names`.
+/// The flags for a member with this certificate that accepts only peers with one of the common
+/// names `names`.
 fn peer_flags(secured: &Secured, issued: &Issued, names: &str) -> Vec<String> {
     let Issued { certificate, key } = issued;
     let flags = [

@@ -1,5 +1,5 @@
-//! Servers with certificates, tested with etcdctl and the Rust client. Tests whose flags exist in etcd run there, too,
-//! and expect the same.
+//! Servers with certificates, tested with etcdctl and the Rust client. Tests whose flags exist in
+//! etcd run there, too, and expect the same.
 
 mod checks;
 mod clients;
@@ -22,8 +22,8 @@ use tokio::process::Command;
 /// The time limit of calls that must succeed, with room for a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Starts a server that listens with TLS, and waits until it responds to a client with the certificate `identity`. `None`
-/// if `kind` is etcd and etcd is not installed.
+/// Starts a server that listens with TLS, and waits until it responds to a client with the
+/// certificate `identity`. `None` if `kind` is etcd and etcd is not installed.
 async fn start(
     kind: Kind,
     arguments: &[&str],

@@ -1,4 +1,5 @@
-//! The flags of docs/tls.md with the certificates of `keystead init`, and the warning for setups in which users can reach the peer port.
+//! The flags of docs/tls.md with the certificates of `keystead init`, and the warning for setups in
+//! which users can reach the peer port.
 
 use keystead_client::{Client, ConnectOptions, Identity, Tls};
 use keystead_tests::{Issued, Kind, Server, eventually, free_address};

@@ -1,4 +1,5 @@
-//! The lines from which an operator learns who failed, who was slow, and who changed users, roles and members.
+//! The lines from which an operator learns who failed, who was slow, and who changed users, roles
+//! and members.
 
 use std::time::Duration;
 

@@ -19,7 +19,8 @@ async fn start(flags: &[&str]) -> Server {
     server.expect("only etcd may be missing")
 }
 
-/// Runs a command, which is split at spaces. Returns its output, or its error output if it has failed.
+/// Runs a command, which is split at spaces. Returns its output, or its error output if it has
+/// failed.
 async fn run(server: &Server, line: &str) -> Result<String, String> {
     let mut command = Command::new(keystead());
     command
@@ -40,7 +41,8 @@ async fn sample(server: &Server, line: &str) -> Value {
     serde_json::from_str(&output.expect("a sample")).expect("JSON")
 }
 
-/// Adds the users `root` and `billing`, who may use `billing/`, and turns authentication on. Their password is `s3cret`.
+/// Adds the users `root` and `billing`, who may use `billing/`, and turns authentication on. Their
+/// password is `s3cret`.
 async fn add_users(server: &Server) {
     for line in [
         "user add root:s3cret",

@@ -1,4 +1,5 @@
-//! Members of different releases: the log holds only what all of them understand, and a member that is too old says so.
+//! Members of different releases: the log holds only what all of them understand, and a member that
+//! is too old says so.
 
 mod directories;
 mod peer;
@@ -235,7 +236,8 @@ async fn a_cluster_changes_its_role_only_when_all_members_know_roles() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_that_is_too_old_for_its_cluster_exits_and_says_why() {
-    // The second member is a founder and learns it when it dials. The third one joins and learns it from the member list.
+    // The second member is a founder and learns it when it dials. The third one joins and learns it
+    // from the member list.
     let cluster = Cluster::prepare_with_spares(Kind::Keystead, 2, 1, &[]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
     let url = cluster.member(0).flag("--listen-peer-urls");

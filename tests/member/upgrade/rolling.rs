@@ -1,4 +1,5 @@
-//! An upgrade from an earlier release and the way back, one member at a time, while clients write through all members.
+//! An upgrade from an earlier release and the way back, one member at a time, while clients write
+//! through all members.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -67,7 +68,8 @@ async fn a_release_of_the_first_format_can_return_until_the_format_rises() {
     );
 }
 
-/// Starts a cluster of the earlier release, upgrades it, rolls it back and upgrades it again. No write may be lost.
+/// Starts a cluster of the earlier release, upgrades it, rolls it back and upgrades it again. No
+/// write may be lost.
 async fn roll(earlier: &Path, is_first_format: bool) -> Cluster {
     let cluster = Cluster::prepare(Kind::Keystead, 3, &[]).await;
     let mut cluster = cluster.expect("only etcd may be missing");
@@ -109,7 +111,8 @@ async fn roll(earlier: &Path, is_first_format: bool) -> Cluster {
     cluster
 }
 
-/// The step that docs/upgrading.md asks for before a release that does not know the directory `member/`.
+/// The step that docs/upgrading.md asks for before a release that does not know the directory
+/// `member/`.
 fn move_files_up(server: &Server) {
     let mut command = Command::new("sh");
     command.args(["-c", "mv -n member/* ."]);

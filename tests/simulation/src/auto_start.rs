@@ -1,4 +1,5 @@
-//! The start mode `auto`: five hosts with one configuration, which lists three of them, and no operator.
+//! The start mode `auto`: five hosts with one configuration, which lists three of them, and no
+//! operator.
 //!
 //! | phase | rule |
 //! |---|---|
@@ -33,7 +34,8 @@ use crate::plan::{PORTS, Plan};
 const HOSTS: usize = 5;
 const LISTED: usize = 3;
 const FAULTS_MS: u64 = 25_000;
-/// The longest time for the cluster to reach the expected members. Each change needs 5 s of stable connections.
+/// The longest time for the cluster to reach the expected members. Each change needs 5 s of stable
+/// connections.
 const HEALING_MS: u64 = 90_000;
 /// Several times what a bootstrap takes.
 const REFUSAL_MS: u64 = 5_000;
@@ -144,7 +146,8 @@ impl Run<'_> {
         Some(())
     }
 
-    /// Runs until the first `count` hosts are the only members, all vote, and all have the writes acknowledged so far.
+    /// Runs until the first `count` hosts are the only members, all vote, and all have the writes
+    /// acknowledged so far.
     fn require_voters(&mut self, count: usize) -> Option<()> {
         let keys = self.world.lock().acknowledged.clone();
         for _ in 0..HEALING_MS / 100 {
@@ -237,7 +240,8 @@ fn has_key(reader: &Reader, key: &Bytes) -> bool {
     range::range(reader.store(), &request).is_ok_and(|response| response.count == 1)
 }
 
-/// Runs one simulated member as the server would: joins the cluster and publishes its URLs, then promotes learners and writes.
+/// Runs one simulated member as the server would: joins the cluster and publishes its URLs, then
+/// promotes learners and writes.
 async fn host(world: World, plan: Plan, dirs: PathBuf, at: usize) -> turmoil::Result {
     let (is_up, disk, volume) = {
         let host = &world.lock().hosts[at];

@@ -1,4 +1,5 @@
-//! Network interfaces of limited bandwidth. Each direction of an interface is a queue that all its connections share.
+//! Network interfaces of limited bandwidth. Each direction of an interface is a queue that all its
+//! connections share.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -27,7 +28,8 @@ impl Bandwidth {
         }
     }
 
-    /// `None` if neither host is slow. Fast links get larger packets, because the clock advances in milliseconds.
+    /// `None` if neither host is slow. Fast links get larger packets, because the clock advances in
+    /// milliseconds.
     pub fn packet_bytes(&self, from: IpAddr, to: IpAddr) -> Option<usize> {
         let is_limited = self.hosts.contains(&from) || self.hosts.contains(&to);
         is_limited.then(|| PACKET_BYTES.max(self.bytes_per_sec as usize / 200))

@@ -1,4 +1,5 @@
-//! Counts the situations that runs reach. A set of runs that missed one of them proves less than it should, and fails.
+//! Counts the situations that runs reach. A set of runs that missed one of them proves less than it
+//! should, and fails.
 
 use keystead_raft::Counters;
 
@@ -89,7 +90,8 @@ coverage! {
     removed_leaders_replaced,
     /// Leaders that stepped aside because their links dropped full-sized packets.
     leaders_stepped_aside,
-    /// Clusters that made progress with limited bandwidth, long round trips, slow syncs and slow lookups.
+    /// Clusters that made progress with limited bandwidth, long round trips, slow syncs and slow
+    /// lookups.
     bandwidths_limited,
     round_trips_delayed,
     syncs_slowed,
@@ -118,7 +120,8 @@ coverage! {
     /// Connections that carried nothing because of the host that had dialled them.
     connections_stalled,
     links_with_small_reads,
-    /// Lasting faults under which the leader did not reach every member at first, and every member had to serve.
+    /// Lasting faults under which the leader did not reach every member at first, and every member
+    /// had to serve.
     leaders_misplaced,
     /// Log truncations after a conflict with the leader.
     tails_truncated,

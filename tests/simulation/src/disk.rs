@@ -1,5 +1,6 @@
-//! The simulated disk for a member's log: files in memory with a volatile cache. A power cut keeps a random part of the unsynced
-//! sectors, a sync takes simulated time, any operation may fail, and the disk may be full.
+//! The simulated disk for a member's log: files in memory with a volatile cache. A power cut keeps
+//! a random part of the unsynced sectors, a sync takes simulated time, any operation may fail, and
+//! the disk may be full.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
@@ -25,7 +26,8 @@ type Names = BTreeMap<String, usize>;
 #[derive(Clone)]
 struct Inner {
     names: Names,
-    /// The directory after its last sync, then after each change since. A power cut leaves one of these states.
+    /// The directory after its last sync, then after each change since. A power cut leaves one of
+    /// these states.
     unsynced_names: Vec<Names>,
     files: Vec<Contents>,
     random: fastrand::Rng,

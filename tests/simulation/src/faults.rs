@@ -1,5 +1,5 @@
-//! Chooses and times the faults of a run: crashes, network faults (`network.rs`), slow, stalled, full and failing disks. Also requests leadership
-//! transfers and membership changes in between.
+//! Chooses and times the faults of a run: crashes, network faults (`network.rs`), slow, stalled,
+//! full and failing disks. Also requests leadership transfers and membership changes in between.
 
 use std::collections::BTreeSet;
 
@@ -370,8 +370,9 @@ impl Faults {
         })
     }
 
-    /// Restarts a member whose address has changed, so that it listens only at the new port for a while. Then restarts it with all ports,
-    /// because an earlier change of unknown outcome may still take effect.
+    /// Restarts a member whose address has changed, so that it listens only at the new port for a
+    /// while. Then restarts it with all ports, because an earlier change of unknown outcome may
+    /// still take effect.
     fn switch_ports(&mut self, sim: &mut Sim<'_>, now: u64) {
         let hosts = self.world.lock().hosts.len();
         for at in 0..hosts {
@@ -405,7 +406,8 @@ fn votes(world: &World) -> Vec<Vote> {
         .collect()
 }
 
-/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host responds to no dial.
+/// Kills a member's process. With `cuts_power`, its disk also loses unsynced data, and its host
+/// responds to no dial.
 pub fn crash(
     world: &World,
     sim: &mut Sim<'_>,

@@ -1,4 +1,5 @@
-//! A network fault that does not end, and the rule for it: the members of a majority that can talk must serve while it lasts.
+//! A network fault that does not end, and the rule for it: the members of a majority that can talk
+//! must serve while it lasts.
 //!
 //! Two members can talk if at least one of them can dial the other.
 

@@ -1,9 +1,11 @@
-//! Simulates the hosts' lease clocks and clients that grant, renew and drop leases, and checks the rules of leases.
+//! Simulates the hosts' lease clocks and clients that grant, renew and drop leases, and checks the
+//! rules of leases.
 //!
-//! When a grant or renewal gets a response, the TTL counts from when the client sent the request. The lease must not end before, and after
-//! its end no renewal may succeed. Time is measured on the clock of the leader that ended the lease: clocks run at different speeds
-//! and jump forward, as after a freeze. A long jump must not count. A checkpoint carries time from one clock to another, so then
-//! the fastest clock counts, with the jumps of all.
+//! When a grant or renewal gets a response, the TTL counts from when the client sent the request.
+//! The lease must not end before, and after its end no renewal may succeed. Time is measured on the
+//! clock of the leader that ended the lease: clocks run at different speeds and jump forward, as
+//! after a freeze. A long jump must not count. A checkpoint carries time from one clock to another,
+//! so then the fastest clock counts, with the jumps of all.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -94,7 +96,8 @@ impl Clock for HostClock {
 #[derive(Default)]
 pub struct Leases {
     granted: i64,
-    /// For each lease: when the last successful grant or renewal was sent, and its TTL in milliseconds.
+    /// For each lease: when the last successful grant or renewal was sent, and its TTL in
+    /// milliseconds.
     renewed: BTreeMap<i64, (u64, u64)>,
     /// For each lease: when it ended, and the host whose clock decided it.
     ended: BTreeMap<i64, (u64, usize)>,

@@ -1,9 +1,11 @@
-//! Faults of single TCP connections: late messages, connections that break within a message, connections that fall silent in one
-//! direction, tiny reads, rejected connections, and stalls of all connections that one host dials to another.
+//! Faults of single TCP connections: late messages, connections that break within a message,
+//! connections that fall silent in one direction, tiny reads, rejected connections, and stalls of
+//! all connections that one host dials to another.
 //!
-//! TCP never duplicates or reorders data on a connection, so neither does this module. A lost packet delays everything after it.
-//! Messages can overtake each other only on different connections, and members use several. If a member itself sends a write
-//! twice, `rules.rs` notices that the write was applied twice.
+//! TCP never duplicates or reorders data on a connection, so neither does this module. A lost
+//! packet delays everything after it. Messages can overtake each other only on different
+//! connections, and members use several. If a member itself sends a write twice, `rules.rs` notices
+//! that the write was applied twice.
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
@@ -26,11 +28,13 @@ pub enum LinkFault {
     Silent,
     /// Reads return only a few bytes.
     SmallReads,
-    /// The connections that the first host dials carry nothing. Those that the second one dials work.
+    /// The connections that the first host dials carry nothing. Those that the second one dials
+    /// work.
     Stalled,
     /// A firewall resets connections at their next message, and refuses new ones.
     Rejected,
-    /// The same for the connections that the first host dials, as if a proxy in front of the second one had stopped.
+    /// The same for the connections that the first host dials, as if a proxy in front of the second
+    /// one had stopped.
     PortClosed,
     /// Full-sized packets are dropped, as with a wrong MTU. Only a scripted case has this fault.
     SmallPacketsOnly,

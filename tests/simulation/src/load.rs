@@ -1,4 +1,5 @@
-//! The clients of a member. Some write and sometimes compact. Others read, and check that a linearizable read is never stale.
+//! The clients of a member. Some write and sometimes compact. Others read, and check that a
+//! linearizable read is never stale.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Captures the members' logs and all panics. Some log lines are counted for the coverage; with `--verbose` all are printed.
+//! Captures the members' logs and all panics. Some log lines are counted for the coverage; with
+//! `--verbose` all are printed.
 
 use std::cell::{Cell, RefCell};
 use std::fmt::{Debug, Write as _};

@@ -1,5 +1,5 @@
-//! Followers that lose their leader, and the rules for it. Each run has the first case, one of the next three, one of the
-//! two after these, and the last one if it has five voters:
+//! Followers that lose their leader, and the rules for it. Each run has the first case, one of the
+//! next three, one of the two after these, and the last one if it has five voters:
 //!
 //! | case | rule |
 //! |---|---|

@@ -1,4 +1,5 @@
-//! Deterministic simulation: clusters of three and five members of keystead-raft in one thread and simulated time.
+//! Deterministic simulation: clusters of three and five members of keystead-raft in one thread and
+//! simulated time.
 //!
 //! ```text
 //!  seeds ──► one process per seed ──► run ──► turmoil: hosts, clock, network
@@ -8,7 +9,8 @@
 //!                                      └─ world: the state of all hosts; rules: the safety rules, checked during the run
 //! ```
 //!
-//! A seed determines a run completely. `cargo run -p keystead-simulation -- --seed N` repeats it, and `--verbose` logs every event.
+//! A seed determines a run completely. `cargo run -p keystead-simulation -- --seed N` repeats it,
+//! and `--verbose` logs every event.
 //!
 //! | Component | Simulation |
 //! |---|---|

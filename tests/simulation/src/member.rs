@@ -1,4 +1,5 @@
-//! The program of a simulated host: a member of the real crate, its clients, and a task that runs commands.
+//! The program of a simulated host: a member of the real crate, its clients, and a task that runs
+//! commands.
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
@@ -81,7 +82,8 @@ pub async fn run(world: World, at: usize) -> turmoil::Result {
     std::future::pending().await
 }
 
-/// A start may fail only if the disk has just failed or is full. Then the member is started again later.
+/// A start may fail only if the disk has just failed or is full. Then the member is started again
+/// later.
 fn start_failed(world: &World, at: usize, error: &str) {
     let mut facts = world.lock();
     let disk = &facts.hosts[at].disk;

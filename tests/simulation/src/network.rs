@@ -1,5 +1,5 @@
-//! Starts and ends network faults: partitions of several shapes, slow links, links that hold messages back and deliver them all at
-//! once, and faults of single connections (`link_faults.rs`).
+//! Starts and ends network faults: partitions of several shapes, slow links, links that hold
+//! messages back and deliver them all at once, and faults of single connections (`link_faults.rs`).
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -84,7 +84,8 @@ impl Network {
         }
     }
 
-    /// Partitions the network between `hosts`. Often the leader is the host that loses the most links.
+    /// Partitions the network between `hosts`. Often the leader is the host that loses the most
+    /// links.
     pub fn partition(
         &mut self,
         sim: &mut Sim<'_>,
@@ -145,7 +146,8 @@ impl Network {
         self.slow.push((now + duration, a, b));
     }
 
-    /// Gives the links between `at` and each of `others` a constant round trip, until all faults end.
+    /// Gives the links between `at` and each of `others` a constant round trip, until all faults
+    /// end.
     pub fn delay(&mut self, sim: &Sim<'_>, at: usize, others: &[usize], round_trip_ms: u64) {
         for other in others {
             let one_way = Duration::from_millis(round_trip_ms / 2);

@@ -1,5 +1,6 @@
-//! Derives the parameters of a run from its seed: the number of members, their configuration and the duration of faults. All limits
-//! are tiny, so that new segments, purges and snapshots happen within seconds.
+//! Derives the parameters of a run from its seed: the number of members, their configuration and
+//! the duration of faults. All limits are tiny, so that new segments, purges and snapshots happen
+//! within seconds.
 
 use std::path::Path;
 use std::time::Duration;
@@ -136,7 +137,8 @@ impl Plan {
         }
     }
 
-    /// The documented limit of the retained log, plus the entries that wait for the next flush and its purge.
+    /// The documented limit of the retained log, plus the entries that wait for the next flush and
+    /// its purge.
     pub fn log_limit_bytes(&self, store_bytes: u64) -> u64 {
         store_bytes + TRANSFER_BYTES + self.retained_bytes + UNFLUSHED_LIMIT_BYTES
     }

@@ -1,8 +1,9 @@
 //! Derives all random numbers of the process from one seed, so that a seed determines the run.
 //!
-//! The process defines its own `getrandom`. The standard library calls it through a weak symbol for the keys of hash maps, from
-//! which tokio and futures also seed their `select!`. rand's thread generators, which openraft uses for election timeouts, call it too.
-//! No special build flags are needed. Each thread has its own sequence, so the order in which threads run does not matter.
+//! The process defines its own `getrandom`. The standard library calls it through a weak symbol for
+//! the keys of hash maps, from which tokio and futures also seed their `select!`. rand's thread
+//! generators, which openraft uses for election timeouts, call it too. No special build flags are
+//! needed. Each thread has its own sequence, so the order in which threads run does not matter.
 
 #![allow(unsafe_code, reason = "replaces a function of libc")]
 
@@ -38,7 +39,8 @@ fn next() -> u64 {
 #[unsafe(no_mangle)]
 unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: c_uint) -> isize {
     for at in 0..length {
-        // SAFETY: `at` is less than `length`, and the caller guarantees that `length` bytes are writable.
+        // SAFETY: `at` is less than `length`, and the caller guarantees that `length` bytes are
+        // writable.
         unsafe { buffer.add(at).write(next() as u8) };
     }
     length as isize

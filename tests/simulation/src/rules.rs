@@ -89,7 +89,8 @@ impl Facts {
         }
     }
 
-    /// Checks that a new leader has the last entry of an earlier term that any member applied. Then it has all entries before, too.
+    /// Checks that a new leader has the last entry of an earlier term that any member applied. Then
+    /// it has all entries before, too.
     fn check_complete(&mut self, at: usize, term: u64) {
         let mut entries = self.history.entries.iter().rev();
         let Some((&index, before)) = entries.find(|(_, entry)| entry.term < term) else {
@@ -178,8 +179,8 @@ impl Facts {
         }
     }
 
-    /// Checks that a newly applied entry is on the disks of a majority: of the applied voters, or of the newer set that is already in
-    /// force.
+    /// Checks that a newly applied entry is on the disks of a majority: of the applied voters, or
+    /// of the newer set that is already in force.
     fn check_quorum(&mut self, at: usize, term: u64, index: u64) {
         let Some((consensus, reader)) = self.member(at) else {
             return;
@@ -231,7 +232,8 @@ impl Facts {
         }
     }
 
-    /// A member has installed a snapshot. Checks that its store equals those of other members at the same revision.
+    /// A member has installed a snapshot. Checks that its store equals those of other members at
+    /// the same revision.
     pub fn check_snapshot(&mut self, at: usize, index: u64, reader: &Reader) {
         self.note(|| format!("m{at} has installed a snapshot up to {index}"));
         self.hosts[at].applied = Some(index);
@@ -278,8 +280,9 @@ impl Facts {
         });
     }
 
-    /// Checks that a member's term and committed index do not decrease. For a leader that has applied all entries of earlier terms, also
-    /// checks that the voters in force differ from the applied ones by at most one change.
+    /// Checks that a member's term and committed index do not decrease. For a leader that has
+    /// applied all entries of earlier terms, also checks that the voters in force differ from the
+    /// applied ones by at most one change.
     pub fn check_status(&mut self, at: usize) {
         let Some((consensus, reader)) = self.member(at) else {
             return;
@@ -314,7 +317,8 @@ impl Facts {
         else {
             return;
         };
-        // Only a leader limits the writes between two flushes. A follower that catches up gets them all at once.
+        // Only a leader limits the writes between two flushes. A follower that catches up gets them
+        // all at once.
         let is_leader = consensus.status().is_leader;
         let log_bytes = running.inspector.log_bytes();
         let store_bytes = reader.store().sizes().in_use_bytes;
@@ -348,7 +352,8 @@ impl Facts {
         }
     }
 
-    /// Checks that every acknowledged write is the one that was applied at its revision, and that no refused one was applied.
+    /// Checks that every acknowledged write is the one that was applied at its revision, and that
+    /// no refused one was applied.
     pub fn check_acked(&mut self) {
         let mut wrong = Vec::new();
         for ack in &self.history.acked {

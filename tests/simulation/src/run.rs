@@ -1,5 +1,6 @@
-//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must replace a lost leader, and
-//! serve beside a sick member, on slow links and disks, and under a fault that lasts.
+//! Runs one seed: faults are injected for a while, then the cluster must recover. At last it must
+//! replace a lost leader, and serve beside a sick member, on slow links and disks, and under a
+//! fault that lasts.
 
 use std::path::Path;
 use std::time::Duration;
@@ -24,9 +25,11 @@ use crate::world::{Command, Facts, Host, World};
 const STATUS_INTERVAL_MS: u64 = 20;
 /// The interval between two comparisons of all logs.
 const COMPARE_INTERVAL_MS: u64 = 500;
-/// The longest clean stop: the leader transfers its leadership, pending proposals get a response, and the disk may be slow.
+/// The longest clean stop: the leader transfers its leadership, pending proposals get a response,
+/// and the disk may be slow.
 const STOP_TIMEOUT_MS: u64 = 20_000;
-/// The time for service under a lasting fault: a write that was lost with its connection times out first.
+/// The time for service under a lasting fault: a write that was lost with its connection times out
+/// first.
 const SERVICE_TIMEOUT_MS: u64 = 20_000;
 
 /// The result of a run.
@@ -148,7 +151,8 @@ fn recover(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     }
 }
 
-/// Lets the fault take effect, then requires a write and a read through the members that must serve.
+/// Lets the fault take effect, then requires a write and a read through the members that must
+/// serve.
 fn check_service(world: &World, sim: &mut Sim<'_>, dirs: &Path, fault: &LastingFault) {
     let (settled, members) = {
         let mut facts = world.lock();
@@ -234,7 +238,8 @@ fn step(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     }
 }
 
-/// Ends the members that halted because they run on an older copy of their data, which must be true.
+/// Ends the members that halted because they run on an older copy of their data, which must be
+/// true.
 fn end_older_copies(world: &World, sim: &mut Sim<'_>, halts: &[String]) {
     if halts.is_empty() {
         return;
@@ -256,7 +261,8 @@ fn end_older_copies(world: &World, sim: &mut Sim<'_>, halts: &[String]) {
     }
 }
 
-/// Restarts members that halted, which would have ended a real process. Only a disk error may cause this.
+/// Restarts members that halted, which would have ended a real process. Only a disk error may cause
+/// this.
 fn restart_halted(world: &World, sim: &mut Sim<'_>, halts: &[String], now: u64) {
     let ended: Vec<usize> = {
         let facts = world.lock();
@@ -283,7 +289,8 @@ fn restart_halted(world: &World, sim: &mut Sim<'_>, halts: &[String], now: u64) 
     }
 }
 
-/// Restarts members after a clean stop, with a power cut: a stopped member has nothing unsynced to lose.
+/// Restarts members after a clean stop, with a power cut: a stopped member has nothing unsynced to
+/// lose.
 fn restart_stopped(world: &World, sim: &mut Sim<'_>, now: u64) {
     let hosts = world.lock().hosts.len();
     for at in 0..hosts {
@@ -323,7 +330,8 @@ fn restart_due(world: &World, sim: &mut Sim<'_>, now: u64) {
     }
 }
 
-/// Starts hosts for new members in the leader's member list, and ends members whose removal was applied anywhere.
+/// Starts hosts for new members in the leader's member list, and ends members whose removal was
+/// applied anywhere.
 fn apply_membership(world: &World, sim: &mut Sim<'_>, dirs: &Path) {
     let listed = {
         let facts = world.lock();

@@ -1,5 +1,5 @@
-//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`, `slowness.rs`,
-//! `sick_member.rs` and `fault_pairs.rs`.
+//! The steps of scripted cases, which run in a cluster without other faults: `lost_leader.rs`,
+//! `slowness.rs`, `sick_member.rs` and `fault_pairs.rs`.
 
 use std::ops::RangeInclusive;
 
@@ -7,7 +7,8 @@ use turmoil::Sim;
 
 use crate::world::{Command, Facts, World};
 
-/// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands have ended.
+/// After this time, members have forgotten the slow syncs of earlier faults, and earlier commands
+/// have ended.
 const CALM_MS: u64 = 10_500;
 /// The time for a write and a read, even on slow disks.
 pub const SERVICE_MS: u64 = 20_000;

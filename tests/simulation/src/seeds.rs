@@ -1,4 +1,5 @@
-//! Runs many seeds, each in its own process, so that runs can't influence each other and a hanging run can be killed.
+//! Runs many seeds, each in its own process, so that runs can't influence each other and a hanging
+//! run can be killed.
 
 use std::env;
 use std::io::Read as _;
@@ -25,7 +26,8 @@ struct Total {
     failed: Vec<u64>,
 }
 
-/// Runs the fixed and random seeds that the arguments ask for. Returns whether all runs passed and reached every situation together.
+/// Runs the fixed and random seeds that the arguments ask for. Returns whether all runs passed and
+/// reached every situation together.
 ///
 /// # Errors
 /// The system clock is before 1970.

@@ -1,4 +1,5 @@
-//! A member that is half alive, and the rules for it. Each run has the last of these cases and one other, in a cluster without other faults:
+//! A member that is half alive, and the rules for it. Each run has the last of these cases and one
+//! other, in a cluster without other faults:
 //!
 //! | case | rule |
 //! |---|---|
@@ -33,7 +34,8 @@ const STOP_MS: u64 = 3_000;
 pub const FILL_BYTES: u64 = 256 << 10;
 
 impl Scenario<'_, '_> {
-    /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
+    /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet
+    /// to recover.
     pub fn check_sick_member(&mut self) -> Option<()> {
         let seed = self.world.lock().plan.seed;
         match seed % 4 {

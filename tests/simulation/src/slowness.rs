@@ -1,4 +1,5 @@
-//! Links, disks and name servers that are slow, and the rules that hold *while* they are. Each run has one case:
+//! Links, disks and name servers that are slow, and the rules that hold *while* they are. Each run
+//! has one case:
 //!
 //! | case | range | rule |
 //! |---|---|---|
@@ -8,8 +9,9 @@
 //! | round trip | 1.5 election timeouts to a thousandth of that | writes, reads and renewals succeed, and a lost leader is replaced |
 //! | lookup time | 10 s to 10 ms | a restarted member serves after one lookup, and a lost leader is replaced without one |
 //!
-//! The fault affects all members, one follower or the leader. A slow follower must not delay the leader's writes and reads,
-//! and a leader whose bandwidth is no lower than that of the others must stay.
+//! The fault affects all members, one follower or the leader. A slow follower must not delay the
+//! leader's writes and reads, and a leader whose bandwidth is no lower than that of the others must
+//! stay.
 
 use crate::disk::HEALTHY_SYNC_MS;
 use crate::faults::crash;
@@ -34,11 +36,13 @@ struct Roles {
 }
 
 impl Scenario<'_, '_> {
-    /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet to recover.
+    /// Runs the case that the seed chooses. Afterwards the fault is over, but the cluster has yet
+    /// to recover.
     pub fn check_slowness(&mut self, network: &mut Network) -> Option<()> {
         let nth = self.world.lock().plan.seed.wrapping_sub(1);
         let (case, variant) = (nth % CASES, nth / CASES);
-        // Spreads the seeds evenly over three orders of magnitude. The first ones, which every test run has, get the worst.
+        // Spreads the seeds evenly over three orders of magnitude. The first ones, which every test
+        // run has, get the worst.
         let factor = 1000_f64.powf((variant / 3 % 1000 * 618 % 1000) as f64 / 1000.0);
         let scaled = |worst_ms: u64| (worst_ms as f64 / factor) as u64;
         let roles = self.roles(variant)?;

@@ -1,5 +1,6 @@
-//! The state of a run as an observer outside all members sees it: which members run, what they had on disk when they ended, and which
-//! rules were violated. Members and clients report events here, and `rules.rs` checks each of them.
+//! The state of a run as an observer outside all members sees it: which members run, what they had
+//! on disk when they ended, and which rules were violated. Members and clients report events here,
+//! and `rules.rs` checks each of them.
 
 use std::collections::VecDeque;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -18,7 +19,8 @@ use crate::leases::{Leases, SimulatedClock};
 use crate::plan::{PORTS, Plan};
 use crate::rules::History;
 
-/// Shared by the hosts and the loop that steps them. All run on one thread, so never hold the lock while calling code that may take it.
+/// Shared by the hosts and the loop that steps them. All run on one thread, so never hold the lock
+/// while calling code that may take it.
 pub type World = Arc<Mutex<Facts>>;
 
 pub struct Facts {
@@ -73,7 +75,8 @@ pub struct Host {
     pub clock: SimulatedClock,
     /// The cluster has just changed the member's address to this port.
     pub new_port: Option<u16>,
-    /// The only port at which the member listens, and until when. Otherwise it listens at all ports.
+    /// The only port at which the member listens, and until when. Otherwise it listens at all
+    /// ports.
     pub only_port: Option<(u16, u64)>,
     /// The leader has reached the member at `only_port`.
     pub reached_at_only_port: bool,
@@ -197,8 +200,8 @@ impl Facts {
         self.hosts[at].running.as_ref()?.member.as_ref()
     }
 
-    /// The host of the member that believes it leads, in the highest term. Only code on the host could confirm this with a quorum,
-    /// because there is no simulated time outside hosts.
+    /// The host of the member that believes it leads, in the highest term. Only code on the host
+    /// could confirm this with a quorum, because there is no simulated time outside hosts.
     pub fn leader(&self) -> Option<usize> {
         let leading = self.up().into_iter().filter_map(|at| {
             let status = self.member(at)?.0.status();
@@ -265,7 +268,8 @@ impl Facts {
         self.note(|| format!("m{at} starts, start number {starts}"));
     }
 
-    /// Records a completed start. The member must have recovered everything that was durable before.
+    /// Records a completed start. The member must have recovered everything that was durable
+    /// before.
     pub fn started(&mut self, at: usize, consensus: Consensus, reader: Reader) {
         let host = &mut self.hosts[at];
         let Some(running) = &mut host.running else {
@@ -275,7 +279,8 @@ impl Facts {
         running.member = Some((consensus, reader));
         let durable = std::mem::take(&mut host.durable);
         self.note(|| format!("m{at} has started with {:?}", found.last()));
-        // Within a term a vote changes only to the elected leader, and the crash may have come between that write and its response.
+        // Within a term a vote changes only to the elected leader, and the crash may have come
+        // between that write and its response.
         let is_kept = match (found.vote, durable.vote) {
             (Some((term, chosen)), Some((saved_term, saved))) if term == saved_term => {
                 chosen == saved || self.history.leaders.get(&term) == Some(&chosen)

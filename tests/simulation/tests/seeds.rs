@@ -1,5 +1,5 @@
-//! Runs sets of seeds. Their output is not captured, so that the test prints the seeds, the coverage and, for a failed seed, the
-//! command that repeats it.
+//! Runs sets of seeds. Their output is not captured, so that the test prints the seeds, the
+//! coverage and, for a failed seed, the command that repeats it.
 
 use std::process::{Command, ExitStatus};
 

@@ -9,7 +9,8 @@ use keystead_harness::skip;
 pub struct MemoryCgroup(PathBuf);
 
 impl MemoryCgroup {
-    /// Creates a group of version 1 or 2. Reports a skip and returns `None` where the tests may not.
+    /// Creates a group of version 1 or 2. Reports a skip and returns `None` where the tests may
+    /// not.
     pub fn create(limit_bytes: u64) -> Option<Self> {
         let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
         let own = |controller: &str| {

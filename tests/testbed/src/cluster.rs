@@ -1,5 +1,6 @@
-//! A cluster of real processes on this machine, of Keystead or etcd. Each member has a data directory, free ports and a
-//! relay through which the other members reach it. The cluster stops when it is dropped.
+//! A cluster of real processes on this machine, of Keystead or etcd. Each member has a data
+//! directory, free ports and a relay through which the other members reach it. The cluster stops
+//! when it is dropped.
 
 use std::time::{Duration, Instant};
 
@@ -33,15 +34,15 @@ enum Route {
 }
 
 impl Cluster {
-    /// Starts a new cluster and waits until every member responds to a linearizable read. Returns `None` if etcd is not
-    /// installed.
+    /// Starts a new cluster and waits until every member responds to a linearizable read. Returns
+    /// `None` if etcd is not installed.
     pub async fn start(kind: Kind, members: usize, arguments: &[&str]) -> Option<Cluster> {
         let cluster = Cluster::prepare(kind, members, arguments).await?;
         Some(cluster.launch().await)
     }
 
-    /// Like [`start`](Self::start), but the members bypass the relays, which accept connections for a dead member too.
-    /// [`network`](Self::network) has no effect.
+    /// Like [`start`](Self::start), but the members bypass the relays, which accept connections for
+    /// a dead member too. [`network`](Self::network) has no effect.
     pub async fn start_direct(kind: Kind, members: usize, arguments: &[&str]) -> Option<Cluster> {
         let cluster = Cluster::configure(kind, members, 0, Route::Direct, arguments).await?;
         Some(cluster.launch().await)
@@ -60,8 +61,8 @@ impl Cluster {
         Cluster::prepare_with_spares(kind, members, 0, arguments).await
     }
 
-    /// Prepares a cluster and `spares` more members that do not belong to it yet. A test can add and start them later;
-    /// each spare knows all members before it.
+    /// Prepares a cluster and `spares` more members that do not belong to it yet. A test can add
+    /// and start them later; each spare knows all members before it.
     pub async fn prepare_with_spares(
         kind: Kind,
         founders: usize,
@@ -71,7 +72,8 @@ impl Cluster {
         Cluster::configure(kind, founders, spares, Route::Relayed, arguments).await
     }
 
-    /// Like [`Cluster::prepare_with_spares`], without relays, so the peer URL of a stopped member refuses connections.
+    /// Like [`Cluster::prepare_with_spares`], without relays, so the peer URL of a stopped member
+    /// refuses connections.
     pub async fn prepare_direct(
         kind: Kind,
         founders: usize,
@@ -192,8 +194,8 @@ impl Cluster {
         place.filter(|_| agreed).map(|(_, member)| *member)
     }
 
-    /// Waits until all started members are at the same revision, and fails unless HashKV returns the same hash on each.
-    /// Returns that revision.
+    /// Waits until all started members are at the same revision, and fails unless HashKV returns
+    /// the same hash on each. Returns that revision.
     pub async fn assert_equal(&self) -> i64 {
         let revision = self.settled().await;
         let mut hashes = Vec::new();

@@ -1,5 +1,6 @@
-//! The reference deployment: members from `keystead init` on loopback, with mTLS and authentication, started from their
-//! configuration files. Operator procedures are tested on it. Its members are numbered from 1.
+//! The reference deployment: members from `keystead init` on loopback, with mTLS and
+//! authentication, started from their configuration files. Operator procedures are tested on it.
+//! Its members are numbered from 1.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -31,8 +32,8 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    /// Starts the reference deployment, for which the README recommends three members. Besides `admin` it has the
-    /// profile `app`, which is restricted to the keys below `app/`.
+    /// Starts the reference deployment, for which the README recommends three members. Besides
+    /// `admin` it has the profile `app`, which is restricted to the keys below `app/`.
     pub async fn reference(count: usize) -> Deployment {
         let deployment = Deployment::running(count).await;
         deployment.run("cert user cluster app --prefix app/");
@@ -137,7 +138,8 @@ impl Deployment {
         read_log(&self.log_file(number))
     }
 
-    /// Runs `keystead` with the administrator's profile. Returns all its output, as an error if it fails.
+    /// Runs `keystead` with the administrator's profile. Returns all its output, as an error if it
+    /// fails.
     pub fn try_run(&self, words: &str) -> Result<String, String> {
         let mut command = Command::new(keystead());
         command.args(words.split(' ')).env_clear();

@@ -1,13 +1,13 @@
-//! Finds the process at the other end of a loopback connection. A relay uses it to identify the member that
-//! connected. It needs no special rights.
+//! Finds the process at the other end of a loopback connection. A relay uses it to identify the
+//! member that connected. It needs no special rights.
 
 use std::fs;
 use std::net::{SocketAddr, SocketAddrV4};
 
 use rustix::net::{AddressFamily, SocketFlags, SocketType, netlink, socket_with};
 
-/// The process among `pids` that opened the connection from `near` to `far`. `None` if it is another process or has
-/// closed the connection.
+/// The process among `pids` that opened the connection from `near` to `far`. `None` if it is
+/// another process or has closed the connection.
 pub fn connecting_process(near: SocketAddr, far: SocketAddr, pids: &[u32]) -> Option<u32> {
     let (SocketAddr::V4(near), SocketAddr::V4(far)) = (near, far) else {
         return None;
@@ -24,8 +24,8 @@ pub fn connecting_process(near: SocketAddr, far: SocketAddr, pids: &[u32]) -> Op
     pids.iter().find(holds).copied()
 }
 
-/// The inode of the socket from `near` to `far`; see sock_diag(7). Reading /proc/net/tcp instead would format every
-/// socket of the machine.
+/// The inode of the socket from `near` to `far`; see sock_diag(7). Reading /proc/net/tcp instead
+/// would format every socket of the machine.
 fn inode(near: SocketAddrV4, far: SocketAddrV4) -> Option<u32> {
     const SOCK_DIAG_BY_FAMILY: [u8; 2] = 20u16.to_ne_bytes();
     const NLM_F_REQUEST: [u8; 2] = 1u16.to_ne_bytes();
@@ -49,8 +49,8 @@ fn inode(near: SocketAddrV4, far: SocketAddrV4) -> Option<u32> {
     );
     let kernel = kernel.expect("the kernel has sock_diag");
     rustix::io::write(&kernel, &request.concat()).ok()?;
-    // The response is an nlmsghdr and an inet_diag_msg, whose last field is the inode. If the socket does not exist,
-    // the header's type is NLMSG_ERROR.
+    // The response is an nlmsghdr and an inet_diag_msg, whose last field is the inode. If the
+    // socket does not exist, the header's type is NLMSG_ERROR.
     let mut response = [0; 88];
     rustix::io::read(&kernel, &mut response).ok()?;
     let inode = u32::from_ne_bytes(*response.last_chunk()?);

@@ -1,5 +1,6 @@
-//! Ports, members, clusters and network faults for tests. Suites in other languages use this library through the binary
-//! `keystead-testbed`. Processes are killed when they are dropped, or when the test's process dies. Failures panic.
+//! Ports, members, clusters and network faults for tests. Suites in other languages use this
+//! library through the binary `keystead-testbed`. Processes are killed when they are dropped, or
+//! when the test's process dies. Failures panic.
 
 mod cgroup;
 mod cluster;

@@ -1,6 +1,6 @@
-//! The network between the members of a cluster. Every member advertises the address of a relay in front of its peer
-//! port. The relay identifies the member that connects, so each direction between two members is a separate link with
-//! its own state.
+//! The network between the members of a cluster. Every member advertises the address of a relay in
+//! front of its peer port. The relay identifies the member that connects, so each direction between
+//! two members is a separate link with its own state.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -18,8 +18,8 @@ pub struct Network {
 }
 
 impl Network {
-    /// Starts a relay at each address of `relays` that forwards to the address at the same index of `targets`. `pids`
-    /// has the process id of each member, or 0 while it is stopped.
+    /// Starts a relay at each address of `relays` that forwards to the address at the same index of
+    /// `targets`. `pids` has the process id of each member, or 0 while it is stopped.
     pub async fn start(
         relays: &[SocketAddr],
         targets: &[SocketAddr],
@@ -61,7 +61,8 @@ impl Network {
         }
     }
 
-    /// Holds back both directions of the connections that `from` dials to `to`. Those that `to` dials still work.
+    /// Holds back both directions of the connections that `from` dials to `to`. Those that `to`
+    /// dials still work.
     pub fn stall_dials(&self, from: usize, to: usize) {
         self.routes[to][from].change(|state| state.is_stalled = true);
     }
@@ -71,14 +72,16 @@ impl Network {
         self.routes.iter().flatten().for_each(|route| route.heal());
     }
 
-    /// The number of bytes that were forwarded. A test can check with it that the members use these links.
+    /// The number of bytes that were forwarded. A test can check with it that the members use these
+    /// links.
     pub fn carried_bytes(&self) -> u64 {
         let routes = self.routes.iter().flatten();
         routes.map(|route| route.carried_bytes.load(Relaxed)).sum()
     }
 }
 
-/// The index of the member that connected. `None` for a member that has exited and for any other process.
+/// The index of the member that connected. `None` for a member that has exited and for any other
+/// process.
 fn dialing_member(pids: &[Arc<AtomicU32>], client: SocketAddr, relay: SocketAddr) -> Option<usize> {
     let pids: Vec<u32> = pids.iter().map(|pid| pid.load(Relaxed)).collect();
     let running: Vec<u32> = pids.iter().copied().filter(|pid| *pid != 0).collect();

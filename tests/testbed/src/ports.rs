@@ -1,5 +1,5 @@
-//! Free ports of 127.0.0.1. A process reserves a block of ports by listening on its first port until it exits, so no
-//! other test gets them, even while their server is stopped.
+//! Free ports of 127.0.0.1. A process reserves a block of ports by listening on its first port
+//! until it exits, so no other test gets them, even while their server is stopped.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -12,7 +12,8 @@ use tokio::net::TcpSocket;
 const PORTS: Range<u16> = 12_000..32_000;
 const BLOCK_PORTS: u16 = 16;
 const BLOCKS: u16 = (PORTS.end - PORTS.start) / BLOCK_PORTS;
-/// A process that has used up this many blocks reuses its oldest one, so that a long loop leaves ports to others.
+/// A process that has used up this many blocks reuses its oldest one, so that a long loop leaves
+/// ports to others.
 const MAX_OWN_BLOCKS: usize = 128;
 
 /// The most ports that [`free_ports`] returns at once.

@@ -1,4 +1,5 @@
-//! A child process whose output goes to a log file. It is killed when it is dropped, or when this process dies.
+//! A child process whose output goes to a log file. It is killed when it is dropped, or when this
+//! process dies.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -149,7 +150,8 @@ pub(crate) fn read_log(path: &Path) -> String {
     String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned()
 }
 
-/// The kernel sends the parent-death signal when the spawning thread exits, not when its process does.
+/// The kernel sends the parent-death signal when the spawning thread exits, not when its process
+/// does.
 fn spawn_from_permanent_thread(command: Command) -> io::Result<Child> {
     type Job = (Command, mpsc::Sender<io::Result<Child>>);
     static JOBS: LazyLock<mpsc::Sender<Job>> = LazyLock::new(|| {

@@ -1,5 +1,5 @@
-//! A server process on free ports of 127.0.0.1, with its data in a temporary directory. It is killed when it is
-//! dropped.
+//! A server process on free ports of 127.0.0.1, with its data in a temporary directory. It is
+//! killed when it is dropped.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -35,7 +35,8 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// Builds the program if it is missing. A test may meanwhile wait for other servers on the same thread.
+    /// Builds the program if it is missing. A test may meanwhile wait for other servers on the same
+    /// thread.
     pub async fn build(self) {
         if self == Kind::Etcd {
             let built = tokio::task::spawn_blocking(build_oracle).await;
@@ -43,7 +44,8 @@ impl Kind {
         }
     }
 
-    /// The program's path. `None` for etcd if it is not installed; the test is then reported as skipped.
+    /// The program's path. `None` for etcd if it is not installed; the test is then reported as
+    /// skipped.
     pub fn program(self) -> Option<PathBuf> {
         match self {
             Kind::Etcd => oracle("etcd"),
@@ -72,7 +74,8 @@ pub struct Server {
 }
 
 impl Server {
-    /// Starts a new server with additional arguments. Returns `None` if `kind` is etcd and etcd is not installed.
+    /// Starts a new server with additional arguments. Returns `None` if `kind` is etcd and etcd is
+    /// not installed.
     pub async fn start(
         kind: Kind,
         arguments: &[&str],
@@ -107,8 +110,9 @@ impl Server {
         server
     }
 
-    /// Prepares a member of a cluster. It listens for peers at `peer` and advertises `peer_url`; `arguments` must
-    /// describe the cluster. Returns `None` if `kind` is etcd and etcd is not installed.
+    /// Prepares a member of a cluster. It listens for peers at `peer` and advertises `peer_url`;
+    /// `arguments` must describe the cluster. Returns `None` if `kind` is etcd and etcd is not
+    /// installed.
     pub fn member(
         kind: Kind,
         name: &str,
@@ -159,8 +163,9 @@ impl Server {
         self.client
     }
 
-    /// Uses TLS for clients from the next start on; the arguments must name the certificates. Start the server only
-    /// with [`Server::launch`] then, because the other methods wait for a response without TLS.
+    /// Uses TLS for clients from the next start on; the arguments must name the certificates. Start
+    /// the server only with [`Server::launch`] then, because the other methods wait for a response
+    /// without TLS.
     pub fn listen_encrypted(&mut self) {
         let (plain, encrypted) = (
             format!("http://{}", self.client),
@@ -228,7 +233,8 @@ impl Server {
         self.resolv_conf = Some(resolv_conf.to_owned());
     }
 
-    /// Starts the stopped server on its existing data and waits until it responds to a linearizable read.
+    /// Starts the stopped server on its existing data and waits until it responds to a linearizable
+    /// read.
     pub async fn restart(&mut self) {
         if let Err(ended) = self.try_restart().await {
             panic!(
@@ -239,14 +245,15 @@ impl Server {
         }
     }
 
-    /// Like [`Server::restart`], for a server that may fail to start. Returns its exit status in that case; its log has
-    /// the reason.
+    /// Like [`Server::restart`], for a server that may fail to start. Returns its exit status in
+    /// that case; its log has the reason.
     pub async fn try_restart(&mut self) -> Result<(), ExitStatus> {
         self.launch();
         self.response_or_end().await
     }
 
-    /// Waits until the started server responds to a linearizable read. Returns its exit status if it exits instead.
+    /// Waits until the started server responds to a linearizable read. Returns its exit status if
+    /// it exits instead.
     pub async fn response_or_end(&mut self) -> Result<(), ExitStatus> {
         let begin = Instant::now();
         while let Err(status) = self.try_read().await {
@@ -287,7 +294,8 @@ impl Server {
         self.process = Some(process);
     }
 
-    /// Whether the server was started and not stopped since. Its process may have exited unexpectedly.
+    /// Whether the server was started and not stopped since. Its process may have exited
+    /// unexpectedly.
     pub fn is_started(&self) -> bool {
         self.process.is_some()
     }
@@ -365,7 +373,8 @@ impl Server {
                 ..Default::default()
             });
             match tokio::time::timeout(Duration::from_secs(2), read).await {
-                // The server requires authentication. This refusal shows that it has applied its log, so it is ready.
+                // The server requires authentication. This refusal shows that it has applied its
+                // log, so it is ready.
                 Ok(Err(status)) if status.code() == tonic::Code::InvalidArgument => Ok(()),
                 Ok(response) => response.map(drop),
                 Err(_) => Err(tonic::Status::deadline_exceeded("no answer in 2 s")),
@@ -392,8 +401,8 @@ impl Drop for Server {
     }
 }
 
-/// The start of a command line that lets a program see this file as `/etc/resolv.conf`, with a private mount. Go
-/// programs also use Go's own resolver then, like etcd's releases.
+/// The start of a command line that lets a program see this file as `/etc/resolv.conf`, with a
+/// private mount. Go programs also use Go's own resolver then, like etcd's releases.
 pub fn resolving_by(resolv_conf: &Path) -> Vec<OsString> {
     let script = "mount --bind \"$0\" /etc/resolv.conf && exec env GODEBUG=netdns=go \"$@\"";
     let words = ["unshare", "--mount", "sh", "-c", script].map(OsString::from);
@@ -422,7 +431,8 @@ fn flags(
         .collect()
 }
 
-/// The tested binary: `KEYSTEAD_BIN`, or else the one that Cargo has built with the running program.
+/// The tested binary: `KEYSTEAD_BIN`, or else the one that Cargo has built with the running
+/// program.
 ///
 /// # Panics
 /// In a test whose commands would inherit the settings for a developer's own cluster.

@@ -73,7 +73,8 @@ pub enum Error {
         /// The cluster of the endpoints.
         cluster: u64,
     },
-    /// Another backup agent is storing a history there that the cluster does not continue, or it has other recipients.
+    /// Another backup agent is storing a history there that the cluster does not continue, or it
+    /// has other recipients.
     #[error(
         "another backup agent writes to {0}, for another cluster with the same id or with other recipients: stop it, or \
          give each its own directory or prefix"
@@ -191,8 +192,8 @@ impl From<object_store::Error> for Error {
 }
 
 impl Error {
-    /// Returns the problem if an object is missing or unusable, so that the reader can try another. Other errors stay
-    /// errors.
+    /// Returns the problem if an object is missing or unusable, so that the reader can try another.
+    /// Other errors stay errors.
     pub(crate) fn into_problem(self) -> Result<Problem, Error> {
         match self {
             Error::Problem(problem) => Ok(problem),

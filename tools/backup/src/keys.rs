@@ -1,4 +1,5 @@
-//! Encryption with age. The backup agent needs only public keys; the private ones are needed to restore and to verify.
+//! Encryption with age. The backup agent needs only public keys; the private ones are needed to
+//! restore and to verify.
 
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};

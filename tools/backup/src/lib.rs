@@ -1,13 +1,18 @@
-//! Continuous backup to a directory or a bucket, and point-in-time recovery. Snapshots alone lose all later writes, so the
-//! *backup agent* also stores every change. It is a client, and needs neither locks nor overwrites from the storage.
+//! Continuous backup to a directory or a bucket, and point-in-time recovery. Snapshots alone lose
+//! all later writes, so the *backup agent* also stores every change. It is a client, and needs
+//! neither locks nor overwrites from the storage.
 //!
 //! # Terms
 //!
-//! - A *chain* is an unbroken sequence of one source's changes, with periodic snapshots. A backup has one or more.
-//! - A *mark* is a position in a chain, and a *chunk* is an object with the changes between two marks.
+//! - A *chain* is an unbroken sequence of one source's changes, with periodic snapshots. A backup
+//!   has one or more.
+//! - A *mark* is a position in a chain, and a *chunk* is an object with the changes between two
+//!   marks.
 //! - A chain's *head* records where it ends, and its *label* which history it belongs to.
-//! - A *run* is a part of a chain without missing chunks. From its first snapshot on, it is a restorable [`Span`].
-//! - *Run time* is the total time for which agents have run on a backup. It measures the age of objects.
+//! - A *run* is a part of a chain without missing chunks. From its first snapshot on, it is a
+//!   restorable [`Span`].
+//! - *Run time* is the total time for which agents have run on a backup. It measures the age of
+//!   objects.
 //!
 //! # The path of a change
 //!
@@ -21,7 +26,8 @@
 //! # Invariants
 //!
 //! - Histories never mix: where the source cannot continue a chain, a new one begins.
-//! - Objects are never overwritten. Two agents write overlapping chunks to the newest chain, and a restore uses either.
+//! - Objects are never overwritten. Two agents write overlapping chunks to the newest chain, and a
+//!   restore uses either.
 //! - A chunk is deleted only if it has expired, or if a merged one with its changes was read back.
 //! - A restore never skips a change. It fails if it finds no intact object with that change.
 //! - A jump of the wall clock neither reorders chains nor expires a restorable state.

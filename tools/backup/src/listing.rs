@@ -1,4 +1,5 @@
-//! Lists the states that a backup can restore, based only on the names of its objects: `keystead backup list`.
+//! Lists the states that a backup can restore, based only on the names of its objects:
+//! `keystead backup list`.
 
 use std::fmt;
 
@@ -15,7 +16,8 @@ const LISTINGS: usize = 3;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Listing {
-    /// The spans, in the order in which their chains began. Spans written by two backup agents may overlap.
+    /// The spans, in the order in which their chains began. Spans written by two backup agents may
+    /// overlap.
     pub spans: Vec<Span>,
     /// What is missing. Corruption is detected only when the objects are read.
     pub problems: Vec<Problem>,
@@ -41,7 +43,8 @@ pub struct Span {
     pub last: Point,
     /// The number of snapshots.
     pub snapshots: usize,
-    /// The end of the earlier spans, if this one begins later. Nothing between the two can be restored.
+    /// The end of the earlier spans, if this one begins later. Nothing between the two can be
+    /// restored.
     pub gap_after: Option<Point>,
 }
 
@@ -68,7 +71,8 @@ pub async fn list(storage: &Storage) -> Result<Listing, Error> {
     Ok(Listing::of(&chains(storage).await?))
 }
 
-/// The chains whose first snapshot was stored, in the order in which they began. There is at least one.
+/// The chains whose first snapshot was stored, in the order in which they began. There is at least
+/// one.
 pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
     let mut chains = Vec::new();
     for dir in dirs(storage).await? {

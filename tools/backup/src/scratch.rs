@@ -1,4 +1,5 @@
-//! Private temporary directories. They hold copies of the data, so the next command removes those of a killed one.
+//! Private temporary directories. They hold copies of the data, so the next command removes those
+//! of a killed one.
 
 use std::fs::{self, File, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
@@ -19,7 +20,8 @@ pub struct Scratch {
 }
 
 impl Scratch {
-    /// Creates a temporary directory, and removes those that this user's exited processes left behind.
+    /// Creates a temporary directory, and removes those that this user's exited processes left
+    /// behind.
     ///
     /// # Errors
     /// [`Error::Temporary`].

@@ -1,5 +1,6 @@
-//! The two kinds of timestamp in a backup. [`Time`] comes from the wall clock of the backup agent's host, and is used
-//! to resolve `--time`. [`RunTime`] comes from monotonic clocks, and determines the age of objects.
+//! The two kinds of timestamp in a backup. [`Time`] comes from the wall clock of the backup agent's
+//! host, and is used to resolve `--time`. [`RunTime`] comes from monotonic clocks, and determines
+//! the age of objects.
 
 use std::fmt;
 use std::time::Duration;
@@ -54,8 +55,9 @@ impl fmt::Display for Time {
     }
 }
 
-/// For how many milliseconds backup agents have run on a backup. Each continues from the highest count that is stored,
-/// so no change of a wall clock makes anything old. Objects of format 1 have the count 0.
+/// For how many milliseconds backup agents have run on a backup. Each continues from the highest
+/// count that is stored, so no change of a wall clock makes anything old. Objects of format 1 have
+/// the count 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RunTime(pub(crate) u64);
 

@@ -1,5 +1,5 @@
-//! The host names that endpoints have as their addresses: what each resolves to, and when to look it up again. It does
-//! no I/O.
+//! The host names that endpoints have as their addresses: what each resolves to, and when to look
+//! it up again. It does no I/O.
 
 use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
@@ -36,7 +36,8 @@ struct Entry {
 }
 
 impl Hosts {
-    /// The addresses of a host, which are empty until its first lookup has ended. `None` if it is not looked up.
+    /// The addresses of a host, which are empty until its first lookup has ended. `None` if it is
+    /// not looked up.
     pub fn addresses(&self, name: &str) -> Option<&[IpAddr]> {
         Some(&self.entry(name)?.addresses)
     }
@@ -95,7 +96,8 @@ impl Hosts {
         self.schedule.pop_first().map(|(_, name)| name)
     }
 
-    /// Stores the result of a lookup, and schedules the next one. Returns the failure if the last lookup had none.
+    /// Stores the result of a lookup, and schedules the next one. Returns the failure if the last
+    /// lookup had none.
     pub(crate) fn record(
         &mut self,
         name: &Arc<str>,

@@ -1,4 +1,5 @@
-//! What a catalog keeps of one key of the registry. It shares no memory with the message that brought the key.
+//! What a catalog keeps of one key of the registry. It shares no memory with the message that
+//! brought the key.
 
 use keystead_client::{BadAddress, Endpoint, Host, Location};
 
@@ -19,7 +20,8 @@ pub struct Instance {
     pub weight: f64,
     /// See [`Endpoint::tags`].
     pub tags: Box<[Box<str>]>,
-    /// The metadata as JSON text, which takes a tenth of the memory of its parsed form. Empty unless it is an object.
+    /// The metadata as JSON text, which takes a tenth of the memory of its parsed form. Empty
+    /// unless it is an object.
     pub metadata: Box<str>,
     /// The revision at which the key was last written.
     pub revision: i64,

@@ -1,5 +1,6 @@
-//! Looks up the catalog's host names when they are due, so that no query waits for another name server. A forwarder
-//! such as dnsmasq does not follow an alias, and so its clients need the addresses in the response.
+//! Looks up the catalog's host names when they are due, so that no query waits for another name
+//! server. A forwarder such as dnsmasq does not follow an alias, and so its clients need the
+//! addresses in the response.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -86,7 +87,8 @@ async fn look_up(
     resolver: Result<Arc<Dns>, String>,
     name: Arc<str>,
 ) -> (Arc<str>, Result<Addresses, String>) {
-    // The name is absolute. Through a search list it could lead back to this server, which would confirm itself for ever.
+    // The name is absolute. Through a search list it could lead back to this server, which would
+    // confirm itself for ever.
     let found = async { resolver?.addresses(&format!("{name}.")).await };
     let found = found.await;
     (name, found)

@@ -1,5 +1,5 @@
-//! Every key of the registry, grouped by service. It remembers which services changed, so that a change costs as much
-//! as its own service, however large the registry is.
+//! Every key of the registry, grouped by service. It remembers which services changed, so that a
+//! change costs as much as its own service, however large the registry is.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::mem;
@@ -17,7 +17,8 @@ type Key = Arc<[u8]>;
 pub(crate) struct Registrations {
     prefix: Vec<u8>,
     services: HashMap<Arc<str>, BTreeMap<Key, Arc<Instance>>>,
-    /// The service of each key. A deletion has no value, and the key alone does not tell where its address begins.
+    /// The service of each key. A deletion has no value, and the key alone does not tell where its
+    /// address begins.
     owners: HashMap<Key, Arc<str>>,
     changed: BTreeSet<Arc<str>>,
     pub(crate) fallback: Fallback<Arc<str>, Arc<Instance>>,
@@ -48,7 +49,8 @@ impl Registrations {
             .written(&name, &entry.endpoint.address, Instant::now());
         self.changed.insert(name.clone());
 
-        // The mark of a maintenance is no registration. An instance that runs meanwhile has a failing one.
+        // The mark of a maintenance is no registration. An instance that runs meanwhile has a
+        // failing one.
         if entry.is_in_maintenance() && entry.process.is_none() {
             return;
         }

@@ -1,5 +1,5 @@
-//! Keeps the catalog in sync with the cluster. Readers see whole revisions only, and the old services until a new read
-//! of the registry is complete.
+//! Keeps the catalog in sync with the cluster. Readers see whole revisions only, and the old
+//! services until a new read of the registry is complete.
 
 use std::mem;
 use std::sync::Arc;
@@ -45,7 +45,8 @@ impl<C: Catalog> CatalogUpdater<C> {
     /// Runs until the client is closed.
     ///
     /// # Errors
-    /// The cluster refused the first read. A later refusal only makes the catalog stale, like an outage.
+    /// The cluster refused the first read. A later refusal only makes the catalog stale, like an
+    /// outage.
     pub async fn run(mut self, client: &Client) -> Result<(), Error> {
         loop {
             self.revision = None;

@@ -1,5 +1,6 @@
-//! Determines whether a snapshot continues an earlier history. For Keystead, its timelines record this. For a source
-//! without them, it is inferred from the revisions and from the rows at the earlier cursor.
+//! Determines whether a snapshot continues an earlier history. For Keystead, its timelines record
+//! this. For a source without them, it is inferred from the revisions and from the rows at the
+//! earlier cursor.
 
 use std::path::Path;
 
@@ -18,7 +19,8 @@ pub enum Ancestry {
     Continues,
     /// Nothing contradicts that it continues, but a compaction or a purge has removed the proof.
     Unknown,
-    /// It is of another cluster, or of one that has started again from a snapshot file or without data.
+    /// It is of another cluster, or of one that has started again from a snapshot file or without
+    /// data.
     Other,
 }
 
@@ -68,7 +70,8 @@ impl Ancestry {
     }
 }
 
-/// Whether promotions or restores have led from `ancestor` to `timeline`. `None` stands for any source without a timeline.
+/// Whether promotions or restores have led from `ancestor` to `timeline`. `None` stands for any
+/// source without a timeline.
 pub fn descends(timeline: &Timeline, ancestor: Option<&Timeline>) -> bool {
     let id = match ancestor {
         // A restored cluster gets its id from its first feed.

@@ -3,13 +3,15 @@
 use keystead_client::{Error, Kind};
 use keystead_server::snapshot::FileError;
 
-/// Why no batch or no snapshot was returned. A feed stays where it was, and may be asked again after any error.
+/// Why no batch or no snapshot was returned. A feed stays where it was, and may be asked again
+/// after any error.
 #[derive(Debug, thiserror::Error)]
 pub enum FeedError {
     /// The source cannot continue from this position. Take a snapshot.
     #[error("a new snapshot is needed: {0}")]
     NeedsSnapshot(GapReason),
-    /// No member responded, or the one that did has no quorum. The next attempt may use another endpoint.
+    /// No member responded, or the one that did has no quorum. The next attempt may use another
+    /// endpoint.
     #[error("the source is not available: {0}")]
     Unreachable(Error),
     /// The source refused the password, or the user does not have the role root.
@@ -29,7 +31,8 @@ pub enum FeedError {
 /// Why a source cannot continue from a cursor.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum GapReason {
-    /// The member has purged that part of its log, or the cluster was promoted since. The text is the member's.
+    /// The member has purged that part of its log, or the cluster was promoted since. The text is
+    /// the member's.
     #[error("{0}")]
     Log(String),
     /// The cursor is a position in a log, and the source is etcd or an older Keystead.
@@ -80,8 +83,8 @@ impl From<Error> for FeedError {
     }
 }
 
-/// How often an attempt is repeated with a new token before the error is returned. Every change of users or roles may
-/// invalidate the token again.
+/// How often an attempt is repeated with a new token before the error is returned. Every change of
+/// users or roles may invalidate the token again.
 pub(crate) const MAX_TOKEN_RENEWALS: u32 = 4;
 
 /// Whether the source rejects the client's credentials, so that a retry cannot succeed.

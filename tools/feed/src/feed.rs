@@ -1,4 +1,5 @@
-//! The consumer's side of a feed: one batch at a time. The client decides where and when to continue after an error.
+//! The consumer's side of a feed: one batch at a time. The client decides where and when to
+//! continue after an error.
 
 use keystead_client::relay::Pacer;
 use keystead_proto::replication::Batch;
@@ -16,7 +17,8 @@ pub struct Feed {
     /// The reader, while no task has it.
     idle: Option<Reader>,
     reading: Option<Task<(Reader, Result<Batch, FeedError>)>>,
-    /// A batch that looks complete but lacks the result of a refresh. It is returned together with the next one.
+    /// A batch that looks complete but lacks the result of a refresh. It is returned together with
+    /// the next one.
     outdated: Option<Batch>,
     refresh: watch::Sender<()>,
     pacer: Pacer,
@@ -50,9 +52,9 @@ impl Feed {
         }
     }
 
-    /// The next batch, which begins exactly where the last one ended. It has about a megabyte at most, but always whole
-    /// log entries or revisions. While the source has a quorum, a batch comes about once a second even without changes.
-    /// No batch is lost when the future is dropped.
+    /// The next batch, which begins exactly where the last one ended. It has about a megabyte at
+    /// most, but always whole log entries or revisions. While the source has a quorum, a batch
+    /// comes about once a second even without changes. No batch is lost when the future is dropped.
     ///
     /// # Errors
     /// See [`FeedError`]. The next call tries again, after a pause if errors repeat.
@@ -77,9 +79,10 @@ impl Feed {
         }
     }
 
-    /// Makes a feed of a [history](crate::Kind::History) ask its source again. The next batch that ends at its
-    /// `source_position` then has the keys, leases and compaction that the source had after this call, and the users
-    /// have not changed. This works while the source has an alarm. A feed of a log is always exact, and ignores it.
+    /// Makes a feed of a [history](crate::Kind::History) ask its source again. The next batch that
+    /// ends at its `source_position` then has the keys, leases and compaction that the source had
+    /// after this call, and the users have not changed. This works while the source has an alarm. A
+    /// feed of a log is always exact, and ignores it.
     pub fn refresh(&mut self) {
         self.refresh.send_replace(());
     }

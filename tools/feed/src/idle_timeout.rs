@@ -2,5 +2,6 @@
 
 use std::time::Duration;
 
-/// Far longer than the pause between two messages of a working source. It restarts with every part of a message.
+/// Far longer than the pause between two messages of a working source. It restarts with every part
+/// of a message.
 pub(crate) const IDLE_TIMEOUT: Duration = Duration::from_secs(5);

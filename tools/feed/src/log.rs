@@ -12,7 +12,8 @@ use crate::idle_timeout::IDLE_TIMEOUT;
 /// Reads the log after a cursor.
 pub(crate) struct Log {
     relay: Relay,
-    /// How many members to ask before a snapshot is needed, because their logs begin at different positions.
+    /// How many members to ask before a snapshot is needed, because their logs begin at different
+    /// positions.
     endpoints: usize,
     cursor: Cursor,
     /// The source's revision at the cursor, if it is known.
@@ -34,7 +35,8 @@ impl Log {
         }
     }
 
-    /// Opens the log at its end. From then on, the member retains it. `None` if the source does not offer its log.
+    /// Opens the log at its end. From then on, the member retains it. `None` if the source does not
+    /// offer its log.
     pub(crate) async fn at_end(relay: Relay, endpoints: usize) -> Result<Option<Self>, FeedError> {
         let mut log = Self::after(relay, endpoints, Cursor::default());
         let (mut asked, mut renewals) = (1, 0);
@@ -45,7 +47,8 @@ impl Log {
                 Err(error) if error.is_stale_token() && renewals < MAX_TOKEN_RENEWALS => {
                     renewals += 1
                 }
-                // A standby among the endpoints refuses the call, and the client then moves to the next one.
+                // A standby among the endpoints refuses the call, and the client then moves to the
+                // next one.
                 Err(FeedError::Unreachable(error))
                     if asked < endpoints && !error.endpoint.is_empty() =>
                 {
@@ -68,7 +71,8 @@ impl Log {
         self.unread.as_ref()?.timeline.clone()
     }
 
-    /// Continues at `position`, where the source had `revision`. Returns the cursor there and the source's cluster id.
+    /// Continues at `position`, where the source had `revision`. Returns the cursor there and the
+    /// source's cluster id.
     pub(crate) async fn seek(
         &mut self,
         position: u64,
@@ -100,7 +104,8 @@ impl Log {
         let is_complete = end(&batch).position == batch.source_position;
         let has_records = batch.changes.iter().any(|it| !it.records.is_empty());
         let unchanged = self.revision.filter(|_| !has_records);
-        // Two restored clusters begin with equal entries, so until their first write only the revision tells them apart.
+        // Two restored clusters begin with equal entries, so until their first write only the
+        // revision tells them apart.
         if is_complete && unchanged.is_some_and(|revision| revision != batch.source_revision) {
             self.stream = None;
             return Err(GapReason::Restored.into());
@@ -129,7 +134,8 @@ impl Log {
         }
     }
 
-    /// The next batch of the stream, which is first opened at `after` if necessary. An error closes the stream.
+    /// The next batch of the stream, which is first opened at `after` if necessary. An error closes
+    /// the stream.
     async fn receive(&mut self, after: Option<Cursor>) -> Result<Batch, Error> {
         let mut stream = match self.stream.take() {
             Some(stream) => stream,

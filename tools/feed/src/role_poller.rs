@@ -1,7 +1,8 @@
-//! Finds the primary among the endpoints of several clusters, and notices when another cluster takes its place.
+//! Finds the primary among the endpoints of several clusters, and notices when another cluster
+//! takes its place.
 //!
-//! A feed stays with its cluster even if that is demoted, because a standby needs its last changes. A consumer that wants
-//! the newest writes lets a `RolePoller` choose the source.
+//! A feed stays with its cluster even if that is demoted, because a standby needs its last changes.
+//! A consumer that wants the newest writes lets a `RolePoller` choose the source.
 
 use std::time::Duration;
 
@@ -18,7 +19,8 @@ use crate::task::Task;
 
 /// The pause between two requests to an endpoint.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long the other endpoints may take once a primary has responded. A later response may still correct the choice.
+/// How long the other endpoints may take once a primary has responded. A later response may still
+/// correct the choice.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Keeps asking each endpoint of a client for its role, over a connection of its own.
@@ -76,8 +78,8 @@ impl RolePoller {
         })
     }
 
-    /// Chooses a primary that no other cluster has superseded. `known` is the consumer's timeline: a cluster that
-    /// continues it is preferred, and its ancestors are refused.
+    /// Chooses a primary that no other cluster has superseded. `known` is the consumer's timeline:
+    /// a cluster that continues it is preferred, and its ancestors are refused.
     ///
     /// # Errors
     /// See [`NoPrimary`].
@@ -100,9 +102,9 @@ impl RolePoller {
         Ok(Primary { source, status })
     }
 
-    /// Waits until `primary` has the wrong endpoints: one of them is outdated, or another one leads to the same cluster or
-    /// to its successor. `timeline` is that of its feed. It also returns when the client's profile has
-    /// other endpoints, which need a new poller.
+    /// Waits until `primary` has the wrong endpoints: one of them is outdated, or another one leads
+    /// to the same cluster or to its successor. `timeline` is that of its feed. It also returns
+    /// when the client's profile has other endpoints, which need a new poller.
     pub async fn moved(&self, primary: &Primary, timeline: Option<&Timeline>) {
         let is_wrong = |(endpoint, status, outdated): (&String, &RoleStatus, Option<Outdated>)| {
             let is_related = status.is_same_cluster(&primary.status) || status.continues(timeline);
@@ -124,8 +126,8 @@ impl RolePoller {
         }
     }
 
-    /// The endpoints of the cluster that has the newest writes, by the last responses. `known` is as for
-    /// [`primary`](Self::primary).
+    /// The endpoints of the cluster that has the newest writes, by the last responses. `known` is
+    /// as for [`primary`](Self::primary).
     pub fn newest(&self, known: Option<&Timeline>) -> Option<Vec<String>> {
         let responses = self.responses.borrow();
         let chosen = responses.choose(known)?;
@@ -135,7 +137,8 @@ impl RolePoller {
         Some(own.map(|(endpoint, ..)| endpoint.clone()).collect())
     }
 
-    /// The endpoints whose last response has a role and a timeline id that `fits` accepts. None if there is none.
+    /// The endpoints whose last response has a role and a timeline id that `fits` accepts. None if
+    /// there is none.
     pub fn matching(&self, fits: impl Fn(Role, Option<u64>) -> bool) -> Option<Vec<String>> {
         let responses = self.responses.borrow();
         let assessed = responses.assessed(None).into_iter();
@@ -145,8 +148,8 @@ impl RolePoller {
         (!endpoints.is_empty()).then_some(endpoints)
     }
 
-    /// The endpoints that responded last time, if only with a refusal. A client stays connected to such an endpoint, so
-    /// it must not be given one of the wrong cluster.
+    /// The endpoints that responded last time, if only with a refusal. A client stays connected to
+    /// such an endpoint, so it must not be given one of the wrong cluster.
     pub fn responding(&self) -> Vec<String> {
         let responses = self.responses.borrow();
         let all = responses.0.iter();

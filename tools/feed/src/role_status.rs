@@ -80,7 +80,8 @@ impl RoleStatus {
         }
     }
 
-    /// Compares the cluster with the other `primaries`, and with a timeline that was `known` before.
+    /// Compares the cluster with the other `primaries`, and with a timeline that was `known`
+    /// before.
     pub(crate) fn outdated(
         &self,
         primaries: &[&RoleStatus],
@@ -99,7 +100,8 @@ impl RoleStatus {
         if own.is_some_and(|own| primaries.iter().any(|it| it.overrules(own))) {
             return Some(Outdated::Overruled);
         }
-        // Only a running primary outdates a source without a timeline, because the data may have moved back to etcd.
+        // Only a running primary outdates a source without a timeline, because the data may have
+        // moved back to etcd.
         let known = known.filter(|_| own.is_some());
         let others = primaries.iter().filter_map(|it| it.timeline.as_ref());
         let mut later = others.chain(known);

@@ -14,7 +14,8 @@ use crate::history::{self, History};
 use crate::log::Log;
 use crate::task::Task;
 
-/// How long to wait for a part of a snapshot. Keystead writes the whole file before it sends the first one.
+/// How long to wait for a part of a snapshot. Keystead writes the whole file before it sends the
+/// first one.
 const PART_LIMIT: Duration = Duration::from_secs(1800);
 
 /// A Keystead or etcd cluster. Cheap to clone.
@@ -28,7 +29,8 @@ pub struct Source {
 pub enum Kind {
     /// From Keystead's log, which has every change in its exact order.
     Log,
-    /// With etcd's API. Keys are exact; leases without keys and compactions come a second or two late.
+    /// With etcd's API. Keys are exact; leases without keys and compactions come a second or two
+    /// late.
     History,
 }
 
@@ -65,7 +67,8 @@ impl Source {
         Ok(log.map_or(Kind::History, |_| Kind::Log))
     }
 
-    /// The source's timeline. A restored cluster reports none in its status until this call or a feed has completed it.
+    /// The source's timeline. A restored cluster reports none in its status until this call or a
+    /// feed has completed it.
     ///
     /// # Errors
     /// [`FeedError::Unreachable`] and [`FeedError::Refused`].
@@ -74,7 +77,8 @@ impl Source {
         Ok(log.and_then(|log| log.timeline()))
     }
 
-    /// The changes after a cursor that a snapshot or a batch of this source gave. The first batch connects.
+    /// The changes after a cursor that a snapshot or a batch of this source gave. The first batch
+    /// connects.
     pub async fn follow(&self, after: Cursor) -> Feed {
         let pacer = self.relay().pacer();
         match after.by_revision {
@@ -83,8 +87,8 @@ impl Source {
         }
     }
 
-    /// Saves and checks a snapshot in `file`, and returns the feed that continues exactly after it. A Keystead member
-    /// retains its log for the feed from before the snapshot on.
+    /// Saves and checks a snapshot in `file`, and returns the feed that continues exactly after it.
+    /// A Keystead member retains its log for the feed from before the snapshot on.
     ///
     /// # Errors
     /// Every [`FeedError`]. The file may exist then, but must not be used.
@@ -128,8 +132,8 @@ impl Source {
         Ok((snapshot, Feed::of_history(history, self.relay().pacer())))
     }
 
-    /// Saves a snapshot of the member at `endpoint`. A file does not name its cluster, and other endpoints may lead to
-    /// another one, such as a standby.
+    /// Saves a snapshot of the member at `endpoint`. A file does not name its cluster, and other
+    /// endpoints may lead to another one, such as a standby.
     async fn save<A>(
         &self,
         file: &Path,
@@ -154,7 +158,8 @@ impl Source {
             .await?)
     }
 
-    /// A member that knows no leader refuses the relay's calls at once. Their responses may wait behind a large message.
+    /// A member that knows no leader refuses the relay's calls at once. Their responses may wait
+    /// behind a large message.
     fn relay(&self) -> Relay {
         let options = CallOptions {
             requires_leader: true,

@@ -4,8 +4,8 @@ use std::panic::resume_unwind;
 
 use tokio::task::JoinHandle;
 
-/// Runs a future even while its owner is not polled. A suspended call would miss its deadline, and a suspended login
-/// would block the client's other calls.
+/// Runs a future even while its owner is not polled. A suspended call would miss its deadline, and
+/// a suspended login would block the client's other calls.
 pub(crate) struct Task<T>(JoinHandle<T>);
 
 impl<T: Send + 'static> Task<T> {

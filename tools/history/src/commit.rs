@@ -1,8 +1,10 @@
-//! Sends the writes of a plan as one transaction: either all keys change in one revision, or none does.
+//! Sends the writes of a plan as one transaction: either all keys change in one revision, or none
+//! does.
 //!
-//! A server limits the operations along each path through nested transactions, so a tree of them holds as many writes as
-//! fit into a request. A failed comparison normally skips only the writes of its own leaf. Here it selects a put with a
-//! lease that does not exist, for which the server refuses the whole request before it writes anything.
+//! A server limits the operations along each path through nested transactions, so a tree of them
+//! holds as many writes as fit into a request. A failed comparison normally skips only the writes
+//! of its own leaf. Here it selects a put with a lease that does not exist, for which the server
+//! refuses the whole request before it writes anything.
 //!
 //! ```text
 //! then ─┬─ if 16 keys are unchanged then write them else put with a missing lease
@@ -15,7 +17,8 @@ use keystead_client::{Client, Compare, Delete, KeyRange, Kind, Op, Put, Relation
 use crate::batches::is_too_large;
 use crate::error::Error;
 
-/// The operations on each level. Servers allow 128 on a path by default, which is enough for billions of keys.
+/// The operations on each level. Servers allow 128 on a path by default, which is enough for
+/// billions of keys.
 const FAN_OUT: usize = 16;
 
 /// The change of one key.
@@ -28,8 +31,9 @@ pub(crate) struct Write {
     pub expected: i64,
 }
 
-/// Makes the writes, and returns the first and the last revision. Writes that exceed one request take several if
-/// `may_split` is set, or if they only create keys: no reader can then see a mix of old and new values.
+/// Makes the writes, and returns the first and the last revision. Writes that exceed one request
+/// take several if `may_split` is set, or if they only create keys: no reader can then see a mix of
+/// old and new values.
 pub(crate) async fn commit(
     client: &Client,
     writes: &[Write],
@@ -68,8 +72,9 @@ async fn send(client: &Client, parts: &[&[Write]]) -> Result<Option<(i64, i64)>,
     Ok(revisions)
 }
 
-/// Divides the writes into parts that the server accepts. It checks the size and the permissions of a transaction even
-/// if that does not run, so a part that it would refuse is found before any other is written.
+/// Divides the writes into parts that the server accepts. It checks the size and the permissions of
+/// a transaction even if that does not run, so a part that it would refuse is found before any
+/// other is written.
 async fn split<'a>(client: &Client, writes: &'a [Write]) -> Result<Vec<&'a [Write]>, Error> {
     let (mut parts, mut untried) = (Vec::new(), vec![writes]);
     while let Some(part) = untried.pop() {
@@ -91,7 +96,8 @@ async fn split<'a>(client: &Client, writes: &'a [Write]) -> Result<Vec<&'a [Writ
     Ok(parts)
 }
 
-/// Refuses writes that cannot fit even without overhead. A server may hide its status or not report its quota.
+/// Refuses writes that cannot fit even without overhead. A server may hide its status or not report
+/// its quota.
 async fn check_quota(client: &Client, writes: &[Write]) -> Result<(), Error> {
     let status = client.status().await.ok();
     let Some(status) = status.filter(|it| it.db_size_quota_bytes > 0) else {

@@ -5,7 +5,8 @@ use std::io;
 use jiff::Timestamp;
 use keystead_backup::ChainId;
 
-/// Why an operation failed. Only after [`Error::Interrupted`] and [`Error::Conflict`] may keys have been changed.
+/// Why an operation failed. Only after [`Error::Interrupted`] and [`Error::Conflict`] may keys have
+/// been changed.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A call to the cluster failed.

@@ -1,4 +1,5 @@
-//! The file of `export` and `import`: JSON in which a change of one key, or of one line of a value, changes one line.
+//! The file of `export` and `import`: JSON in which a change of one key, or of one line of a value,
+//! changes one line.
 //!
 //! ```json
 //! {
@@ -130,7 +131,8 @@ fn read_keys<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<Bytes, Bytes
         }
     }
 
-    // YAML that was cut off after `keys:` must not count as an empty map, which --prune would act on.
+    // YAML that was cut off after `keys:` must not count as an empty map, which --prune would act
+    // on.
     from.deserialize_any(Keys)
 }
 
@@ -210,7 +212,8 @@ fn quoted(text: &str) -> String {
     Value::from(text).to_string()
 }
 
-/// Writes `\xNN` for bytes that are not UTF-8, and for a backslash that would be read as the beginning of that.
+/// Writes `\xNN` for bytes that are not UTF-8, and for a backslash that would be read as the
+/// beginning of that.
 fn escape(key: &[u8]) -> String {
     let mut text = String::with_capacity(key.len());
     for chunk in key.utf8_chunks() {

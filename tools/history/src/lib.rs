@@ -1,4 +1,5 @@
-//! Lists who changed which keys and when, reverts changes, and moves keys between a cluster and a file.
+//! Lists who changed which keys and when, reverts changes, and moves keys between a cluster and a
+//! file.
 //!
 //! ```text
 //! listing   the History service, or a watch on etcd ─► changes, newest first

@@ -29,8 +29,8 @@ pub struct Listing {
     pub changes: Vec<Change>,
     /// Whether the limit has left out older ones.
     pub more: bool,
-    /// If changes are missing because of a compaction, its revision. Up to there, only the last put of each key that still
-    /// existed is listed.
+    /// If changes are missing because of a compaction, its revision. Up to there, only the last put
+    /// of each key that still existed is listed.
     pub compacted: Option<i64>,
     /// Whether new revisions get a time and an author.
     pub authors: Authors,

@@ -1,7 +1,8 @@
 //! The writes that bring keys to a wanted state, and their execution.
 //!
-//! Every write compares its key with what the plan has read, so it overwrites nothing that the plan has not seen. A key
-//! that is as wanted needs no write, so after an error a plan can be made and applied again.
+//! Every write compares its key with what the plan has read, so it overwrites nothing that the plan
+//! has not seen. A key that is as wanted needs no write, so after an error a plan can be made and
+//! applied again.
 
 use bytes::Bytes;
 use keystead_client::{Client, KeyValue};
@@ -48,8 +49,8 @@ pub enum Action {
     Delete,
     /// It stays, because it was changed later: at this revision, if that is known.
     KeepLater(Option<i64>),
-    /// The key is skipped, because it has or had a lease. Such a key signals that a client is alive, so only that
-    /// client may write it.
+    /// The key is skipped, because it has or had a lease. Such a key signals that a client is
+    /// alive, so only that client may write it.
     KeepLeased,
 }
 
@@ -115,12 +116,13 @@ impl Plan {
         self.report
     }
 
-    /// Makes all writes in one revision. Writes that exceed one request take several if they only create keys, or with
-    /// `may_split`.
+    /// Makes all writes in one revision. Writes that exceed one request take several if they only
+    /// create keys, or with `may_split`.
     ///
     /// # Errors
-    /// [`Error::Conflict`] and [`Error::Interrupted`] say how many keys were changed. After [`Error::TooLarge`],
-    /// [`Error::ValueTooLarge`], [`Error::Quota`] and [`Error::Cluster`], none was.
+    /// [`Error::Conflict`] and [`Error::Interrupted`] say how many keys were changed. After
+    /// [`Error::TooLarge`], [`Error::ValueTooLarge`], [`Error::Quota`] and [`Error::Cluster`], none
+    /// was.
     pub async fn apply(mut self, client: &Client, may_split: bool) -> Result<Report, Error> {
         self.report.revisions = commit(client, &self.writes, may_split).await?;
         Ok(self.report)

@@ -1,4 +1,5 @@
-//! Reads keys as they were at an earlier point in time: from the cluster's history, or from a backup.
+//! Reads keys as they were at an earlier point in time: from the cluster's history, or from a
+//! backup.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -135,8 +136,8 @@ impl Backup<'_> {
         Ok(touched)
     }
 
-    /// The keys of another cluster must not be written here by mistake. A restored cluster has a new id, so a user may name
-    /// the chain.
+    /// The keys of another cluster must not be written here by mistake. A restored cluster has a
+    /// new id, so a user may name the chain.
     async fn state(&self, target: Target) -> Result<PastState, Error> {
         let state = self.archive.state(target).await?;
         if state.span().cluster_id != self.cluster_id && self.archive.chain.is_none() {

@@ -1,5 +1,6 @@
-//! The prefix that limits an undo or an import. One without its final slash also matches its neighbours: `app` matches
-//! `app2/db`. That is usually a typing mistake, so a plan that would change a neighbour is refused.
+//! The prefix that limits an undo or an import. One without its final slash also matches its
+//! neighbours: `app` matches `app2/db`. That is usually a typing mistake, so a plan that would
+//! change a neighbour is refused.
 
 use bytes::Bytes;
 use keystead_client::KeyRange;

@@ -16,7 +16,8 @@ const CHANGES: &str = "/keystead.history.History/Changes";
 const REVISION_AT: &str = "/keystead.history.History/RevisionAt";
 const ENABLE: &str = "/keystead.history.History/Enable";
 
-/// The last revision that was made at `time` or before. With `serializable`, a member responds even without a quorum.
+/// The last revision that was made at `time` or before. With `serializable`, a member responds even
+/// without a quorum.
 ///
 /// # Errors
 /// [`Error::Unsupported`], [`Error::Disabled`], [`Error::TooEarly`] and [`Error::Cluster`].
@@ -48,7 +49,8 @@ pub async fn enable(client: &Client) -> Result<(), Error> {
     decode::<EnableResponse>(relay.write(ENABLE, &request).await).map(drop)
 }
 
-/// The client for reads of this consistency. By default, a member without a leader refuses every call.
+/// The client for reads of this consistency. By default, a member without a leader refuses every
+/// call.
 pub(crate) fn for_reads(client: &Client, serializable: bool) -> Client {
     let options = client.call_options();
     client.with_options(CallOptions {

@@ -24,7 +24,8 @@ pub struct Exported {
     pub revision: i64,
 }
 
-/// Writes the keys with this prefix. `scan` gives the revision and the consistency. Its memory does not grow with the keys.
+/// Writes the keys with this prefix. `scan` gives the revision and the consistency. Its memory does
+/// not grow with the keys.
 ///
 /// # Errors
 /// [`Error::Cluster`] and [`Error::Output`]. What was written until then is not valid JSON.

@@ -33,12 +33,13 @@ pub struct Undo<'a> {
 }
 
 impl Undo<'_> {
-    /// Plans to restore the keys that `revision` changed to their previous state. A key is skipped if its value is no
-    /// longer the one that the revision wrote. Values are compared, not revisions, so that consecutive undos work.
+    /// Plans to restore the keys that `revision` changed to their previous state. A key is skipped
+    /// if its value is no longer the one that the revision wrote. Values are compared, not
+    /// revisions, so that consecutive undos work.
     ///
     /// # Errors
-    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`], [`Error::AmbiguousPrefix`] and
-    /// [`Error::Cluster`].
+    /// [`Error::Compacted`] without a backup, [`Error::Backup`], [`Error::OtherCluster`],
+    /// [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn revision(&self, revision: i64) -> Result<Plan, Error> {
         let keys = self.prefix.range();
         let touched = match point_in_time::touched(self.client, &keys, revision).await {
@@ -54,8 +55,9 @@ impl Undo<'_> {
         plan.within(&self.prefix)
     }
 
-    /// Plans to restore all keys to their state at a past point, and returns the revision of that state. Every value
-    /// written since then counts as a later write, so without `force` only deleted keys are restored.
+    /// Plans to restore all keys to their state at a past point, and returns the revision of that
+    /// state. Every value written since then counts as a later write, so without `force` only
+    /// deleted keys are restored.
     ///
     /// # Errors
     /// Those of [`revision`](Self::revision), and without a backup those of [`revision_at`].

@@ -13,12 +13,14 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::Error;
 
-/// A server ignores a request for progress while the watch is behind, so it is repeated after this time.
+/// A server ignores a request for progress while the watch is behind, so it is repeated after this
+/// time.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 /// A watch of rare keys sends nothing while the server reads through its history.
 const SILENCE_LIMIT: Duration = Duration::from_secs(60);
 
-/// Calls `each` for the changes, oldest first. Returns the revision of a compaction that has removed some.
+/// Calls `each` for the changes, oldest first. Returns the revision of a compaction that has
+/// removed some.
 pub(crate) async fn replay(
     client: &Client,
     keys: &KeyRange,
@@ -53,7 +55,8 @@ pub(crate) async fn replay(
     Ok(compacted)
 }
 
-/// Watches from `next` to `last`, and advances `next`. Returns the revision of a compaction that has ended the watch.
+/// Watches from `next` to `last`, and advances `next`. Returns the revision of a compaction that
+/// has ended the watch.
 async fn watch(
     client: &Client,
     keys: &KeyRange,

@@ -1,5 +1,6 @@
-//! Accepts TCP connections and serves HTTP/1.1 on them, for `keystead dns`, `xds`, `backup` and `ui`. The member has a
-//! listener of its own, which serves gRPC on the same port and counts every byte in its memory budget.
+//! Accepts TCP connections and serves HTTP/1.1 on them, for `keystead dns`, `xds`, `backup` and
+//! `ui`. The member has a listener of its own, which serves gRPC on the same port and counts every
+//! byte in its memory budget.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -21,13 +22,15 @@ use tokio::time::sleep;
 
 /// The pause after a failed accept. Without a free descriptor, the next one would fail at once.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
-/// The time to send a request's headers, which includes the idle time before them. Prometheus asks every minute.
+/// The time to send a request's headers, which includes the idle time before them. Prometheus asks
+/// every minute.
 const HEADERS_TIMEOUT: Duration = Duration::from_secs(120);
 /// A connection reads no more headers once it has buffered this much.
 const BUFFER_BYTES: usize = 64 << 10;
 
-/// Runs `serve` for each connection until this future is dropped, which closes them all. At `limit` connections the
-/// oldest is closed to admit the new one, so that idle clients cannot keep others out.
+/// Runs `serve` for each connection until this future is dropped, which closes them all. At `limit`
+/// connections the oldest is closed to admit the new one, so that idle clients cannot keep others
+/// out.
 pub async fn accept<F: Future<Output = ()>>(
     listener: TcpListener,
     limit: usize,

@@ -1,4 +1,5 @@
-//! The names below the domain: how a service is spelled in DNS, and what the name in a query stands for.
+//! The names below the domain: how a service is spelled in DNS, and what the name in a query stands
+//! for.
 //!
 //! ```text
 //!   api.shop.keystead          the service shop/api      path "shop.api."
@@ -8,8 +9,8 @@
 //!   10-0-0-1.addr.keystead     the address 10.0.0.1, as the target of an SRV record
 //! ```
 //!
-//! A path has the labels below the domain from the top down, in lower case, each followed by a dot. So the paths below
-//! a name begin with that name's path.
+//! A path has the labels below the domain from the top down, in lower case, each followed by a dot.
+//! So the paths below a name begin with that name's path.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -23,7 +24,8 @@ const ADDRESSES: &str = "addr";
 /// The most that the name of an address adds to the domain.
 const ADDRESS_NAME_BYTES: usize = "ffff-ffff-ffff-ffff-ffff-ffff-ffff-ffff.addr.".len();
 
-/// The domain for which a nameserver is authoritative, such as `keystead` or `services.example.com`.
+/// The domain for which a nameserver is authoritative, such as `keystead` or
+/// `services.example.com`.
 #[derive(Clone, Debug)]
 pub struct Domain {
     /// In lower case, without the final dot.
@@ -81,7 +83,8 @@ impl Domain {
         self.name.zone_of(&absolute(host_name))
     }
 
-    /// The path of a service. Its slashes nest from the left, and its dots from the right, as in any host name.
+    /// The path of a service. Its slashes nest from the left, and its dots from the right, as in
+    /// any host name.
     pub(crate) fn path_of(&self, service: &str) -> Result<String, BadName> {
         let labels = service.split('/').flat_map(|part| part.rsplit('.'));
         let mut path = labels.collect::<Vec<_>>().join(".");

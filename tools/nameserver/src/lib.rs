@@ -1,5 +1,5 @@
-//! Serves DNS queries and Prometheus HTTP service discovery from the service registry. It is a client of the cluster,
-//! and the command `keystead dns` runs it.
+//! Serves DNS queries and Prometheus HTTP service discovery from the service registry. It is a
+//! client of the cluster, and the command `keystead dns` runs it.
 //!
 //! [`keystead_catalog`] keeps the catalog in `registry` current, and `dns` and `http` read it.
 

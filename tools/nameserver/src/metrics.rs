@@ -1,4 +1,5 @@
-//! The nameserver's own metrics. The listeners count; the gauges are read from the catalog at each scrape.
+//! The nameserver's own metrics. The listeners count; the gauges are read from the catalog at each
+//! scrape.
 
 use std::collections::BTreeMap;
 

@@ -48,7 +48,8 @@ pub struct Nameserver {
 #[derive(Clone, Debug)]
 #[non_exhaustive]
 pub struct Options {
-    /// The services below this prefix are served, under the rest of their names. A missing final slash is added.
+    /// The services below this prefix are served, under the rest of their names. A missing final
+    /// slash is added.
     pub prefix: Vec<u8>,
     /// The domain of the services.
     pub domain: Domain,
@@ -60,13 +61,14 @@ pub struct Options {
     pub ttl: Duration,
     /// The maximum number of records in an A or AAAA response.
     pub max_addresses: Option<NonZeroU16>,
-    /// The name servers to ask for the host names of endpoints. If the list is empty, they are those of the machine.
-    /// With `None`, no name is looked up.
+    /// The name servers to ask for the host names of endpoints. If the list is empty, they are
+    /// those of the machine. With `None`, no name is looked up.
     pub upstreams: Option<Vec<SocketAddr>>,
 }
 
 impl Options {
-    /// Serves DNS on 127.0.0.1:8600 with a TTL of 0, and no HTTP. Asks the machine's name servers for host names.
+    /// Serves DNS on 127.0.0.1:8600 with a TTL of 0, and no HTTP. Asks the machine's name servers
+    /// for host names.
     pub fn new(prefix: impl Into<Vec<u8>>, domain: Domain) -> Options {
         Options {
             prefix: prefix.into(),
@@ -111,9 +113,9 @@ impl Nameserver {
         })
     }
 
-    /// Watches the registry and serves queries, until the future is dropped or the client is closed. The cluster need
-    /// not be reachable: queries get SERVFAIL until the registry has been read, and stale responses during a later
-    /// outage.
+    /// Watches the registry and serves queries, until the future is dropped or the client is
+    /// closed. The cluster need not be reachable: queries get SERVFAIL until the registry has been
+    /// read, and stale responses during a later outage.
     ///
     /// # Errors
     /// [`Error::Registry`], [`Error::Receive`].

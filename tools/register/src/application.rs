@@ -1,5 +1,6 @@
-//! Ties a registration to an application: the address is drained before the application stops, and withdrawn when it
-//! exits. The application does not depend on the cluster: it starts and keeps running while no member responds.
+//! Ties a registration to an application: the address is drained before the application stops, and
+//! withdrawn when it exits. The application does not depend on the cluster: it starts and keeps
+//! running while no member responds.
 
 use std::future::pending;
 use std::io;
@@ -13,8 +14,8 @@ use rustix::process::Signal;
 use crate::error::Error;
 use crate::registrar::Registrar;
 
-/// Runs until a signal arrives, the program ends or the cluster refuses the address. Then it ends the other two.
-/// Returns the program's status, or success if there is no program.
+/// Runs until a signal arrives, the program ends or the cluster refuses the address. Then it ends
+/// the other two. Returns the program's status, or success if there is no program.
 ///
 /// # Errors
 /// The cluster has rejected the address, or the system cannot report how the program exited.
@@ -39,7 +40,8 @@ pub async fn supervise(
     }
     let signal = stop.as_ref().ok().copied().flatten();
     let status = match &mut program {
-        // The workers of a program that has crashed may take a while, and callers must not find them meanwhile.
+        // The workers of a program that has crashed may take a while, and callers must not find
+        // them meanwhile.
         Some(program) if matches!(stop, Ok(None)) => {
             let mut finished = pin!(program.finish(&mut signals));
             tokio::select! {

@@ -10,7 +10,8 @@ use keystead_supervisor::{run_health_command, shell_code};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-/// Each of several checks has the timeout by itself, so that the reason can name it. Their sum has this much more.
+/// Each of several checks has the timeout by itself, so that the reason can name it. Their sum has
+/// this much more.
 const TIMEOUT_MARGIN: Duration = Duration::from_secs(1);
 
 /// One check.
@@ -24,7 +25,8 @@ pub enum HealthCheck {
     Program(String, Vec<String>),
 }
 
-/// When the checks of an endpoint run, and how many results count. `None` stands for the client's default.
+/// When the checks of an endpoint run, and how many results count. `None` stands for the client's
+/// default.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub struct Timing {
     /// The interval between checks.
@@ -103,7 +105,8 @@ impl HealthCheck {
         Err(format!("{}: {reason}", self.name()))
     }
 
-    /// Every reader of the registry sees it in reasons, so it has neither a command's arguments nor its variables.
+    /// Every reader of the registry sees it in reasons, so it has neither a command's arguments nor
+    /// its variables.
     fn name(&self) -> &str {
         match self {
             HealthCheck::Url(probe) => probe.name(),

@@ -11,7 +11,8 @@ pub enum Error {
     /// The services file cannot be read or is invalid. The message begins with its name.
     #[error("{0}")]
     File(String),
-    /// A signal handler could not be installed, or the system cannot report how the application exited.
+    /// A signal handler could not be installed, or the system cannot report how the application
+    /// exited.
     #[error(transparent)]
     Io(#[from] io::Error),
 }

@@ -1,5 +1,5 @@
-//! Manages the registry entry of `register`: registers the address as soon as the cluster responds, reports each
-//! state change, and deregisters the address.
+//! Manages the registry entry of `register`: registers the address as soon as the cluster responds,
+//! reports each state change, and deregisters the address.
 
 use std::future::pending;
 use std::time::Duration;
@@ -7,7 +7,8 @@ use std::time::Duration;
 use keystead_client::{Check, Client, Error, Register, Registration, RegistrationState};
 use tokio::time::{Instant, sleep, timeout};
 
-/// How often to look for maintenance that begins or ends while the check fails. The state does not change then.
+/// How often to look for maintenance that begins or ends while the check fails. The state does not
+/// change then.
 const MAINTENANCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// An address that should be in the registry. Every method is safe to cancel.
@@ -22,7 +23,8 @@ pub struct Registrar {
     registration: Option<Registration>,
     /// The lease was lost when the withdrawal began.
     was_lost: bool,
-    /// The withdrawal has failed, so ending the lease would only wait for the cluster a second time.
+    /// The withdrawal has failed, so ending the lease would only wait for the cluster a second
+    /// time.
     is_abandoned: bool,
 }
 
@@ -127,7 +129,8 @@ impl Registrar {
         String::from_utf8_lossy(&self.register.service).into_owned()
     }
 
-    /// Withdraws the address, and waits if callers may have it. A withdrawal that fails counts as waiting.
+    /// Withdraws the address, and waits if callers may have it. A withdrawal that fails counts as
+    /// waiting.
     pub(super) async fn drain(&mut self, wait: Duration) {
         let state = self.registration.as_ref().map(Registration::state);
         let failure = self.registration.as_ref().and_then(Registration::failure);
@@ -135,7 +138,8 @@ impl Registrar {
         let began = Instant::now();
         self.withdraw().await;
         let left = match (state, maintenance) {
-            // An operator may stop the program right after its maintenance has begun. That time is in whole seconds.
+            // An operator may stop the program right after its maintenance has begun. That time is
+            // in whole seconds.
             (Some(RegistrationState::Failing), Some(maintenance)) => {
                 let passed = maintenance.since.elapsed().unwrap_or_default();
                 wait.saturating_sub(passed.saturating_sub(Duration::from_secs(1)))

@@ -1,5 +1,5 @@
-//! Parses the values that the options of `register` and its file have in common. An error is the reason, for
-//! the user.
+//! Parses the values that the options of `register` and its file have in common. An error is the
+//! reason, for the user.
 
 use std::net::Ipv6Addr;
 use std::time::Duration;
@@ -17,8 +17,8 @@ pub struct AddressProblem {
     pub is_certain: bool,
 }
 
-/// Checks that callers can reach an address. People often give the one on which the program listens, or build
-/// one from a variable that is not set.
+/// Checks that callers can reach an address. People often give the one on which the program
+/// listens, or build one from a variable that is not set.
 pub fn validate_address(address: &str) -> Result<(), AddressProblem> {
     let Err(bad) = address.parse::<Location>() else {
         return Ok(());
@@ -77,7 +77,8 @@ pub fn script(text: &str) -> Result<String, &'static str> {
     }
 }
 
-/// Checks metadata. Resolvers ignore a weight or zone of the wrong type, so the error must show here.
+/// Checks metadata. Resolvers ignore a weight or zone of the wrong type, so the error must show
+/// here.
 pub fn metadata(metadata: Value) -> Result<Value, &'static str> {
     let is_weight = |weight: &Value| weight.as_f64().is_some_and(|weight| weight >= 0.0);
     if !metadata.get("weight").is_none_or(is_weight) {

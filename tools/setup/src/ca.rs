@@ -23,7 +23,8 @@ pub const DEFAULT_VALIDITY: Duration = Duration::from_secs(365 * DAY_SECS);
 const MIN_VALIDITY: Duration = Duration::from_secs(60);
 /// How long an authority is valid, and so the longest validity of a certificate.
 const CA_VALIDITY: Duration = Duration::from_secs(3650 * DAY_SECS);
-/// A certificate begins this long before it is made, so that a host whose clock is behind accepts it.
+/// A certificate begins this long before it is made, so that a host whose clock is behind accepts
+/// it.
 const CLOCK_SKEW: Duration = Duration::from_secs(5 * 60);
 /// The OID of `dnQualifier`, which holds the generation.
 const DN_QUALIFIER: [u64; 4] = [2, 5, 4, 46];
@@ -45,7 +46,8 @@ pub(crate) struct CertificateAuthority {
 #[derive(Clone, Copy)]
 pub(crate) struct Subject<'a> {
     pub(crate) name: &'a str,
-    /// The JSON gateway refuses certificates with a common name. Without one, the name is the organizational unit.
+    /// The JSON gateway refuses certificates with a common name. Without one, the name is the
+    /// organizational unit.
     pub(crate) has_common_name: bool,
     pub(crate) generation: u64,
 }
@@ -112,7 +114,8 @@ impl CertificateAuthority {
         Ok(authority)
     }
 
-    /// The same authority with new dates. Its name and key stay, so its old and new certificate accept the same others.
+    /// The same authority with new dates. Its name and key stay, so its old and new certificate
+    /// accept the same others.
     pub(crate) fn renewed(self) -> Result<CertificateAuthority> {
         Ok(CertificateAuthority {
             others: self.others,
@@ -126,7 +129,8 @@ impl CertificateAuthority {
         self.certificate.clone() + &self.others.concat() + &self.foreign.concat()
     }
 
-    /// The bundle, followed by the unrelated CAs in `file`, such as that of another cluster or of etcd.
+    /// The bundle, followed by the unrelated CAs in `file`, such as that of another cluster or of
+    /// etcd.
     pub(crate) fn bundle_keeping(&self, file: &Path) -> Result<String> {
         let mut bundle = self.bundle();
         if file.try_exists().map_err(Error::at(file))? {
@@ -139,7 +143,8 @@ impl CertificateAuthority {
         Ok(bundle)
     }
 
-    /// Whether `pem` is a certificate, and neither this authority's nor that of its predecessor or successor.
+    /// Whether `pem` is a certificate, and neither this authority's nor that of its predecessor or
+    /// successor.
     fn is_foreign(&self, pem: &str) -> bool {
         let name = with_parsed(Path::new(""), pem, |it| Ok(common_name(it)));
         name.is_ok_and(|name| {
@@ -178,9 +183,10 @@ impl CertificateAuthority {
         })
     }
 
-    /// Signs the certificate in `file` again, for the same name, and for its hosts and `more_hosts`. Without `validity`, it
-    /// keeps its own. With `new_generation` it gets a new key, which is returned with it. Otherwise it keeps its key and its
-    /// generation, so a revoked certificate stays revoked.
+    /// Signs the certificate in `file` again, for the same name, and for its hosts and
+    /// `more_hosts`. Without `validity`, it keeps its own. With `new_generation` it gets a new key,
+    /// which is returned with it. Otherwise it keeps its key and its generation, so a revoked
+    /// certificate stays revoked.
     pub(crate) fn reissue(
         &self,
         file: &Path,

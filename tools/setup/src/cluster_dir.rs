@@ -48,10 +48,12 @@ pub struct NewMember {
 }
 
 impl ClusterDir {
-    /// Creates the directory of a new cluster with a member on each host. `path` must be missing or empty.
+    /// Creates the directory of a new cluster with a member on each host. `path` must be missing or
+    /// empty.
     ///
     /// # Errors
-    /// After [`Error::File`] the directory may be partially written. After any other error nothing was written.
+    /// After [`Error::File`] the directory may be partially written. After any other error nothing
+    /// was written.
     pub fn create(path: &Path, hosts: &[Host], validity: Duration) -> Result<Vec<NewMember>> {
         let members = initial_members(path, hosts, ADMIN, 1)?;
         if path.exists() && !files::entries(path)?.is_empty() {
@@ -141,7 +143,8 @@ impl ClusterDir {
             .collect()
     }
 
-    /// The number of the next member of a site. It follows those of all directories, and of the `listed` names.
+    /// The number of the next member of a site. It follows those of all directories, and of the
+    /// `listed` names.
     pub(crate) fn next_number(&self, site: &str, listed: &[String]) -> Result<u64> {
         let dirs = files::entries(&self.path)?;
         let names = dirs
@@ -152,7 +155,8 @@ impl ClusterDir {
         Ok(u64::from(names.filter_map(number).max().unwrap_or(0)) + 1)
     }
 
-    /// Moves a directory to where renewals do not find it. It is not deleted, because it may hold data.
+    /// Moves a directory to where renewals do not find it. It is not deleted, because it may hold
+    /// data.
     pub(crate) fn put_away(&self, dir: &Path) -> Result<()> {
         let removed = self.path.join(REMOVED);
         fs::create_dir_all(&removed).map_err(Error::at(&removed))?;
@@ -246,7 +250,8 @@ pub(crate) fn prefix(site: &str) -> String {
     }
 }
 
-/// Names the members of a new cluster from the number `first` on, and checks that they can run together.
+/// Names the members of a new cluster from the number `first` on, and checks that they can run
+/// together.
 pub(crate) fn initial_members(
     path: &Path,
     hosts: &[Host],

@@ -1,4 +1,5 @@
-//! A member's configuration file. It has the keys that differ between members, and then the settings of the cluster.
+//! A member's configuration file. It has the keys that differ between members, and then the
+//! settings of the cluster.
 
 use std::path::Path;
 
@@ -11,7 +12,8 @@ use crate::host::{ADMIN, Host};
 /// The name of the configuration file in a member's directory.
 pub const CONFIGURATION: &str = "keystead.yaml";
 
-/// The file in a member's directory that has the name of its site. The members of `keystead init` have none.
+/// The file in a member's directory that has the name of its site. The members of `keystead init`
+/// have none.
 pub(crate) const SITE: &str = "site";
 
 /// A key that must act only once, on one member.
@@ -161,8 +163,8 @@ pub(crate) fn edit(member_dir: &Path, entries: &[Entry]) -> Result<bool> {
     Ok(is_changed)
 }
 
-/// Replaces entries in their places, and appends those that the text lacks. An entry goes on until the next line that is
-/// not indented.
+/// Replaces entries in their places, and appends those that the text lacks. An entry goes on until
+/// the next line that is not indented.
 pub(crate) fn edited(text: &str, entries: &[Entry]) -> String {
     let mut unwritten = Vec::from_iter(entries);
     let (mut edited, mut is_replaced) = (String::new(), false);

@@ -117,7 +117,8 @@ pub enum Error {
     /// A role to grant does not exist.
     #[error("there is no role {0}; `keystead role add` creates it")]
     NoRole(String),
-    /// A role that would go to a new user is left from an earlier user of that name, and others depend on it.
+    /// A role that would go to a new user is left from an earlier user of that name, and others
+    /// depend on it.
     #[error(
         "the role {role} is left from an earlier user of this name, and the user {holder:?} still has it; choose another \
          name, or delete the role with `keystead role delete`"

@@ -47,13 +47,15 @@ pub(crate) fn replace(file: &Path, text: &str) -> Result<()> {
     replace().map_err(Error::at(file))
 }
 
-/// Gives `new` the owner and group of the file that it replaces, or else of its directory. Otherwise a member could not
-/// read the keys that root has written. A group that could read the old file can read the new one.
+/// Gives `new` the owner and group of the file that it replaces, or else of its directory.
+/// Otherwise a member could not read the keys that root has written. A group that could read the
+/// old file can read the new one.
 fn keep_access(path: &Path, new: &File) -> io::Result<()> {
     const GROUP_READS: u32 = 0o040;
     let old = fs::metadata(path).or_else(|_| fs::metadata(parent(path)))?;
 
-    // Only root may give a file away. Any other user keeps it, and so does root on a file system without owners.
+    // Only root may give a file away. Any other user keeps it, and so does root on a file system
+    // without owners.
     if fchown(new, Some(old.uid()), Some(old.gid())).is_err() || old.is_dir() {
         return Ok(());
     }
@@ -62,7 +64,8 @@ fn keep_access(path: &Path, new: &File) -> io::Result<()> {
     new.set_permissions(Permissions::from_mode(mode))
 }
 
-/// Replaces the text of `to` with that of `from`, and removes `from`. A rename would lose the owner of `to`.
+/// Replaces the text of `to` with that of `from`, and removes `from`. A rename would lose the owner
+/// of `to`.
 pub(crate) fn move_into(from: &Path, to: &Path) -> Result<()> {
     replace(to, &read(from)?)?;
     let removed = fs::remove_file(from).and_then(|()| sync_dir(parent(from)));
@@ -80,7 +83,8 @@ pub(crate) fn read(file: &Path) -> Result<String> {
     keystead_client::text_file::read(file).map_err(Error::at(file))
 }
 
-/// The entries of a directory in the order of their names, without hidden ones such as those that a crash left behind.
+/// The entries of a directory in the order of their names, without hidden ones such as those that a
+/// crash left behind.
 pub(crate) fn entries(dir: &Path) -> Result<Vec<PathBuf>> {
     let found = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let found = found.map_err(Error::at(dir))?.into_iter();

@@ -70,8 +70,9 @@ impl Host {
         format!("https://{}:{}", self.bracketed(), self.port + 1)
     }
 
-    /// The URLs to listen on: for clients, members and metrics. A name, or the address of a router, cannot be bound, so
-    /// the first two take all addresses. The last asks for no certificate, so only the host itself reaches it.
+    /// The URLs to listen on: for clients, members and metrics. A name, or the address of a router,
+    /// cannot be bound, so the first two take all addresses. The last asks for no certificate, so
+    /// only the host itself reaches it.
     pub(crate) fn listen_urls(&self) -> [String; 3] {
         let (open, local) = match self.is_loopback() {
             true => (self.bracketed(), self.bracketed()),
@@ -95,8 +96,8 @@ impl Host {
         all.map(str::to_owned).collect()
     }
 
-    /// The names in its peer certificate. A peer port checks the address that a member connects from, which on loopback is
-    /// not the one that it listens on.
+    /// The names in its peer certificate. A peer port checks the address that a member connects
+    /// from, which on loopback is not the one that it listens on.
     pub(crate) fn peer_names(&self) -> Vec<String> {
         match self.is_loopback() {
             true => self.with_loopback(),
@@ -123,7 +124,8 @@ impl Host {
     }
 }
 
-/// Checks the name of a member or a user, which is also that of a directory and stands in a certificate.
+/// Checks the name of a member or a user, which is also that of a directory and stands in a
+/// certificate.
 pub(crate) fn checked_name(name: &str) -> Result<&str> {
     let is_allowed = |letter: char| letter.is_alphanumeric() || "-_.@".contains(letter);
     let is_valid = name.starts_with(char::is_alphanumeric)

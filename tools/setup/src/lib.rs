@@ -1,4 +1,5 @@
-//! `keystead init` and `keystead cert`: the directory from which an administrator sets up and maintains a cluster.
+//! `keystead init` and `keystead cert`: the directory from which an administrator sets up and
+//! maintains a cluster.
 //!
 //! ```text
 //! cluster/
@@ -13,9 +14,9 @@
 //!   removed/     the directories of members that were replaced
 //! ```
 //!
-//! These files are the only state of this crate. It accesses the cluster through the public API, and never logs in to a
-//! host: the administrator copies the directories. A directory is created atomically, and a private key is replaced
-//! only on request.
+//! These files are the only state of this crate. It accesses the cluster through the public API,
+//! and never logs in to a host: the administrator copies the directories. A directory is created
+//! atomically, and a private key is replaced only on request.
 
 mod ca;
 mod cluster_dir;

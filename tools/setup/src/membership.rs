@@ -1,7 +1,7 @@
 //! Adds a member as a learner, perhaps in the place of another one.
 //!
-//! All that can be refused is checked before the old member is removed. Each later step is skipped if it was done, so an
-//! interrupted call can be repeated.
+//! All that can be refused is checked before the old member is removed. Each later step is skipped
+//! if it was done, so an interrupted call can be repeated.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -16,8 +16,8 @@ use crate::files;
 use crate::host::{Host, REMOVED, checked_name};
 use crate::standby::Changed;
 
-/// How long a change is repeated while the cluster calls itself unhealthy. It does so for 5 s after a member connects,
-/// and for a moment after one has died.
+/// How long a change is repeated while the cluster calls itself unhealthy. It does so for 5 s after
+/// a member connects, and for a moment after one has died.
 const SETTLING: Duration = Duration::from_secs(15);
 const RETRY: Duration = Duration::from_millis(500);
 
@@ -29,7 +29,8 @@ pub struct Joining {
     pub replaces: Option<String>,
     /// The site whose cluster it joins.
     pub site: String,
-    /// A client of the primary, which stores the revocations. None for a standby whose source is not in this directory.
+    /// A client of the primary, which stores the revocations. None for a standby whose source is
+    /// not in this directory.
     pub primary: Option<Client>,
     /// How long its certificates are valid.
     pub validity: Duration,
@@ -42,9 +43,9 @@ struct Known {
 }
 
 impl ClusterDir {
-    /// Removes the replaced member and revokes its certificates, adds the new one as a learner, and writes its
-    /// directory. Then it updates the other members' configurations and the profiles. The learner requests its own
-    /// promotion.
+    /// Removes the replaced member and revokes its certificates, adds the new one as a learner, and
+    /// writes its directory. Then it updates the other members' configurations and the profiles.
+    /// The learner requests its own promotion.
     ///
     /// # Errors
     /// After [`Error::Cluster`] or [`Error::File`], the old member may be removed. Repeat the call.
@@ -97,7 +98,8 @@ impl ClusterDir {
         }
         let mut generation = self.next_generation(&new.name, [])?;
         if let Some(primary) = &joining.primary {
-            // The cluster revokes nothing for a member that has never started, or that a recovery has dropped.
+            // The cluster revokes nothing for a member that has never started, or that a recovery
+            // has dropped.
             let replaced = old.as_ref().map(Known::name).or(joining.replaces);
             let replaced = replaced.filter(|name| *name != new.name);
             for name in replaced.iter().chain([&new.name]) {
@@ -136,7 +138,8 @@ impl ClusterDir {
         })
     }
 
-    /// Pairs the members of a site with their directories. A member that has never run has no name in the cluster yet.
+    /// Pairs the members of a site with their directories. A member that has never run has no name
+    /// in the cluster yet.
     fn known(&self, site: &str, mut listed: Vec<Member>) -> Result<Vec<Known>> {
         let mut known = Vec::new();
         for (path, configuration) in self.members()? {
@@ -162,7 +165,8 @@ impl ClusterDir {
         Ok(known)
     }
 
-    /// Takes the member with this name or id out of `members`. None if an earlier call has put it away.
+    /// Takes the member with this name or id out of `members`. None if an earlier call has put it
+    /// away.
     fn take(&self, members: &mut Vec<Known>, name: &str) -> Result<Option<Known>> {
         let id = u64::from_str_radix(name, 16).ok();
         let has_id = |it: &Known| it.listed.as_ref().is_some_and(|it| Some(it.id) == id);
@@ -201,8 +205,9 @@ impl Known {
     }
 }
 
-/// Gives a member its configured peer URL if no new member could reach it at the listed one. That is the case after a restore
-/// without its configuration, which assigns the default URL, and after a recovery at a new address.
+/// Gives a member its configured peer URL if no new member could reach it at the listed one. That
+/// is the case after a restore without its configuration, which assigns the default URL, and after
+/// a recovery at a new address.
 async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()> {
     let is_alone = members.iter().filter(|it| it.listed.is_some()).count() == 1;
     for member in members {
@@ -214,7 +219,8 @@ async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()>
                 .peer_urls
                 .iter()
                 .all(|url| url.starts_with("http://"));
-        // A member publishes its client URLs at each start, so they show that it runs with this configuration.
+        // A member publishes its client URLs at each start, so they show that it runs with this
+        // configuration.
         let has_moved = is_alone
             && listed.client_urls.contains(&configured.client_url)
             && !listed
@@ -231,7 +237,8 @@ async fn restore_addresses(client: &Client, members: &mut [Known]) -> Result<()>
     Ok(())
 }
 
-/// Checks that the new member can join the others. Returns true if an earlier call has added it already.
+/// Checks that the new member can join the others. Returns true if an earlier call has added it
+/// already.
 fn check_room(others: &[Known], new: &NewMember) -> Result<bool> {
     let url = new.host.peer_url();
     let mut is_added = false;

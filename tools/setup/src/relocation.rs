@@ -1,5 +1,5 @@
-//! Gives members new addresses in the cluster directory, for a restore or a recovery on other hosts. It calls no member,
-//! and changes no private key and no user's certificate.
+//! Gives members new addresses in the cluster directory, for a restore or a recovery on other
+//! hosts. It calls no member, and changes no private key and no user's certificate.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -15,8 +15,9 @@ use crate::sites::{is_linked, source_entries};
 type Moves<'a> = BTreeMap<String, &'a Host>;
 
 impl ClusterDir {
-    /// Writes `hosts`, each of which has the name of a member, into the profiles, the configurations and the certificates
-    /// of those members. Returns the members' directories that have changed.
+    /// Writes `hosts`, each of which has the name of a member, into the profiles, the
+    /// configurations and the certificates of those members. Returns the members' directories that
+    /// have changed.
     ///
     /// # Errors
     /// All that can be refused is checked first. After [`Error::File`], repeat the call.
@@ -63,7 +64,8 @@ impl ClusterDir {
     }
 }
 
-/// Checks that each host is for a different member, and that all members can run together afterwards.
+/// Checks that each host is for a different member, and that all members can run together
+/// afterwards.
 fn checked_moves<'a>(hosts: &'a [Host], members: &[(PathBuf, Configuration)]) -> Result<Moves<'a>> {
     let names = Vec::from_iter(members.iter().map(|(dir, _)| name_of(dir)));
     let mut moves = Moves::new();

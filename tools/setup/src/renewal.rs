@@ -1,5 +1,5 @@
-//! Renews certificates. Unless new keys are requested, only public files change and must be copied, and
-//! old and new files work together in any mixture.
+//! Renews certificates. Unless new keys are requested, only public files change and must be copied,
+//! and old and new files work together in any mixture.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::error::{Error, Result};
 use crate::files;
 use crate::host::{AUTHORITY, Host};
 
-/// The certificates that a directory may have: the file, its usage, its issuer, and the file of the issuer's bundle.
+/// The certificates that a directory may have: the file, its usage, its issuer, and the file of the
+/// issuer's bundle.
 pub(crate) const ISSUED: [(&str, Usage, CaKind, &str); 4] = [
     (
         profile::CERTIFICATE,
@@ -51,10 +52,12 @@ pub struct Renewal {
 }
 
 impl ClusterDir {
-    /// Renews both CAs and the requested certificates. Returns the directories whose files must be copied.
+    /// Renews both CAs and the requested certificates. Returns the directories whose files must be
+    /// copied.
     ///
     /// # Errors
-    /// All certificates are signed before the first is written. After an error in writing, some are new: repeat the call.
+    /// All certificates are signed before the first is written. After an error in writing, some are
+    /// new: repeat the call.
     pub fn renew(mut self, renewal: &Renewal) -> Result<Vec<PathBuf>> {
         let dirs = match &renewal.names[..] {
             [] => self.holders()?,
@@ -113,12 +116,14 @@ impl ClusterDir {
     }
 }
 
-/// The hosts for which a certificate in `dir` must be valid, according to the member's configuration.
+/// The hosts for which a certificate in `dir` must be valid, according to the member's
+/// configuration.
 fn advertised_hosts(dir: &Path, usage: Usage) -> Vec<String> {
     let (urls, names): (_, fn(&Host) -> Vec<String>) = match (usage, Configuration::read(dir)) {
         (Usage::Server, Ok(it)) => (it.client_url, Host::with_loopback),
         (Usage::Peer, Ok(it)) => (it.peer_url, Host::peer_names),
-        // A missing or rewritten configuration must not prevent a renewal. The certificate keeps its hosts.
+        // A missing or rewritten configuration must not prevent a renewal. The certificate keeps
+        // its hosts.
         (Usage::User, _) | (_, Err(_)) => return Vec::new(),
     };
     // The other URLs are those of Unix sockets or without TLS.

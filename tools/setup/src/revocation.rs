@@ -1,6 +1,8 @@
-//! Revokes certificates: stores revocations in the cluster, and keeps a copy in the cluster directory.
+//! Revokes certificates: stores revocations in the cluster, and keeps a copy in the cluster
+//! directory.
 //!
-//! A restore brings back the revocations that its snapshot had. The copy lets the administrator send the later ones again.
+//! A restore brings back the revocations that its snapshot had. The copy lets the administrator
+//! send the later ones again.
 
 use std::path::{Path, PathBuf};
 
@@ -30,7 +32,8 @@ impl ClusterDir {
     /// Revokes certificates of the members and users with these names. Returns the revocations.
     ///
     /// # Errors
-    /// All names are checked before the first is revoked. After [`Error::Cluster`], repeat the call.
+    /// All names are checked before the first is revoked. After [`Error::Cluster`], repeat the
+    /// call.
     pub async fn revoke(
         &self,
         client: &Client,
@@ -59,8 +62,8 @@ impl ClusterDir {
         Ok(revocations)
     }
 
-    /// The profiles of the sites are also those of root. Gives new keys to those that the recorded revocations cover, and
-    /// returns their directories.
+    /// The profiles of the sites are also those of root. Gives new keys to those that the recorded
+    /// revocations cover, and returns their directories.
     ///
     /// # Errors
     /// A file cannot be read or written. Repeat the call.
@@ -97,7 +100,8 @@ impl ClusterDir {
         Ok(recorded)
     }
 
-    /// A generation for `name` that is above all `known` ones, and that no recorded revocation covers.
+    /// A generation for `name` that is above all `known` ones, and that no recorded revocation
+    /// covers.
     pub(crate) fn next_generation(
         &self,
         name: &str,
@@ -108,7 +112,8 @@ impl ClusterDir {
         Ok(Revocation::next_generation(known))
     }
 
-    /// The revocation of all certificates that exist for `name`. The next certificate may have its `valid_from`.
+    /// The revocation of all certificates that exist for `name`. The next certificate may have its
+    /// `valid_from`.
     pub(crate) async fn of_all_certificates(
         &self,
         client: &Client,
@@ -204,7 +209,8 @@ impl ClusterDir {
     }
 }
 
-/// The revocations that are recorded in the cluster directory `dir`, or in the one that contains it.
+/// The revocations that are recorded in the cluster directory `dir`, or in the one that contains
+/// it.
 pub(crate) fn recorded_for(dir: &Path) -> Result<Revocations> {
     let revocations = Revocations::default();
     let authorities = [dir.join(AUTHORITY), dir.join("..").join(AUTHORITY)];
@@ -239,7 +245,8 @@ async fn stored(client: &Client) -> Result<Vec<Revocation>> {
     Ok(parsed.collect())
 }
 
-/// Stores a revocation, and then deletes those that it includes, so that the role does not grow with each new key.
+/// Stores a revocation, and then deletes those that it includes, so that the role does not grow
+/// with each new key.
 async fn send(client: &Client, revocation: &Revocation) -> Result<()> {
     let earlier = stored(client).await?;
     if earlier.iter().any(|it| it.includes(revocation)) {

@@ -1,5 +1,6 @@
-//! Replaces both certificate authorities (CAs) without downtime. After each step the administrator copies the changed files
-//! to all hosts. The files of one step work together with those of the step before, and each step can be repeated.
+//! Replaces both certificate authorities (CAs) without downtime. After each step the administrator
+//! copies the changed files to all hosts. The files of one step work together with those of the
+//! step before, and each step can be repeated.
 //!
 //! ```text
 //!            trusted       signs    in authority/
@@ -42,7 +43,8 @@ impl ClusterDir {
     /// Performs one step. Returns the directories whose `.crt` files must be copied.
     ///
     /// # Errors
-    /// After [`Error::RotationOrder`] nothing has changed. After an error in writing, repeat the step.
+    /// After [`Error::RotationOrder`] nothing has changed. After an error in writing, repeat the
+    /// step.
     pub fn rotate(self, step: RotationStep) -> Result<Vec<PathBuf>> {
         let cas = self.ca_files();
         match step {
@@ -66,7 +68,8 @@ impl ClusterDir {
                 "an earlier rotation is under way; complete it with `switch` and `finish`",
             ));
         }
-        // A key without a certificate in the bundle is left from an interrupted step, and is replaced.
+        // A key without a certificate in the bundle is left from an interrupted step, and is
+        // replaced.
         for ca in cas.iter().filter(|ca| !self.trusts_two(ca)) {
             let current = self.authority(ca.kind);
             let name = current

@@ -1,9 +1,11 @@
-//! The sites of a cluster directory: a primary cluster and its standbys. They share the CAs, so one profile reaches all.
+//! The sites of a cluster directory: a primary cluster and its standbys. They share the CAs, so one
+//! profile reaches all.
 //!
-//! Each site has an administrator's profile with its own endpoints only, and is named after it: the site of `keystead
-//! init` is `admin`. All other profiles list the endpoints of all sites. Every member lists the other sites in
-//! `standby-of`, so the sites exchange their roles without a change of configuration. It calls them as a user of its own,
-//! which can be revoked together with the member.
+//! Each site has an administrator's profile with its own endpoints only, and is named after it: the
+//! site of `keystead init` is `admin`. All other profiles list the endpoints of all sites. Every
+//! member lists the other sites in `standby-of`, so the sites exchange their roles without a change
+//! of configuration. It calls them as a user of its own, which can be revoked together with the
+//! member.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -73,8 +75,8 @@ impl ClusterDir {
         Ok(endpoints)
     }
 
-    /// Replaces the `old` endpoints of a site with the `new` ones in all profiles but those of the other sites. Comments
-    /// and other endpoints stay.
+    /// Replaces the `old` endpoints of a site with the `new` ones in all profiles but those of the
+    /// other sites. Comments and other endpoints stay.
     pub(crate) fn update_profiles(&self, site: &str, old: &[String], new: &[String]) -> Result<()> {
         let sites = self.sites()?;
         for dir in self.dirs_with(profile::ENDPOINTS)? {
@@ -97,7 +99,8 @@ impl ClusterDir {
         Ok(())
     }
 
-    /// Makes every member list the other sites, with a certificate for them. Returns the directories that have changed.
+    /// Makes every member list the other sites, with a certificate for them. Returns the
+    /// directories that have changed.
     pub(crate) async fn link_sites(
         &self,
         primary: &Client,
@@ -128,7 +131,8 @@ impl ClusterDir {
         Ok(changed)
     }
 
-    /// Revokes all certificates of a member that has left its cluster. Returns the first generation that stays valid.
+    /// Revokes all certificates of a member that has left its cluster. Returns the first generation
+    /// that stays valid.
     pub(crate) async fn revoke_member(&self, primary: &Client, name: &str) -> Result<u64> {
         if is_linked(&self.path.join(name)) {
             self.delete_replication_user(primary, name).await?;
@@ -182,7 +186,8 @@ pub(crate) fn is_linked(dir: &Path) -> bool {
     dir.join(REPLICATION_CERTIFICATE).exists()
 }
 
-/// The entries of a configuration that follows the cluster at these endpoints. Without endpoints they remove the keys.
+/// The entries of a configuration that follows the cluster at these endpoints. Without endpoints
+/// they remove the keys.
 pub(crate) fn source_entries(endpoints: &[String]) -> [Entry; 4] {
     let value = |text: &str| (!endpoints.is_empty()).then(|| text.to_owned());
     [

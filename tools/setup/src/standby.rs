@@ -37,12 +37,12 @@ pub struct Changed {
 }
 
 impl ClusterDir {
-    /// Writes the directories of a standby, and adds its endpoints to the profiles and to the other sites. `primary` has
-    /// the endpoints of the other sites.
+    /// Writes the directories of a standby, and adds its endpoints to the profiles and to the other
+    /// sites. `primary` has the endpoints of the other sites.
     ///
     /// # Errors
-    /// All that can be refused is checked first. After [`Error::Cluster`] or [`Error::File`], repeat the call with
-    /// `replaces`.
+    /// All that can be refused is checked first. After [`Error::Cluster`] or [`Error::File`],
+    /// repeat the call with `replaces`.
     pub async fn add_site(&self, primary: &Client, site: NewSite) -> Result<Changed> {
         let validity = check_validity(site.validity)?;
         let name = site_name(&site.name)?;
@@ -107,8 +107,8 @@ impl ClusterDir {
         })
     }
 
-    /// Revokes the members of a site, and removes it from the profiles and from the other sites. `primary` has the
-    /// endpoints of the other sites.
+    /// Revokes the members of a site, and removes it from the profiles and from the other sites.
+    /// `primary` has the endpoints of the other sites.
     ///
     /// # Errors
     /// [`Error::NoSite`] and [`Error::LastSite`]. After [`Error::Cluster`], repeat the call.

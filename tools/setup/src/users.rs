@@ -21,16 +21,17 @@ pub struct NewUser {
     pub permissions: Vec<Permission>,
     /// Existing roles to grant.
     pub roles: Vec<String>,
-    /// Whether it is for the JSON gateway. It then gets a random password, and a certificate that identifies no user.
+    /// Whether it is for the JSON gateway. It then gets a random password, and a certificate that
+    /// identifies no user.
     pub is_for_gateway: bool,
     /// How long its certificate is valid.
     pub validity: Duration,
 }
 
 impl ClusterDir {
-    /// Creates the user unless the cluster has it, adds the permissions and roles, and writes its profile. Returns the
-    /// profile's directory. A new user shares neither permissions nor certificates with an earlier one of the same
-    /// name.
+    /// Creates the user unless the cluster has it, adds the permissions and roles, and writes its
+    /// profile. Returns the profile's directory. A new user shares neither permissions nor
+    /// certificates with an earlier one of the same name.
     ///
     /// # Errors
     /// The profile is written last, so the same call can be repeated after any error.
@@ -104,7 +105,8 @@ impl ClusterDir {
         Ok(dir)
     }
 
-    /// Writes the administrator's profile again after it was lost. Needs no running member. Returns its directory.
+    /// Writes the administrator's profile again after it was lost. Needs no running member. Returns
+    /// its directory.
     ///
     /// # Errors
     /// [`Error::AdminExists`], [`Error::NoEndpoints`], or a member's configuration is unreadable.
@@ -147,7 +149,8 @@ fn user_exists(name: &str, own: &str, roles: &[String]) -> Error {
     Error::UserExists { name, commands }
 }
 
-/// Deletes the role `own` unless the user `name` has it. It then holds the permissions of a deleted user.
+/// Deletes the role `own` unless the user `name` has it. It then holds the permissions of a deleted
+/// user.
 async fn delete_if_abandoned(
     client: &Client,
     own: &str,

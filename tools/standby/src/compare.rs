@@ -1,7 +1,8 @@
 //! Compares a standby with its source before a promotion.
 //!
-//! Equal hashes prove equal data. Different ones prove nothing, because a hash also depends on compactions, and on
-//! which rows of earlier revision bumps a store has kept. In that case the keys are compared one by one.
+//! Equal hashes prove equal data. Different ones prove nothing, because a hash also depends on
+//! compactions, and on which rows of earlier revision bumps a store has kept. In that case the keys
+//! are compared one by one.
 
 use std::time::Duration;
 
@@ -21,8 +22,9 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(600);
 /// The number of attempts. One fails if its revision is compacted meanwhile.
 const ATTEMPTS: usize = 3;
 
-/// Fails if the data differ. Returns a warning if they could not be compared. `can_read_keys` is false for a demoted
-/// Keystead source, which rejects reads, so only the hashes are compared. Notifies `progress` after each step.
+/// Fails if the data differ. Returns a warning if they could not be compared. `can_read_keys` is
+/// false for a demoted Keystead source, which rejects reads, so only the hashes are compared.
+/// Notifies `progress` after each step.
 pub(crate) async fn run(
     member: &Member,
     can_read_keys: bool,

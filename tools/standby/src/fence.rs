@@ -1,10 +1,12 @@
-//! Stops etcd's writes for one promotion, with the alarm CORRUPT. NOSPACE would still let keys be deleted and leases expire.
+//! Stops etcd's writes for one promotion, with the alarm CORRUPT. NOSPACE would still let keys be
+//! deleted and leases expire.
 //!
-//! etcd cannot compare and set an alarm. So a standby first raises one whose member id is its *claim*, and then reads
-//! all. Of two standbys, at least one sees the claim of the other, and withdraws.
+//! etcd cannot compare and set an alarm. So a standby first raises one whose member id is its
+//! *claim*, and then reads all. Of two standbys, at least one sees the claim of the other, and
+//! withdraws.
 //!
-//! Nor can etcd reject a request that the network has delayed. So the member remembers the requests without a response,
-//! and corrects their effect if they arrive after their promotion has ended.
+//! Nor can etcd reject a request that the network has delayed. So the member remembers the requests
+//! without a response, and corrects their effect if they arrive after their promotion has ended.
 
 use keystead_proto::etcdserverpb::alarm_request::AlarmAction;
 use keystead_proto::etcdserverpb::{AlarmRequest, AlarmResponse, AlarmType};
@@ -75,7 +77,8 @@ pub(crate) async fn lower(member: &Member, promotion: u64) -> Result<(), Problem
     Ok(())
 }
 
-/// Lets etcd continue if a delayed request of an aborted promotion has stopped it. `current` is the standby's promotion.
+/// Lets etcd continue if a delayed request of an aborted promotion has stopped it. `current` is the
+/// standby's promotion.
 pub(crate) async fn undo_late_stop(member: &Member, current: u64) -> Result<(), Problem> {
     let mut stops = member.unanswered.lock().stops.clone();
     stops.retain(|(promotion, _)| *promotion != current);
@@ -90,8 +93,8 @@ pub(crate) async fn undo_late_stop(member: &Member, current: u64) -> Result<(), 
     Ok(())
 }
 
-/// After the forced promotion `promotion`, keeps etcd stopped in spite of an abort that may still arrive. That abort
-/// cannot withdraw the claim of another promotion.
+/// After the forced promotion `promotion`, keeps etcd stopped in spite of an abort that may still
+/// arrive. That abort cannot withdraw the claim of another promotion.
 pub(crate) async fn undo_late_release(member: &Member, promotion: u64) -> Result<(), Problem> {
     if member.unanswered.lock().release {
         alarm(&member.source, AlarmAction::Activate, claim(promotion)).await?;
@@ -100,7 +103,8 @@ pub(crate) async fn undo_late_release(member: &Member, promotion: u64) -> Result
     Ok(())
 }
 
-/// Lists the member ids of the alarms that promotions have raised. The request passes through etcd's log, so the list is current.
+/// Lists the member ids of the alarms that promotions have raised. The request passes through
+/// etcd's log, so the list is current.
 async fn raised(source: &SourceControl) -> Result<Vec<u64>, Problem> {
     let alarms = alarm(source, AlarmAction::Get, 0).await?.alarms.into_iter();
     Ok(Vec::from_iter(

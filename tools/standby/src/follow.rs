@@ -1,5 +1,5 @@
-//! Runs on the leader: applies the source's changes, and loads a snapshot when the source cannot resume from the
-//! standby's position.
+//! Runs on the leader: applies the source's changes, and loads a snapshot when the source cannot
+//! resume from the standby's position.
 
 use std::convert::Infallible;
 use std::fs;
@@ -19,11 +19,12 @@ use crate::problem::Problem;
 
 /// The pause after an error, and the minimum time between two snapshots.
 const PAUSE: Duration = Duration::from_secs(1);
-/// The pause between two snapshots doubles up to this while they fail, because each one burdens the source.
+/// The pause between two snapshots doubles up to this while they fail, because each one burdens the
+/// source.
 const LONGEST_PAUSE: Duration = Duration::from_secs(300);
 
-/// Replicates from the source whenever this member is the leader of a standby. `bulk` has all configured endpoints.
-/// Runs until the future is dropped.
+/// Replicates from the source whenever this member is the leader of a standby. `bulk` has all
+/// configured endpoints. Runs until the future is dropped.
 pub(crate) async fn run(member: &Member, bulk: &Client) {
     let should_run = || member.standby.leads() && member.follows() && !member.is_held();
     let mut selected = member.source.selected.subscribe();
@@ -70,8 +71,8 @@ impl<'a> Leader<'a> {
         }
     }
 
-    /// Records the source's data loss in the log, because a later compaction at the source could hide it. Nothing is
-    /// applied meanwhile.
+    /// Records the source's data loss in the log, because a later compaction at the source could
+    /// hide it. Nothing is applied meanwhile.
     async fn hold(&self, loss: &Problem) {
         while self.member.standby.hold(loss.to_string()).await.is_err() {
             sleep(PAUSE).await;
@@ -129,8 +130,8 @@ impl<'a> Leader<'a> {
                 Err(FeedError::NeedsSnapshot(why)) => return Ok(why.to_string()),
                 Err(error) => {
                     progress.lock().feed.set(Some(&error.into()));
-                    // If Keystead has replaced the etcd source, restart with a feed of its log, which a promotion
-                    // requires.
+                    // If Keystead has replaced the etcd source, restart with a feed of its log,
+                    // which a promotion requires.
                     if is_etcd && !self.member.check_source().await?.is_etcd {
                         return Err(StandbyError::Moved.into());
                     }
@@ -150,7 +151,8 @@ impl<'a> Leader<'a> {
         }
     }
 
-    /// Distinguishes a promoted successor from a restored source. The log of either fails to match the cursor.
+    /// Distinguishes a promoted successor from a restored source. The log of either fails to match
+    /// the cursor.
     async fn has_later_timeline(&self, is_etcd: bool) -> bool {
         let Some(own) = self.member.standby.timeline().filter(|_| !is_etcd) else {
             return false;
@@ -159,7 +161,8 @@ impl<'a> Leader<'a> {
         matches!(checked, Ok(Some(source)) if source.id != own.id)
     }
 
-    /// Brings the standby to the state of a new snapshot, and returns the feed that continues there.
+    /// Brings the standby to the state of a new snapshot, and returns the feed that continues
+    /// there.
     async fn load(&mut self, reason: &str) -> Result<Feed, Problem> {
         sleep_until(self.next_snapshot.into()).await;
         let is_etcd = self.member.check_source().await?.is_etcd;

@@ -1,8 +1,8 @@
 //! After a promotion, renews the leases that are still alive at the old etcd.
 //!
-//! etcd still serves keepalives while its alarm is raised, so a client that is still connected there believes that it
-//! holds its locks. Its lease must therefore not expire here first. A lease that is not renewed anywhere lasts up to
-//! twice its TTL.
+//! etcd still serves keepalives while its alarm is raised, so a client that is still connected
+//! there believes that it holds its locks. Its lease must therefore not expire here first. A lease
+//! that is not renewed anywhere lasts up to twice its TTL.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -20,7 +20,8 @@ const UNREACHABLE_PAUSE: Duration = Duration::from_millis(750);
 /// How many leases are read and renewed at the same time.
 const CONCURRENT_RENEWALS: usize = 64;
 
-/// Renews leases whenever the member leads a cluster that took over from etcd. Runs until the future is dropped.
+/// Renews leases whenever the member leads a cluster that took over from etcd. Runs until the
+/// future is dropped.
 pub(crate) async fn run(member: &Member) {
     let should_run = || {
         let place = member.standby.place();
@@ -31,10 +32,12 @@ pub(crate) async fn run(member: &Member) {
 }
 
 async fn renew_all(member: &Member) {
-    // When to check each lease again. One listing is enough: during its alarm, etcd grants and revokes no lease.
+    // When to check each lease again. One listing is enough: during its alarm, etcd grants and
+    // revokes no lease.
     let mut next_checks: Option<HashMap<i64, Instant>> = None;
     loop {
-        // Without the alarm, the source's endpoints may lead to this cluster, whose leases would then never expire.
+        // Without the alarm, the source's endpoints may lead to this cluster, whose leases would
+        // then never expire.
         let has_alarm = member.source.status().await.is_ok_and(|status| {
             status.is_etcd
                 && status.role == Role::Demoted

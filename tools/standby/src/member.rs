@@ -1,4 +1,5 @@
-//! What the replicator's tasks share: the member, its source, and the rule for which source it may follow.
+//! What the replicator's tasks share: the member, its source, and the rule for which source it may
+//! follow.
 
 use std::time::Duration;
 
@@ -22,12 +23,14 @@ pub(crate) struct Member {
     pub(crate) standby: Standby,
     pub(crate) source: SourceControl,
     pub(crate) progress: Mutex<Progress>,
-    /// Set by a promotion to request an immediate poll of etcd. The leader clears it after applying the result.
+    /// Set by a promotion to request an immediate poll of etcd. The leader clears it after applying
+    /// the result.
     pub(crate) wants_refresh: watch::Sender<bool>,
     pub(crate) unanswered: Mutex<Unanswered>,
 }
 
-/// The changes of etcd's alarms that this process has requested without getting a response. They may still arrive.
+/// The changes of etcd's alarms that this process has requested without getting a response. They
+/// may still arrive.
 #[derive(Default)]
 pub(crate) struct Unanswered {
     /// The promotion and the alarm's member id of each request to stop etcd, oldest first.
@@ -65,8 +68,8 @@ impl Member {
         }
     }
 
-    /// Fails if a linearizable read shows that the source lacks revisions of this member. Returns the source's
-    /// timeline.
+    /// Fails if a linearizable read shows that the source lacks revisions of this member. Returns
+    /// the source's timeline.
     pub(crate) async fn check_history(&self, is_etcd: bool) -> Result<Option<Timeline>, Problem> {
         let own = self.standby.place().revision;
         let (cluster_id, revision, timeline) = if is_etcd {

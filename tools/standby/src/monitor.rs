@@ -1,4 +1,5 @@
-//! Asks the source for its status, so that every member can report its lag and a wrong or missing source.
+//! Asks the source for its status, so that every member can report its lag and a wrong or missing
+//! source.
 
 use std::time::{Duration, Instant};
 
@@ -92,7 +93,8 @@ async fn poll_source(member: &Member) -> Option<Problem> {
     (status.role == Role::Demoted).then_some(Problem::SourceStopped)
 }
 
-/// Checks a primary's former source for split brain. An unreachable source is reported as unknown, not as healthy.
+/// Checks a primary's former source for split brain. An unreachable source is reported as unknown,
+/// not as healthy.
 async fn poll_old_source(member: &Member) -> Option<Problem> {
     member.progress.lock().forget(Instant::now());
     member.unanswered.lock().stops.clear();
@@ -156,7 +158,8 @@ async fn compare_with_old_source(member: &Member, status: Status) -> Option<Prob
     }
 }
 
-/// Whether the old source descends from this timeline, or an operator has chosen it over this cluster.
+/// Whether the old source descends from this timeline, or an operator has chosen it over this
+/// cluster.
 fn is_newer(status: &Status, own: u64) -> bool {
     let other = status.timeline.as_ref();
     other.is_some_and(|it| timeline::continues(it, own))
@@ -170,7 +173,8 @@ fn sibling(status: &Status, own: &Timeline) -> Option<Problem> {
     is_other_primary.then(|| Problem::Sibling(other.client_urls.join(",")))
 }
 
-/// Tells the old source that this cluster has taken over. It then fails its health check, and switches over to no other.
+/// Tells the old source that this cluster has taken over. It then fails its health check, and
+/// switches over to no other.
 async fn announce(member: &Member, status: &Status, own: &Timeline) {
     let successor = status.successor.as_ref();
     let knows = successor.is_some_and(|it| it.id == own.id || it.stage() == Stage::Forced);
@@ -188,7 +192,8 @@ async fn announce(member: &Member, status: &Status, own: &Timeline) {
         .send_stage(&promotion, Stage::Forced, None)
         .await;
     if matches!(response, Err(Problem::Declined(_))) && status.timeline.is_none() {
-        // It may be restored from this cluster's backup. Its timeline shows that only after its first feed.
+        // It may be restored from this cluster's backup. Its timeline shows that only after its
+        // first feed.
         member.source.end_of_log().await.ok();
     }
 }

@@ -1,4 +1,5 @@
-//! Why a standby does not advance, or what else its operator must know. `keystead standby status` shows these texts.
+//! Why a standby does not advance, or what else its operator must know. `keystead standby status`
+//! shows these texts.
 
 use std::time::Duration;
 

@@ -9,14 +9,16 @@ use tracing::{info, warn};
 
 use crate::problem::Problem;
 
-/// How many of the source's revisions are remembered with their times. With more, the lag is overstated for a while.
+/// How many of the source's revisions are remembered with their times. With more, the lag is
+/// overstated for a while.
 const MAX_SAMPLES: usize = 4096;
 /// A lag from which a standby has a problem, even if no cause is known.
 const STALLED: Duration = Duration::from_secs(30);
 
 /// What the monitor and the leader's feed have found.
 pub(crate) struct Progress {
-    /// The revisions of the source that this member lacks, each with the last time at which it was the newest.
+    /// The revisions of the source that this member lacks, each with the last time at which it was
+    /// the newest.
     samples: VecDeque<(Instant, i64)>,
     source_revision: i64,
     caught_up_at: Option<Instant>,
@@ -83,8 +85,8 @@ impl Progress {
         }
     }
 
-    /// The report, without the endpoints. A long lag counts as a problem only with `may_stall`, which is false while a
-    /// snapshot loads.
+    /// The report, without the endpoints. A long lag counts as a problem only with `may_stall`,
+    /// which is false while a snapshot loads.
     pub(crate) fn report(&self, now: Instant, may_stall: bool) -> Report {
         let behind = now.duration_since(self.caught_up_at.unwrap_or(self.began));
         let is_stalled = may_stall && behind >= STALLED;

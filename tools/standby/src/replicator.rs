@@ -19,8 +19,8 @@ use crate::progress::Progress;
 use crate::source::SourceControl;
 use crate::{follow, leases, monitor, selection, switchover};
 
-/// Replicates from a source, running alongside a member. The member's configuration needs the replicator before the
-/// member starts, so creating it and starting it are separate steps.
+/// Replicates from a source, running alongside a member. The member's configuration needs the
+/// replicator before the member starts, so creating it and starting it are separate steps.
 pub struct SourceReplicator {
     /// For the feed and its snapshots.
     bulk: Client,
@@ -86,8 +86,8 @@ impl SourceReplicator {
         Ok(Following { _stop: stop })
     }
 
-    /// Runs a part of a promotion on the replicator's thread. Dropping the returned future cancels the task, so an
-    /// abort whose command has ended sends the source no further request.
+    /// Runs a part of a promotion on the replicator's thread. Dropping the returned future cancels
+    /// the task, so an abort whose command has ended sends the source no further request.
     fn spawn<T: Send + 'static, F: Future<Output = Result<T, Problem>> + Send + 'static>(
         &self,
         part: impl FnOnce(Arc<Member>) -> F,

@@ -1,5 +1,6 @@
-//! Chooses one cluster among the endpoints of `--standby-of`, which may list several. So a standby follows a promotion of
-//! another standby, and a promoted cluster observes the cluster that could be serving clients too.
+//! Chooses one cluster among the endpoints of `--standby-of`, which may list several. So a standby
+//! follows a promotion of another standby, and a promoted cluster observes the cluster that could
+//! be serving clients too.
 
 use std::future::pending;
 use std::time::Duration;
@@ -56,8 +57,8 @@ fn wanted(member: &Member, poller: &RolePoller) -> Option<Vec<String>> {
     })
 }
 
-/// The endpoints to use instead of the `current` ones, if a responding endpoint is on the wrong side. A change restarts
-/// the feed, so an endpoint that stops responding causes none.
+/// The endpoints to use instead of the `current` ones, if a responding endpoint is on the wrong
+/// side. A change restarts the feed, so an endpoint that stops responding causes none.
 fn changed(
     all: &[String],
     current: &[String],

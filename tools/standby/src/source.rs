@@ -1,5 +1,5 @@
-//! Calls to the source other than the change feed: reading its identity and position, and stopping the writes of a
-//! Keystead source.
+//! Calls to the source other than the change feed: reading its identity and position, and stopping
+//! the writes of a Keystead source.
 
 use keystead_client::relay::{Relay, client_among};
 use keystead_client::{Client, KeyRange, Kind, Range, RangeResult};
@@ -33,8 +33,8 @@ pub(crate) struct Status {
     pub(crate) role: Role,
     /// Also true for a Keystead that is too old to have roles.
     pub(crate) is_etcd: bool,
-    /// Whether the responding member has the same `--standby-of` as this one, so that the flag points to this very
-    /// cluster.
+    /// Whether the responding member has the same `--standby-of` as this one, so that the flag
+    /// points to this very cluster.
     pub(crate) follows_itself: bool,
     pub(crate) timeline: Option<Timeline>,
     pub(crate) successor: Option<Promotion>,
@@ -141,7 +141,8 @@ impl SourceControl {
         self.call_once(path, DemoteRequest {}).await
     }
 
-    /// Tells Keystead how far a promotion has come. `None` if it has a member that is too old for that.
+    /// Tells Keystead how far a promotion has come. `None` if it has a member that is too old for
+    /// that.
     pub(crate) async fn send_stage(
         &self,
         promotion: &Promotion,
@@ -165,7 +166,8 @@ impl SourceControl {
         }
     }
 
-    /// Makes a linearizable read at `revision`, only for its header or error. This works under etcd's alarm.
+    /// Makes a linearizable read at `revision`, only for its header or error. This works under
+    /// etcd's alarm.
     pub(crate) async fn read(&self, revision: i64) -> keystead_client::Result<RangeResult> {
         let range = Range {
             revision,

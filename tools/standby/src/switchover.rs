@@ -1,9 +1,10 @@
-//! The calls that a standby makes to its source during a switchover. Any member can make them, because it only watches
-//! what the leader applies.
+//! The calls that a standby makes to its source during a switchover. Any member can make them,
+//! because it only watches what the leader applies.
 //!
-//! 1. [`prepare`] compares both clusters, and waits until the standby's lag is small. A failure changes nothing.
-//! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the source's final
-//!    confirmation.
+//! 1. [`prepare`] compares both clusters, and waits until the standby's lag is small. A failure
+//!    changes nothing.
+//! 2. [`run`] stops the source's writes, waits until the standby has all of them, and gets the
+//!    source's final confirmation.
 //! 3. After an abort, [`release`] lets the source continue.
 
 use std::collections::HashSet;
@@ -49,7 +50,8 @@ pub(crate) async fn prepare(member: &Member, promotion: Promotion) -> Result<Vec
     let mut warning = None;
     // A source that this promotion has stopped must not wait for the comparison again.
     if promotion.stage() == Stage::Checking || status.role == Role::Primary {
-        // Catch up first, so that a replication problem is reported as such, and not as differing data.
+        // Catch up first, so that a replication problem is reported as such, and not as differing
+        // data.
         within(member, &promotion, catch_up(member, is_etcd)).await?;
         let progress = Notify::new();
         let compared = compare::run(member, is_etcd || status.role == Role::Primary, &progress);
@@ -82,13 +84,16 @@ pub(crate) async fn run(member: &Member, promotion: Promotion) -> Result<Switcho
     })
 }
 
-/// Lets the source continue. The standby must have stored that the promotion never finishes. Returns warnings.
+/// Lets the source continue. The standby must have stored that the promotion never finishes.
+/// Returns warnings.
 pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec<String>, Problem> {
     unless_promoted(member, async {
         let (status, response) = loop {
-            // A wrong cluster would accept the abort too, and the standby would forget that its source is still stopped.
+            // A wrong cluster would accept the abort too, and the standby would forget that its
+            // source is still stopped.
             let status = member.check_source().await?;
-            // This passes through the log. So the ticket is older than the start of any forced promotion.
+            // This passes through the log. So the ticket is older than the start of any forced
+            // promotion.
             member.standby.abort_promotion(promotion.clone()).await?;
             let current = member.standby.lineage().promotion.clone();
             if current.is_none_or(|it| it.id != promotion.id) {
@@ -117,7 +122,8 @@ pub(crate) async fn release(member: &Member, promotion: Promotion) -> Result<Vec
     .await
 }
 
-/// Aborts a promotion after another standby has claimed etcd, or an operator has disarmed its alarm.
+/// Aborts a promotion after another standby has claimed etcd, or an operator has disarmed its
+/// alarm.
 async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> {
     let id = promotion.id;
     member.standby.abort_promotion(promotion).await?;
@@ -125,8 +131,8 @@ async fn withdraw(member: &Member, promotion: Promotion) -> Result<(), Problem> 
     Ok(member.standby.forget_promotion(id).await?)
 }
 
-/// Runs a step that lets the source continue. While it waits for the source, an operator may force a promotion. From
-/// there on, the source must stay stopped.
+/// Runs a step that lets the source continue. While it waits for the source, an operator may force
+/// a promotion. From there on, the source must stay stopped.
 pub(crate) async fn unless_promoted<T>(
     member: &Member,
     step: impl Future<Output = Result<T, Problem>>,
@@ -147,7 +153,8 @@ async fn within<T>(
     unless_stalled(STEP_LIMIT, &Notify::new(), member, promotion, step).await
 }
 
-/// Like [`within`], for work that a retry would repeat. Each notification of `progress` restarts the `limit`.
+/// Like [`within`], for work that a retry would repeat. Each notification of `progress` restarts
+/// the `limit`.
 async fn unless_stalled<T>(
     limit: Duration,
     progress: &Notify,
@@ -192,8 +199,9 @@ where
     Ok(())
 }
 
-/// Waits until the member has the keys and the users that the source has now. Returns its lag, which excludes the calls to
-/// the source: catching up does not make a distant source respond sooner.
+/// Waits until the member has the keys and the users that the source has now. Returns its lag,
+/// which excludes the calls to the source: catching up does not make a distant source respond
+/// sooner.
 async fn catch_up(member: &Member, is_etcd: bool) -> Result<Duration, Problem> {
     if !is_etcd {
         let last = member.source.end_of_log().await?;

@@ -1,5 +1,6 @@
-//! The findings about certificates that have expired, expire soon or cannot be reloaded. It reads the members' metrics
-//! and this client's own files, so of etcd's certificates it knows only those that have made a connection fail.
+//! The findings about certificates that have expired, expire soon or cannot be reloaded. It reads
+//! the members' metrics and this client's own files, so of etcd's certificates it knows only those
+//! that have made a connection fail.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -18,7 +19,8 @@ const REVOKED: &str = "keystead_peer_certificate_revoked";
 const RENEW: &str = "keystead cert renew DIRECTORY   # the directory created by keystead init";
 /// What a failed handshake says of the member's certificate, and of the client's.
 const ENDED: [&str; 2] = ["has expired on", "certificate as expired"];
-/// What a connection says without TLS, without the CA of `keystead init`, and without a client certificate.
+/// What a connection says without TLS, without the CA of `keystead init`, and without a client
+/// certificate.
 const WITHOUT_PROFILE: [&str; 3] = [
     "does not serve clients in plain text",
     "unknown authority \"Keystead clients",
@@ -29,7 +31,8 @@ const WITHOUT_PROFILE: [&str; 3] = [
 pub const PROFILE_ADVICE: &str = "`keystead init` clusters need a profile: add --profile DIRECTORY/admin or set KEYSTEAD_PROFILE; \
                                   other clusters with TLS need --cacert, and perhaps --cert and --key";
 
-/// The warning begins this long before expiry, or a third of the certificate's life if that is shorter.
+/// The warning begins this long before expiry, or a third of the certificate's life if that is
+/// shorter.
 pub(crate) const NOTICE_SECS: f64 = 30.0 * 86400.0;
 
 struct Certificate<'a> {
@@ -39,8 +42,8 @@ struct Certificate<'a> {
     left_secs: f64,
 }
 
-/// One finding for expired certificates, and one for those that expire soon. Each identifies the earliest expiry.
-/// Then one for each member with a failed reload.
+/// One finding for expired certificates, and one for those that expire soon. Each identifies the
+/// earliest expiry. Then one for each member with a failed reload.
 pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
     let members = cluster.members.iter();
     let mut due = Vec::from_iter(members.flat_map(|member| due_at(member, now_secs)));
@@ -52,8 +55,8 @@ pub(crate) fn findings(cluster: &Cluster, now_secs: f64) -> Vec<Finding> {
         .collect()
 }
 
-/// Whether a member is cut off because another one refuses its certificate. Its own view does not count: it may never
-/// have received the revocation.
+/// Whether a member is cut off because another one refuses its certificate. Its own view does not
+/// count: it may never have received the revocation.
 pub(crate) fn is_revoked(cluster: &Cluster, member: &Member) -> bool {
     let metrics = cluster.members.iter().filter_map(|it| it.metrics.as_ref());
     let mut refused = metrics.flat_map(|it| it.samples(REVOKED));
@@ -91,7 +94,8 @@ fn failed_reload(member: &Member) -> Option<Finding> {
     (!files.is_empty()).then(|| Finding::new(Severity::Warning, sentence).advise(advice))
 }
 
-/// The finding for this client's own certificate, if that expires soon. An expired one makes connections fail.
+/// The finding for this client's own certificate, if that expires soon. An expired one makes
+/// connections fail.
 pub(crate) fn own(tls: &Tls, now: SystemTime) -> Option<Finding> {
     let file = &tls.identity.as_ref()?.certificate;
     let chain = Validity::read(file).ok()?.into_iter();
@@ -152,17 +156,20 @@ fn finding(certificates: &[Certificate]) -> Option<Finding> {
     Some(finding.run(RENEW))
 }
 
-/// Whether an error says that a connection has failed because this side's certificate or the member's has expired.
+/// Whether an error says that a connection has failed because this side's certificate or the
+/// member's has expired.
 pub fn tells_of_ended_certificate(message: &str) -> bool {
     message.contains("certificate") && ENDED.iter().any(|text| message.contains(text))
 }
 
-/// Whether an error says that the member expects TLS, a CA or a certificate that this client was not given.
+/// Whether an error says that the member expects TLS, a CA or a certificate that this client was
+/// not given.
 pub fn tells_of_missing_profile(message: &str) -> bool {
     WITHOUT_PROFILE.iter().any(|text| message.contains(text))
 }
 
-/// The finding for connections that failed because of an expired certificate. Metrics cannot be read in that case.
+/// The finding for connections that failed because of an expired certificate. Metrics cannot be
+/// read in that case.
 pub(crate) fn refusals(failures: &[Error]) -> Option<Finding> {
     let messages = failures.iter().map(|it| it.message.as_str());
     let refused = Vec::from_iter(messages.filter(|it| tells_of_ended_certificate(it)));

@@ -67,7 +67,8 @@ pub struct Space {
 }
 
 impl Member {
-    /// Whether it is known to run a release that does not enforce the revocations of `keystead cert`.
+    /// Whether it is known to run a release that does not enforce the revocations of
+    /// `keystead cert`.
     pub fn ignores_revocations(&self) -> bool {
         let metrics = self.metrics.as_ref();
         metrics.is_some_and(|it| it.value("keystead_certificate_revocations").is_none())
@@ -81,7 +82,8 @@ impl Cluster {
         member.map_or_else(|| format!("{id:x}"), |member| member.name.clone())
     }
 
-    /// The id of the leader. `None` also if it is down, because its followers still report it for a while.
+    /// The id of the leader. `None` also if it is down, because its followers still report it for a
+    /// while.
     pub fn leader(&self) -> Option<u64> {
         let id = self.status.response.leader;
         let is_down = |it: &Member| it.id == id && it.state == Reachability::Down;
@@ -139,8 +141,8 @@ impl Cluster {
 }
 
 impl Member {
-    /// The product with its own version, as in "Keystead 0.2.0". Unknown without metrics, because the status of Keystead
-    /// has a version of etcd.
+    /// The product with its own version, as in "Keystead 0.2.0". Unknown without metrics, because
+    /// the status of Keystead has a version of etcd.
     pub fn release(&self) -> Option<String> {
         let (metrics, status) = (self.metrics.as_ref()?, self.status.as_ref()?);
         Some(match metrics.samples("keystead_build_info").next() {

@@ -1,6 +1,6 @@
-//! Asks the user's endpoints, and then the members that are not among them. It calls no other address than those and the
-//! client URLs of the member list. Members are queried concurrently, so unresponsive ones cost only one timeout in
-//! total.
+//! Asks the user's endpoints, and then the members that are not among them. It calls no other
+//! address than those and the client URLs of the member list. Members are queried concurrently, so
+//! unresponsive ones cost only one timeout in total.
 
 use futures::future::join_all;
 use keystead_client::relay::HttpDialler;
@@ -110,8 +110,8 @@ async fn add_hashes(probes: &mut [Probe]) {
     join_all(hashing.map(|(probe, revision)| probe.hash(revision))).await;
 }
 
-/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without it, and a member's
-/// socket file is not on this machine.
+/// Whether an advertised URL may get the credentials. A user who chose TLS never sends them without
+/// it, and a member's socket file is not on this machine.
 pub fn may_call(url: &str, given: &[String]) -> bool {
     let is_encrypted = |url: &str| url.to_ascii_lowercase().starts_with("https://");
     is_encrypted(url) || (url.starts_with("http://") && !given.iter().any(|it| is_encrypted(it)))
@@ -174,7 +174,8 @@ fn member(listed: keystead_client::Member, probes: &[&Endpoint], committed: u64)
     }
 }
 
-/// Decides about a member that did not respond. This machine may only lack a route to it, so its peers' view counts.
+/// Decides about a member that did not respond. This machine may only lack a route to it, so its
+/// peers' view counts.
 fn state_by_peers(id: u64, probes: &[&Endpoint]) -> Reachability {
     let remote = format!("{id:x}");
     let is_linked = probes.iter().any(|probe| match &probe.metrics {

@@ -1,8 +1,8 @@
-//! Compares what the user's endpoints report, to find endpoints that belong to different clusters and members whose data
-//! differs. It does no I/O.
+//! Compares what the user's endpoints report, to find endpoints that belong to different clusters
+//! and members whose data differs. It does no I/O.
 //!
-//! The cluster id cannot decide that: members that were restored separately have the same one, and a standby has its
-//! source's. Two members are in one cluster only if they also list each other.
+//! The cluster id cannot decide that: members that were restored separately have the same one, and
+//! a standby has its source's. Two members are in one cluster only if they also list each other.
 
 use keystead_client::{Hash, Member};
 
@@ -23,7 +23,8 @@ pub struct Endpoint {
     pub members: Option<Vec<Member>>,
     /// Its metrics, if it serves them at this address.
     pub metrics: Option<Metrics>,
-    /// The hash of its data, at the same revision as the other members of its cluster. It needs the role root.
+    /// The hash of its data, at the same revision as the other members of its cluster. It needs the
+    /// role root.
     pub hash: Option<Hash>,
 }
 
@@ -41,7 +42,8 @@ impl Endpoint {
         if self.cluster_id() != other.cluster_id() {
             return false;
         }
-        // Restores with default flags give all members the same id, but each publishes its own name and URLs.
+        // Restores with default flags give all members the same id, but each publishes its own name
+        // and URLs.
         if self.id() == other.id() {
             return self.own_entry() == other.own_entry();
         }
@@ -86,8 +88,8 @@ pub(crate) fn clusters(endpoints: &[Endpoint]) -> Vec<Vec<&Endpoint>> {
     clusters
 }
 
-/// The findings about the `endpoints` that responded, and about the `silent` ones that are not members. The first endpoint
-/// belongs to the cluster that the other findings describe.
+/// The findings about the `endpoints` that responded, and about the `silent` ones that are not
+/// members. The first endpoint belongs to the cluster that the other findings describe.
 pub(crate) fn findings(endpoints: &[Endpoint], silent: &[String]) -> Vec<Finding> {
     let clusters = clusters(endpoints);
     let mut found = Vec::from_iter(split_brain(&clusters));
@@ -137,7 +139,8 @@ fn accepts_writes(cluster: &[&Endpoint]) -> bool {
     cluster.iter().any(|it| it.is_primary() && it.leader() != 0)
 }
 
-/// Another cluster may be behind the same endpoints only as a standby of the first, or as its former primary.
+/// Another cluster may be behind the same endpoints only as a standby of the first, or as its
+/// former primary.
 fn further_cluster(first: &[&Endpoint], other: &[&Endpoint]) -> Option<Finding> {
     if accepts_writes(other) {
         return None;
@@ -162,7 +165,8 @@ fn further_cluster(first: &[&Endpoint], other: &[&Endpoint]) -> Option<Finding> 
     is_stalled.then(|| Finding::new(Warning, sentence).run(command))
 }
 
-/// Hashes are comparable if they cover the same revisions, and were computed by the same release of etcd.
+/// Hashes are comparable if they cover the same revisions, and were computed by the same release of
+/// etcd.
 fn data(cluster: &[&Endpoint]) -> Option<Finding> {
     let hashed = Vec::from_iter(cluster.iter().filter_map(|it| Some((*it, it.hash?))));
     let scope = |(endpoint, hash): &(&Endpoint, Hash)| {

@@ -1,4 +1,5 @@
-//! The findings about the condition that each member reports, as in the web UI's `model/conditions.js`.
+//! The findings about the condition that each member reports, as in the web UI's
+//! `model/conditions.js`.
 
 use crate::cluster::{Cluster, Member};
 use crate::finding::Finding;

@@ -1,4 +1,5 @@
-//! Formats lists, numbers and durations for findings, in the same way as the web UI does in `formats/units.js`.
+//! Formats lists, numbers and durations for findings, in the same way as the web UI does in
+//! `formats/units.js`.
 
 /// As in "m1, m2 and m3".
 pub(crate) fn list(items: impl IntoIterator<Item = impl AsRef<str>>) -> String {

@@ -1,12 +1,14 @@
-//! `keystead status`: asks each member of a Keystead or etcd cluster for its status and its metrics, and reports
-//! whether the cluster is healthy, and if not, what to do. It only reads, and needs no quorum.
+//! `keystead status`: asks each member of a Keystead or etcd cluster for its status and its
+//! metrics, and reports whether the cluster is healthy, and if not, what to do. It only reads, and
+//! needs no quorum.
 //!
 //! ```text
 //!   collect ─► cluster, status, metrics ─► verdict, certificates, comparison ─► Report
 //! ```
 //!
-//! The web UI has the same verdict in `server/web-ui/web/model/verdict.js`. `tests/verdicts.json` tests both. A browser
-//! does not know the user's endpoints, so `keystead ui` gives it the findings of [`compare_endpoints`].
+//! The web UI has the same verdict in `server/web-ui/web/model/verdict.js`. `tests/verdicts.json`
+//! tests both. A browser does not know the user's endpoints, so `keystead ui` gives it the findings
+//! of [`compare_endpoints`].
 
 mod certificates;
 mod client_certificates;
@@ -49,7 +51,8 @@ pub struct Report {
 }
 
 impl Report {
-    /// Examines the cluster at these endpoints. If no member responds, that is reported as a finding, not as an error.
+    /// Examines the cluster at these endpoints. If no member responds, that is reported as a
+    /// finding, not as an error.
     ///
     /// # Errors
     /// An endpoint is invalid, or the cluster refuses the user.
@@ -83,7 +86,8 @@ impl Report {
     }
 }
 
-/// The findings about endpoints that belong to different clusters. It compares no data, so it is cheap enough to repeat.
+/// The findings about endpoints that belong to different clusters. It compares no data, so it is
+/// cheap enough to repeat.
 pub async fn compare_endpoints(options: &ConnectOptions) -> Vec<Finding> {
     let (cluster, _) = collect::cluster_state(options, Depth::Status).await;
     cluster.map_or_else(Vec::new, |it| {

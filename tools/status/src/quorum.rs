@@ -1,7 +1,7 @@
 //! Checks whether a cluster keeps its quorum when the certificates of some members are revoked.
 //!
-//! A revoked member still responds to clients, and reports its last leader for a while. Only a linearizable read proves
-//! that a member takes part in consensus.
+//! A revoked member still responds to clients, and reports its last leader for a while. Only a
+//! linearizable read proves that a member takes part in consensus.
 
 use std::time::Duration;
 
@@ -15,8 +15,8 @@ use crate::cluster::{Cluster, Member, Reachability};
 const DISCONNECT_TIME: Duration = Duration::from_secs(2);
 
 impl Cluster {
-    /// Whether a majority of the voters take part in consensus and are not among `names`. A single voter needs no
-    /// peer. `client` supplies the credentials and the deadline.
+    /// Whether a majority of the voters take part in consensus and are not among `names`. A single
+    /// voter needs no peer. `client` supplies the credentials and the deadline.
     pub async fn has_quorum_without(&self, names: &[String], client: &Client) -> bool {
         let voters = self.members.iter().filter(|it| !it.is_learner);
         let (named, others): (Vec<_>, Vec<_>) = voters.partition(|it| names.contains(&it.name));
@@ -33,7 +33,8 @@ impl Cluster {
         let Some(endpoint) = endpoint.filter(|_| member.state == Reachability::Up) else {
             return member.state == Reachability::Connected;
         };
-        // After the first read, the member has applied all earlier revocations. At the second, they are in effect.
+        // After the first read, the member has applied all earlier revocations. At the second, they
+        // are in effect.
         let reads = async {
             let client = client.at(&endpoint.address)?;
             client.members().await?;

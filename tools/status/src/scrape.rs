@@ -16,7 +16,8 @@ const MAX_METRICS_BYTES: usize = 16 << 20;
 /// Returns the status and the body of the response. Follows no redirect, and has no time limit.
 ///
 /// # Errors
-/// The member cannot be reached, does not speak HTTP/1.1 there, or sends a response that is too large.
+/// The member cannot be reached, does not speak HTTP/1.1 there, or sends a response that is too
+/// large.
 pub async fn scrape(
     member: &HttpDialler,
 ) -> Result<(StatusCode, Bytes), Box<dyn Error + Send + Sync>> {

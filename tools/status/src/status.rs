@@ -1,5 +1,5 @@
-//! Parses the status of one member. Alarms, the cluster's role and disk problems are reported as strings in the errors
-//! of the status response.
+//! Parses the status of one member. Alarms, the cluster's role and disk problems are reported as
+//! strings in the errors of the status response.
 
 /// The upper half of the member id in the alarms with which a promoted standby stops etcd.
 const FENCE: u64 = 0x6b65_7973;
@@ -11,7 +11,8 @@ pub struct Status {
     pub response: keystead_client::Status,
     /// The role of its cluster. That of etcd is always primary.
     pub role: Role,
-    /// The alarms of its cluster. Asking for them would add an entry to etcd's log, and needs a quorum.
+    /// The alarms of its cluster. Asking for them would add an entry to etcd's log, and needs a
+    /// quorum.
     pub alarms: Vec<Alarm>,
     /// What it cannot write: `log` or `store`.
     pub stalled_disks: Vec<String>,

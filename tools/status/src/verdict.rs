@@ -1,5 +1,6 @@
-//! Determines whether a cluster is healthy, and if not, what to do. It does no I/O. The web UI's `model/verdict.js` has
-//! the same functions, and `tests/verdicts.json` checks that both produce the same text.
+//! Determines whether a cluster is healthy, and if not, what to do. It does no I/O. The web UI's
+//! `model/verdict.js` has the same functions, and `tests/verdicts.json` checks that both produce
+//! the same text.
 
 use keystead_client::Error;
 
@@ -20,7 +21,8 @@ const FAR_BEHIND_ENTRIES: u64 = 5000;
 /// The lag of a standby from which the alert rule of the manual fires.
 const FAR_BEHIND_SECS: f64 = 30.0;
 
-/// The age of an uncommitted or unapplied entry from which the alert rules fire. By default, a write has timed out by then.
+/// The age of an uncommitted or unapplied entry from which the alert rules fire. By default, a
+/// write has timed out by then.
 const OVERDUE_SECS: f64 = 10.0;
 
 const STANDBY_STATUS: &str = "keystead standby status";
@@ -294,7 +296,8 @@ fn shrink(finding: Finding, cluster: &Cluster) -> Finding {
         .run(DEFRAGMENT)
 }
 
-/// The leader knows best. A member without a leader keeps its uncommitted entries while the others continue.
+/// The leader knows best. A member without a leader keeps its uncommitted entries while the others
+/// continue.
 fn commits(cluster: &Cluster) -> Option<Finding> {
     let ages = cluster.members.iter().filter_map(|member| {
         let (leader, metrics) = (

@@ -1,8 +1,9 @@
-//! Checks the verdict against `verdicts.json`. `server/web-ui/test/verdict.test.js` runs the same cases.
+//! Checks the verdict against `verdicts.json`. `server/web-ui/test/verdict.test.js` runs the same
+//! cases.
 //!
-//! A case lists members m1, m2 and so on, of which m1 is asked. Each has the table's `defaults`, then the case's `all`, then
-//! its own fields. A case may also list what the user's `endpoints` report, at the addresses e1, e2 and so on. Only the
-//! command compares those.
+//! A case lists members m1, m2 and so on, of which m1 is asked. Each has the table's `defaults`,
+//! then the case's `all`, then its own fields. A case may also list what the user's `endpoints`
+//! report, at the addresses e1, e2 and so on. Only the command compares those.
 
 use keystead_client::{Hash, Header};
 use keystead_status::{Cluster, Endpoint, Finding, Member, Metrics, Reachability, findings};

@@ -47,7 +47,8 @@ pub fn check_installed(program: &OsStr) -> Result<(), Error> {
     Err(files.first().cloned().map_or(missing, Error::NotExecutable))
 }
 
-/// The exit code as a shell reports it: 128 and the signal's number for a program that a signal ended.
+/// The exit code as a shell reports it: 128 and the signal's number for a program that a signal
+/// ended.
 pub fn shell_code(status: ExitStatus) -> u8 {
     let code = status.code();
     let code = code.or_else(|| status.signal().map(|signal| 128 + signal));

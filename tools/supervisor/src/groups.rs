@@ -1,6 +1,6 @@
-//! The process groups of a command: its own, and those that its descendants create without leaving the session, as
-//! coreutils' `timeout` and shells with job control do. A daemon, which starts a session of its own, does not count.
-//! Further groups are found through `/proc`, so only on Linux.
+//! The process groups of a command: its own, and those that its descendants create without leaving
+//! the session, as coreutils' `timeout` and shells with job control do. A daemon, which starts a
+//! session of its own, does not count. Further groups are found through `/proc`, so only on Linux.
 
 use std::fs;
 
@@ -37,8 +37,8 @@ impl Groups {
         }
     }
 
-    /// The group of `leader` and those of its descendants, including the orphans that this process adopts. `helper` is
-    /// another child of this process.
+    /// The group of `leader` and those of its descendants, including the orphans that this process
+    /// adopts. `helper` is another child of this process.
     pub(super) fn with_descendants(leader: Pid, helper: Option<Pid>) -> Groups {
         Groups {
             first: Process::read(&leader.as_raw_pid().to_string()),

@@ -18,15 +18,15 @@ use super::watchdog::GROUP_POLL_INTERVAL;
 /// How much of a command's output is kept. A reason has room for less.
 const OUTPUT_LIMIT_BYTES: usize = 4 << 10;
 
-/// The running commands by their process ids, with the status of those that have ended. A supervisor reaps every child
-/// of this process, so it may get a status first.
+/// The running commands by their process ids, with the status of those that have ended. A
+/// supervisor reaps every child of this process, so it may get a status first.
 static RUNNING: Mutex<BTreeMap<i32, Option<ExitStatus>>> = Mutex::new(BTreeMap::new());
 
 /// The process group of a command. Dropping it kills the group.
 struct Group(Pid);
 
-/// Runs a command until its own process ends. Returns its status and the beginning of its two outputs. Dropping the
-/// future kills it.
+/// Runs a command until its own process ends. Returns its status and the beginning of its two
+/// outputs. Dropping the future kills it.
 ///
 /// # Errors
 /// It could not be started.
@@ -45,7 +45,8 @@ pub async fn run_health_command(mut command: Command) -> io::Result<(ExitStatus,
         let room = OUTPUT_LIMIT_BYTES - output.len();
         output.extend_from_slice(&bytes[..bytes.len().min(room)]);
     };
-    // `command` holds the pipe open, so a read never finds its end. A daemon of the command could do that too.
+    // `command` holds the pipe open, so a read never finds its end. A daemon of the command could
+    // do that too.
     let status = loop {
         if let Some(status) = group.status() {
             break status;

@@ -1,8 +1,9 @@
 //! Shares the terminal with a program in another process group, and suspends this process with it.
 //!
-//! A job that was started interactively gets the foreground from its start, because a password prompt that catches
-//! SIGTTOU fails in the background. Any other command gets it only when the terminal suspends it for using the terminal,
-//! so that pagers and scripts that run alongside keep it.
+//! A job that was started interactively gets the foreground from its start, because a password
+//! prompt that catches SIGTTOU fails in the background. Any other command gets it only when the
+//! terminal suspends it for using the terminal, so that pagers and scripts that run alongside keep
+//! it.
 
 use std::fs::File;
 use std::io::{self, IsTerminal};
@@ -26,14 +27,15 @@ impl Terminal {
     /// Call it before the program starts. `None` if this process has no terminal.
     pub(super) fn open() -> Option<Terminal> {
         let terminal = File::open("/dev/tty").ok()?;
-        // Shells ignore these in a command substitution. A program that inherited that would fail to read.
+        // Shells ignore these in a command substitution. A program that inherited that would fail
+        // to read.
         set_action(Signal::TTIN, libc::SIG_DFL);
         set_action(Signal::TTOU, libc::SIG_DFL);
         Some(Terminal(terminal))
     }
 
-    /// Whether this process runs in the foreground with the terminal to itself: it is not part of a pipeline, and no
-    /// script has started it with `&`, which ignores SIGINT.
+    /// Whether this process runs in the foreground with the terminal to itself: it is not part of a
+    /// pipeline, and no script has started it with `&`, which ignores SIGINT.
     pub(super) fn is_interactive(&self) -> bool {
         let is_piped = |output: &dyn AsFd| {
             let output = output.as_fd().try_clone_to_owned().map(File::from);
@@ -52,12 +54,14 @@ impl Terminal {
         let terminal = self.0.as_raw_fd();
         let take_foreground = move || {
             set_action(Signal::TTOU, libc::SIG_IGN);
-            // SAFETY: the call takes no pointer, and the descriptor stays open until the command has started.
+            // SAFETY: the call takes no pointer, and the descriptor stays open until the command
+            // has started.
             unsafe { libc::tcsetpgrp(terminal, getpid().as_raw_pid()) };
             set_action(Signal::TTOU, libc::SIG_DFL);
             Ok(())
         };
-        // SAFETY: between fork and exec, `take_foreground` only makes system calls that are async-signal-safe.
+        // SAFETY: between fork and exec, `take_foreground` only makes system calls that are
+        // async-signal-safe.
         unsafe { command.pre_exec(take_foreground) };
     }
 
@@ -72,7 +76,8 @@ impl Terminal {
         self.foreground() == Some(group.as_raw_pid())
     }
 
-    /// Gives the foreground to `group`. Returns false while this process is itself in the background.
+    /// Gives the foreground to `group`. Returns false while this process is itself in the
+    /// background.
     pub(super) fn give_to(&self, group: Pid) -> bool {
         if self.is_foreground(getpgrp()) {
             self.set_foreground(group);
@@ -102,14 +107,14 @@ impl Terminal {
     }
 }
 
-/// Lets this process write to the terminal and take it back from the background. Call it after the program has started,
-/// which must not inherit this.
+/// Lets this process write to the terminal and take it back from the background. Call it after the
+/// program has started, which must not inherit this.
 pub(super) fn allow_background_output() {
     set_action(Signal::TTOU, libc::SIG_IGN);
 }
 
-/// Suspends this process as Ctrl-Z does, with its process group if `whole_job`. Returns when it is continued, or at once
-/// if there is no shell that could continue it.
+/// Suspends this process as Ctrl-Z does, with its process group if `whole_job`. Returns when it is
+/// continued, or at once if there is no shell that could continue it.
 pub(super) fn suspend(whole_job: bool) {
     let caught = set_action(Signal::TSTP, libc::SIG_DFL);
     let _ = match whole_job {
@@ -128,11 +133,12 @@ pub(super) fn signal_callers(signal: Signal) {
     unsafe { libc::sigaction(signal.as_raw(), &caught, std::ptr::null_mut()) };
 }
 
-/// Applies `SIG_BLOCK` or `SIG_UNBLOCK` to the [`TERMINAL_SIGNALS`], in a process with one thread. It is
-/// async-signal-safe.
+/// Applies `SIG_BLOCK` or `SIG_UNBLOCK` to the [`TERMINAL_SIGNALS`], in a process with one thread.
+/// It is async-signal-safe.
 pub(super) fn mask_terminal_signals(how: libc::c_int) {
     let mut set = MaybeUninit::<libc::sigset_t>::zeroed();
-    // SAFETY: the pointer is valid, and `sigemptyset` initializes the set before the other calls read it.
+    // SAFETY: the pointer is valid, and `sigemptyset` initializes the set before the other calls
+    // read it.
     unsafe {
         libc::sigemptyset(set.as_mut_ptr());
         for signal in TERMINAL_SIGNALS {
@@ -145,7 +151,8 @@ pub(super) fn mask_terminal_signals(how: libc::c_int) {
 /// Lets the [`TERMINAL_SIGNALS`] kill this process only if the kernel sent them, and unblocks them.
 pub(super) fn ignore_signals_from_processes() {
     for signal in TERMINAL_SIGNALS.into_iter().filter(|&it| !is_ignored(it)) {
-        // SAFETY: zeros are a valid action, and the handler has the signature that `SA_SIGINFO` requires.
+        // SAFETY: zeros are a valid action, and the handler has the signature that `SA_SIGINFO`
+        // requires.
         unsafe {
             let mut action = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
             action.sa_sigaction = die_if_from_kernel as *const () as libc::sighandler_t;
@@ -172,7 +179,8 @@ extern "C" fn die_if_from_kernel(
 
 /// Sets `SIG_DFL` or `SIG_IGN`, and returns the previous action.
 fn set_action(signal: Signal, action: libc::sighandler_t) -> libc::sigaction {
-    // SAFETY: zeros are a valid action, both pointers are valid, and the new action names no function.
+    // SAFETY: zeros are a valid action, both pointers are valid, and the new action names no
+    // function.
     unsafe {
         let mut new = MaybeUninit::<libc::sigaction>::zeroed().assume_init();
         let mut previous = new;

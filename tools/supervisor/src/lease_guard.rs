@@ -15,10 +15,12 @@ use super::error::Error;
 use super::signals::StopSignals;
 use super::supervisor::{Role, Supervisor};
 
-/// The longest margin. It allows for clocks that run at different speeds, and for the time that SIGKILL takes.
+/// The longest margin. It allows for clocks that run at different speeds, and for the time that
+/// SIGKILL takes.
 const MAX_MARGIN: Duration = Duration::from_millis(500);
 
-/// How often to read the time left. It falls suddenly when the machine wakes, or the time of a handover becomes known.
+/// How often to read the time left. It falls suddenly when the machine wakes, or the time of a
+/// handover becomes known.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// What a program needs in order to run: a lock, or the run of a job.

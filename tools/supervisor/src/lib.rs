@@ -1,11 +1,12 @@
 //! The process supervisor for the commands that `keystead lock`, `once` and `register` run.
 //!
-//! `supervisor` owns a command's process `groups`, `job_control` shares the terminal with it, and `watchdog` stops it if
-//! this process is killed. `lease_guard` stops it before another client gets its lock. `signals` are those that this
-//! process receives. `health_command` runs the commands of health checks.
+//! `supervisor` owns a command's process `groups`, `job_control` shares the terminal with it, and
+//! `watchdog` stops it if this process is killed. `lease_guard` stops it before another client gets
+//! its lock. `signals` are those that this process receives. `health_command` runs the commands of
+//! health checks.
 //!
-//! It changes signal handlers and reaps every child of the process, so only a binary may use it, on its main thread. That
-//! binary must call [`run_watchdog`] when it is started as [`WATCHDOG_NAME`].
+//! It changes signal handlers and reaps every child of the process, so only a binary may use it, on
+//! its main thread. That binary must call [`run_watchdog`] when it is started as [`WATCHDOG_NAME`].
 
 #![allow(unsafe_code, reason = "system calls")]
 

@@ -1,4 +1,5 @@
-//! Forwards the output of a child process to this process's output, and keeps its tail, which `once` records.
+//! Forwards the output of a child process to this process's output, and keeps its tail, which
+//! `once` records.
 //!
 //! A slow reader receives everything that the child wrote. A daemon that the child left behind may
 //! keep the pipes open indefinitely, so forwarding does not wait for them to close.
@@ -101,8 +102,8 @@ impl ProgramOutput {
     }
 }
 
-/// Copies until the pipe `from` or the pipe `stopped` ends. Then it closes `from`, so that a program
-/// whose reader has gone gets SIGPIPE, as in a shell.
+/// Copies until the pipe `from` or the pipe `stopped` ends. Then it closes `from`, so that a
+/// program whose reader has gone gets SIGPIPE, as in a shell.
 fn copy(from: PipeReader, to: &mut impl Write, stopped: &PipeReader) -> io::Result<()> {
     loop {
         let mut pipes = [&from, stopped].map(|pipe| PollFd::new(pipe, PollFlags::IN));

@@ -1,4 +1,5 @@
-//! The signals that this process receives: those that ask it to stop, and those that it catches for its program.
+//! The signals that this process receives: those that ask it to stop, and those that it catches for
+//! its program.
 
 use std::future::{pending, poll_fn};
 use std::io;
@@ -11,8 +12,8 @@ use rustix::process::Signal;
 use signal_hook::flag::register_conditional_shutdown;
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
-/// The other signals that terminals and supervisors send. SIGTSTP and SIGTTIN would suspend this process, and all
-/// others except SIGWINCH would end it.
+/// The other signals that terminals and supervisors send. SIGTSTP and SIGTTIN would suspend this
+/// process, and all others except SIGWINCH would end it.
 const FOR_PROGRAM: [Signal; 9] = [
     Signal::HUP,
     Signal::QUIT,
@@ -28,8 +29,9 @@ const FOR_PROGRAM: [Signal; 9] = [
 /// True until a command handles the [`StopSignals`] itself.
 static EXITS_ON_SIGNAL: LazyLock<Arc<AtomicBool>> = LazyLock::new(|| Arc::new(true.into()));
 
-/// Makes SIGINT and SIGTERM terminate this process if it is PID 1, as in a container: the kernel does not apply their default
-/// action to that process. The exit code is the one that a shell reports for the signal.
+/// Makes SIGINT and SIGTERM terminate this process if it is PID 1, as in a container: the kernel
+/// does not apply their default action to that process. The exit code is the one that a shell
+/// reports for the signal.
 ///
 /// # Errors
 /// A signal handler could not be installed.
@@ -145,10 +147,12 @@ fn of_this_system() -> impl Iterator<Item = Signal> {
     std::iter::empty()
 }
 
-/// Whether this process was started with the signal ignored, as by `nohup`. The program must inherit that.
+/// Whether this process was started with the signal ignored, as by `nohup`. The program must
+/// inherit that.
 pub fn is_ignored(signal: Signal) -> bool {
     let mut action = MaybeUninit::<libc::sigaction>::zeroed();
-    // SAFETY: without a new action, `sigaction` only writes the current one. If it fails, zeros are a valid action.
+    // SAFETY: without a new action, `sigaction` only writes the current one. If it fails, zeros are
+    // a valid action.
     let action = unsafe {
         libc::sigaction(signal.as_raw(), std::ptr::null(), action.as_mut_ptr());
         action.assume_init()

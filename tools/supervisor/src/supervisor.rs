@@ -1,5 +1,5 @@
-//! Runs a program in a process group of its own, and stands in for it towards the terminal, systemd and container
-//! runtimes. The program has ended only when its whole group has, and for a job also
+//! Runs a program in a process group of its own, and stands in for it towards the terminal, systemd
+//! and container runtimes. The program has ended only when its whole group has, and for a job also
 //! the further [`Groups`] that it has created.
 
 use std::io;
@@ -18,14 +18,16 @@ use super::job_control::{self, Terminal};
 use super::signals::{ProgramSignals, StopSignals};
 use super::watchdog::{GROUP_POLL_INTERVAL, Sentinel, Watchdog};
 
-/// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to leave the group as a
-/// daemon. It is also the longest wait after SIGKILL, because a zombie that nothing reaps stays in its group.
+/// How long the rest of the group may take to end by itself, such as a `tee` of the output, or to
+/// leave the group as a daemon. It is also the longest wait after SIGKILL, because a zombie that
+/// nothing reaps stays in its group.
 const LINGER: Duration = Duration::from_secs(1);
 
 /// How long the rest of the group has between SIGTERM and SIGKILL.
 const LEFTOVER_GRACE: Duration = Duration::from_secs(5);
 
-/// How often to look whether this process is in the foreground again. A shell sends no signal to a job that runs.
+/// How often to look whether this process is in the foreground again. A shell sends no signal to a
+/// job that runs.
 const FOREGROUND_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What a program is, which decides who gets a signal.
@@ -96,7 +98,8 @@ impl Supervisor {
         // Listen before the program starts, so that its end is not missed.
         let children = signal(SignalKind::child())?;
         let signals = ProgramSignals::listen()?;
-        // Adopt the program's orphans. If a container's first process reaps none, their group would never end.
+        // Adopt the program's orphans. If a container's first process reaps none, their group would
+        // never end.
         #[cfg(target_os = "linux")]
         let _ = rustix::process::set_child_subreaper(Some(rustix::process::getpid()));
         let watchdog = Watchdog::start(&mut command, role.grace());
@@ -104,8 +107,8 @@ impl Supervisor {
             notify(&format!(
                 "warning: the program's children would survive a kill of this command, because its watchdog did not start: {error}"
             ));
-            // Not in addition: the watchdog's SIGTERM would then end what the program starts in order to clean up.
-            // Commands run on the main thread.
+            // Not in addition: the watchdog's SIGTERM would then end what the program starts in
+            // order to clean up. Commands run on the main thread.
             keystead_platform::stop_with_this_thread(&mut command);
         }
         let watchdog = watchdog.ok();
@@ -150,7 +153,8 @@ impl Supervisor {
         })
     }
 
-    /// Waits until the program's own process has ended. Passes on all signals except the [`StopSignals`].
+    /// Waits until the program's own process has ended. Passes on all signals except the
+    /// [`StopSignals`].
     ///
     /// # Errors
     /// The system cannot tell how it ended.
@@ -170,7 +174,8 @@ impl Supervisor {
         }
     }
 
-    /// Waits until the program has ended, and passes all signals on. Then it stops the rest of the group.
+    /// Waits until the program has ended, and passes all signals on. Then it stops the rest of the
+    /// group.
     ///
     /// # Errors
     /// The system cannot tell how it ended.
@@ -225,7 +230,8 @@ impl Supervisor {
         self.end_supervision();
     }
 
-    /// A script may end without stopping what it has started, and a server may crash and leave its workers.
+    /// A script may end without stopping what it has started, and a server may crash and leave its
+    /// workers.
     async fn stop_leftovers(&mut self, signals: &mut StopSignals) {
         let linger = match self.was_asked_to_stop {
             true => Duration::ZERO,
@@ -253,7 +259,8 @@ impl Supervisor {
     /// Waits until the group has no process that this one may signal.
     async fn group_ended(&mut self) {
         loop {
-            // An orphan stays in its group until it is reaped. An error means that there is no child.
+            // An orphan stays in its group until it is reaped. An error means that there is no
+            // child.
             let _ = self.reap();
             if self.groups.have_ended() {
                 return;
@@ -270,7 +277,8 @@ impl Supervisor {
         self.take_terminal();
     }
 
-    /// Handles every child that has ended or was suspended: the first process of a container inherits all orphans.
+    /// Handles every child that has ended or was suspended: the first process of a container
+    /// inherits all orphans.
     fn reap(&mut self) -> io::Result<()> {
         while let Some((pid, status)) = wait(WaitOptions::NOHANG | WaitOptions::UNTRACED)? {
             match (pid == self.pid, status.stopped()) {
@@ -297,7 +305,8 @@ impl Supervisor {
         }
     }
 
-    /// The sentinel was killed by `signal`. If that came from the terminal, the caller of this command must get it too.
+    /// The sentinel was killed by `signal`. If that came from the terminal, the caller of this
+    /// command must get it too.
     fn follow_sentinel(&mut self, signal: Option<i32>) {
         // Without a sentinel, only this process can notice the next Ctrl-C.
         self.take_terminal();

@@ -1,6 +1,7 @@
-//! Stops a program's process group if its command is killed. The watchdog is a second process of this binary. It reads
-//! a pipe that only the command keeps open, so the end of the pipe is the end of the command. The pipe carries the
-//! id of the group, and a further byte once the group's time to stop has begun.
+//! Stops a program's process group if its command is killed. The watchdog is a second process of
+//! this binary. It reads a pipe that only the command keeps open, so the end of the pipe is the end
+//! of the command. The pipe carries the id of the group, and a further byte once the group's time
+//! to stop has begun.
 //!
 //! Without arguments, the same binary is a [`Sentinel`].
 
@@ -28,15 +29,16 @@ pub const WATCHDOG_NAME: &str = "program-watchdog";
 /// How often to look whether a process group has ended. No signal reports that.
 pub(super) const GROUP_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long a dismissed sentinel may take to exit. It needs only to be scheduled, and the supervisor blocks meanwhile.
+/// How long a dismissed sentinel may take to exit. It needs only to be scheduled, and the
+/// supervisor blocks meanwhile.
 const SENTINEL_EXIT_LIMIT: Duration = Duration::from_millis(500);
 
 /// A running watchdog. Dropping it without [`Watchdog::dismiss`] makes it stop the group.
 pub(super) struct Watchdog(Child);
 
 impl Watchdog {
-    /// Starts a watchdog that gives the group of `program` SIGTERM, and SIGKILL after `grace`. Drop `program` once it has
-    /// started, because it keeps the pipe open.
+    /// Starts a watchdog that gives the group of `program` SIGTERM, and SIGKILL after `grace`. Drop
+    /// `program` once it has started, because it keeps the pipe open.
     ///
     /// # Errors
     /// This binary could not be found or started.
@@ -53,7 +55,8 @@ impl Watchdog {
             rustix::io::write(&pipe, &getpid().as_raw_pid().to_ne_bytes())?;
             Ok(())
         };
-        // SAFETY: between fork and exec, `report_group` makes two system calls. It allocates nothing and takes no lock.
+        // SAFETY: between fork and exec, `report_group` makes two system calls. It allocates
+        // nothing and takes no lock.
         unsafe { program.pre_exec(report_group) };
         Ok(Watchdog(child))
     }
@@ -78,9 +81,9 @@ impl Watchdog {
     }
 }
 
-/// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the sentinel, which is how
-/// the supervisor learns of it whatever the command does with the signal. It survives a SIGINT, SIGQUIT or SIGHUP that a
-/// process sends to the group, as `timeout` does.
+/// An idle process in a group that has the terminal. Ctrl-C reaches only that group, and kills the
+/// sentinel, which is how the supervisor learns of it whatever the command does with the signal. It
+/// survives a SIGINT, SIGQUIT or SIGHUP that a process sends to the group, as `timeout` does.
 pub(super) struct Sentinel(Child);
 
 impl Sentinel {
@@ -91,7 +94,8 @@ impl Sentinel {
             job_control::mask_terminal_signals(libc::SIG_BLOCK);
             Ok(())
         };
-        // SAFETY: between fork and exec, `block_signals` only makes calls that are async-signal-safe.
+        // SAFETY: between fork and exec, `block_signals` only makes calls that are
+        // async-signal-safe.
         unsafe { command.pre_exec(block_signals) };
         let child = command.process_group(group.as_raw_pid()).spawn()?;
         Ok(Sentinel(child))
@@ -103,7 +107,8 @@ impl Sentinel {
 
     /// Stops it, and returns the signal that killed it, if any.
     pub(super) fn dismiss(mut self) -> Option<i32> {
-        // SIGKILL would overtake a Ctrl-C that the sentinel has not handled yet. The end of its input does not.
+        // SIGKILL would overtake a Ctrl-C that the sentinel has not handled yet. The end of its
+        // input does not.
         drop(self.0.stdin.take());
         let _ = kill_process(self.pid(), Signal::CONT);
         let began = Instant::now();
@@ -120,7 +125,8 @@ impl Sentinel {
 
 /// This binary under the watchdog's name, with a pipe as its input.
 fn own_binary() -> io::Result<Command> {
-    // Linux's link still works if an upgrade has replaced the file while the command waited for its lock.
+    // Linux's link still works if an upgrade has replaced the file while the command waited for its
+    // lock.
     let mut command = Command::new(match cfg!(target_os = "linux") {
         true => PathBuf::from("/proc/self/exe"),
         false => std::env::current_exe()?,
@@ -146,7 +152,8 @@ pub fn run_watchdog(args: &[OsString]) -> ExitCode {
     let Some(grace) = parse_grace(args) else {
         return ExitCode::FAILURE;
     };
-    // systemd sends its signal to all processes of a service, and the command may still be killed afterwards.
+    // systemd sends its signal to all processes of a service, and the command may still be killed
+    // afterwards.
     for signal in [SIGHUP, SIGINT, SIGTERM] {
         let _ = signal_hook::flag::register(signal, Arc::default());
     }
@@ -168,8 +175,9 @@ pub fn run_watchdog(args: &[OsString]) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-/// Opens the reading end of an output of the program, if that is a pipe and the system has `/proc`. Its reader may have
-/// died with the command, and SIGPIPE would then end the program at its first message, before it has cleaned up.
+/// Opens the reading end of an output of the program, if that is a pipe and the system has `/proc`.
+/// Its reader may have died with the command, and SIGPIPE would then end the program at its first
+/// message, before it has cleaned up.
 fn keep_open(program: Pid, fd: i32) -> Option<File> {
     let path = PathBuf::from(format!("/proc/{}/fd/{fd}", program.as_raw_pid()));
     path.metadata().ok().filter(|it| it.file_type().is_fifo())?;

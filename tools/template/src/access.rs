@@ -14,7 +14,8 @@ const ATTRIBUTES: [&str; 3] = [
     "security.selinux",
 ];
 
-/// Fails if that is not permitted: only root may give a file to another user, or to a group that its owner is not in.
+/// Fails if that is not permitted: only root may give a file to another user, or to a group that
+/// its owner is not in.
 pub(crate) fn copy(old_path: &Path, old: &Metadata, new: &File) -> io::Result<()> {
     let owned = fchown(new, Some(old.uid()), Some(old.gid()));
     owned.map_err(|error| explained("owner and group", &error))?;

@@ -10,11 +10,13 @@ use tokio::time::{sleep, timeout};
 
 /// Changes that never pause delay a rendering by at most this many times the time to settle.
 const MAX_SETTLE_PERIODS: u32 = 4;
-/// The pause after a watch has broken. It keeps a cluster that refuses watches from being read in a loop.
+/// The pause after a watch has broken. It keeps a cluster that refuses watches from being read in a
+/// loop.
 const BROKEN_PAUSE: Duration = Duration::from_millis(500);
 
-/// Returns when a key of `ranges` has changed since `revision` and then none has for `settle`. It also returns if a
-/// watch breaks, for whatever cause: the next rendering reads everything again, and so misses nothing.
+/// Returns when a key of `ranges` has changed since `revision` and then none has for `settle`. It
+/// also returns if a watch breaks, for whatever cause: the next rendering reads everything again,
+/// and so misses nothing.
 pub(crate) async fn settled(
     client: &Client,
     ranges: Vec<KeyRange>,
@@ -40,7 +42,8 @@ pub(crate) async fn settled(
     let _ = timeout(settle.saturating_mul(MAX_SETTLE_PERIODS), quiet).await;
 }
 
-/// For each notice of a watch, whether it reports changed keys. The stream never ends, so that a broken watch shows.
+/// For each notice of a watch, whether it reports changed keys. The stream never ends, so that a
+/// broken watch shows.
 fn is_change(watcher: Watcher) -> BoxStream<'static, bool> {
     let notices = stream::unfold(watcher, |watcher| async move {
         let notice = watcher.next().await;

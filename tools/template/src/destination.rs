@@ -1,5 +1,6 @@
-//! The rendered file. Readers see its old or its new content, never a part. A marker file in the same directory records
-//! that a reload is pending, so the reload is not lost if the process exits between writing and reloading.
+//! The rendered file. Readers see its old or its new content, never a part. A marker file in the
+//! same directory records that a reload is pending, so the reload is not lost if the process exits
+//! between writing and reloading.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata, Permissions};
@@ -43,7 +44,8 @@ impl Destination {
         })
     }
 
-    /// Writes a temporary file that can take the file's place. `None` if the file has that content and mode already.
+    /// Writes a temporary file that can take the file's place. `None` if the file has that content
+    /// and mode already.
     pub(crate) fn stage(&self, text: &str, mode: Option<u32>) -> io::Result<Option<Staged>> {
         let old = self.metadata()?;
         let old_mode = old.as_ref().map(|it| it.mode() & PERMISSION_BITS);

@@ -5,7 +5,8 @@ use std::path::PathBuf;
 
 use crate::hook::HookFailure;
 
-/// Why a file was not brought up to date. It keeps its old content, unless the error is one of the reload command.
+/// Why a file was not brought up to date. It keeps its old content, unless the error is one of the
+/// reload command.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

@@ -1,5 +1,5 @@
-//! The commands that run before and after a file is replaced: the check and the reload. Neither gets a value from the
-//! cluster in its arguments.
+//! The commands that run before and after a file is replaced: the check and the reload. Neither
+//! gets a value from the cluster in its arguments.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -36,8 +36,9 @@ pub enum HookFailure {
 }
 
 impl Hook {
-    /// Runs the command once, with one more argument if that is given. What it leaves behind goes on, because a reload
-    /// may have started the program that reads the file. If the future is dropped, the command itself goes on too.
+    /// Runs the command once, with one more argument if that is given. What it leaves behind goes
+    /// on, because a reload may have started the program that reads the file. If the future is
+    /// dropped, the command itself goes on too.
     pub(crate) async fn run(&self, last_argument: Option<&OsStr>) -> Result<(), HookFailure> {
         let mut command = Command::new(&self.program);
         command.args(&self.arguments).args(last_argument);

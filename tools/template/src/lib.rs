@@ -1,5 +1,5 @@
-//! Keeps a file in sync with services and keys. It is a client of the cluster, and the command `keystead template` runs
-//! it.
+//! Keeps a file in sync with services and keys. It is a client of the cluster, and the command
+//! `keystead template` runs it.
 //!
 //! ```text
 //!   cluster ──reads at one revision──► Snapshot ◄──service(), key()── Template ──text──► check ──► Destination ──► reload
@@ -7,9 +7,9 @@
 //!      └──watches of what was read──► changes::settled
 //! ```
 //!
-//! Every text comes from linearizable reads, and watches only say when to render again. The file therefore stays
-//! unchanged while the cluster is unavailable. `output` runs the steps in this order, and `language` is what a template
-//! can use.
+//! Every text comes from linearizable reads, and watches only say when to render again. The file
+//! therefore stays unchanged while the cluster is unavailable. `output` runs the steps in this
+//! order, and `language` is what a template can use.
 
 mod access;
 mod changes;

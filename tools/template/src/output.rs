@@ -1,5 +1,5 @@
-//! Renders, writes and reloads: once, or again after each change. It decides which errors are fatal, and when the
-//! others are retried.
+//! Renders, writes and reloads: once, or again after each change. It decides which errors are
+//! fatal, and when the others are retried.
 
 use std::io;
 use std::panic::resume_unwind;
@@ -18,7 +18,8 @@ use crate::hook::Hook;
 use crate::language::Template;
 use crate::snapshot::Snapshot;
 
-/// The pause after a failure. It doubles while the failures go on, unless the cluster is their cause.
+/// The pause after a failure. It doubles while the failures go on, unless the cluster is their
+/// cause.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 
@@ -38,7 +39,8 @@ pub struct Output {
     pub path: PathBuf,
     /// Its permissions. Without them it keeps those that it has.
     pub mode: Option<u32>,
-    /// The command that must accept each new text. Its last argument is the path of a temporary file with that text.
+    /// The command that must accept each new text. Its last argument is the path of a temporary
+    /// file with that text.
     pub check: Option<Hook>,
     /// The command to run after each change of the file.
     pub reload: Option<Hook>,
@@ -58,7 +60,8 @@ impl Output {
         }
     }
 
-    /// Renders the file once. Runs the reload command if the file has changed, or if an earlier reload is still due.
+    /// Renders the file once. Runs the reload command if the file has changed, or if an earlier
+    /// reload is still due.
     ///
     /// # Errors
     /// Every kind of [`Error`].
@@ -68,12 +71,13 @@ impl Output {
         self.reload_if_due().await
     }
 
-    /// Keeps the file up to date until the future is dropped or the client is closed. It renders the latest of
-    /// `templates`. The cluster need not be reachable.
+    /// Keeps the file up to date until the future is dropped or the client is closed. It renders
+    /// the latest of `templates`. The cluster need not be reachable.
     ///
     /// # Errors
-    /// Before the file has been up to date once: a mistake in the template, a read that the cluster refuses, a failed
-    /// check, or a file that cannot be written. All other errors are logged and tried again.
+    /// Before the file has been up to date once: a mistake in the template, a read that the cluster
+    /// refuses, a failed check, or a file that cannot be written. All other errors are logged and
+    /// tried again.
     pub async fn follow(
         &self,
         client: &Client,

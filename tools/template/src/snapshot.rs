@@ -1,5 +1,6 @@
-//! One rendering: the template runs on a thread of its own, and each key that it asks for is read at the same revision.
-//! A failed read aborts the rendering, so a missing response is never mistaken for missing keys.
+//! One rendering: the template runs on a thread of its own, and each key that it asks for is read
+//! at the same revision. A failed read aborts the rendering, so a missing response is never
+//! mistaken for missing keys.
 
 use std::collections::HashMap;
 use std::panic::resume_unwind;

@@ -1,7 +1,9 @@
-//! `keystead top`: collects from all members which clients cause load and which keys use storage, and disconnects clients.
+//! `keystead top`: collects from all members which clients cause load and which keys use storage,
+//! and disconnects clients.
 //!
-//! [`Members`] connects to each member, [`load`] adds up their counters to a [`Sample`], and [`add_space`] completes it.
-//! A member that does not respond is reported as missing, and is no error.
+//! [`Members`] connects to each member, [`load`] adds up their counters to a [`Sample`], and
+//! [`add_space`] completes it. A member that does not respond is reported as missing, and is no
+//! error.
 
 mod aggregate;
 mod error;
@@ -46,8 +48,8 @@ pub async fn load(
     Ok((sample, candidates.min_by_key(|member| member.is_learner)))
 }
 
-/// Adds the storage usage under `prefix` to the sample, or why it is missing. With `until_done`, it waits for a
-/// measurement in progress, and `notify` gets a message about that.
+/// Adds the storage usage under `prefix` to the sample, or why it is missing. With `until_done`, it
+/// waits for a measurement in progress, and `notify` gets a message about that.
 pub async fn add_space(
     sample: &mut Sample,
     member: &Member,
@@ -61,7 +63,8 @@ pub async fn add_space(
     }
 }
 
-/// Asks a member for the space below a prefix, and with `until_done` repeats that while it measures.
+/// Asks a member for the space below a prefix, and with `until_done` repeats that while it
+/// measures.
 async fn measure(
     member: &Member,
     prefix: Bytes,
@@ -86,7 +89,8 @@ async fn measure(
     }
 }
 
-/// Closes the matching connections on all members. Returns their number, and a message for each member that failed.
+/// Closes the matching connections on all members. Returns their number, and a message for each
+/// member that failed.
 ///
 /// # Errors
 /// No member has responded.

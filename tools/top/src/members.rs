@@ -1,5 +1,5 @@
-//! Connects to each member separately, and explains why a member did not respond. The user's endpoints are tried first,
-//! because they also work through a tunnel.
+//! Connects to each member separately, and explains why a member did not respond. The user's
+//! endpoints are tried first, because they also work through a tunnel.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -135,7 +135,8 @@ struct Responder {
     client: Client,
 }
 
-/// Reads the member list at one of the addresses. A further connection would be among those that `top` shows or closes.
+/// Reads the member list at one of the addresses. A further connection would be among those that
+/// `top` shows or closes.
 async fn list(probed: &Probed) -> Result<Vec<keystead_client::Member>, Error> {
     let mut outcomes = Vec::from_iter(probed.values());
     // The endpoints may also name the standby of a cluster.

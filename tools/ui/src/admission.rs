@@ -1,7 +1,8 @@
-//! Decides whether a request comes from the user's web UI. Other users of the machine and the web pages in the user's
-//! browser can all reach the port.
+//! Decides whether a request comes from the user's web UI. Other users of the machine and the web
+//! pages in the user's browser can all reach the port.
 //!
-//! The secret is the first part of every path. A cookie would not do: browsers send it to every port of localhost.
+//! The secret is the first part of every path. A cookie would not do: browsers send it to every
+//! port of localhost.
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use base64::Engine as _;
@@ -12,7 +13,8 @@ use http::uri::Authority;
 
 /// 144 bits, which base64 writes without a partial character.
 const SECRET_BYTES: usize = 18;
-/// Names that no DNS server can point elsewhere. Any port is accepted, because a tunnel may have another.
+/// Names that no DNS server can point elsewhere. Any port is accepted, because a tunnel may have
+/// another.
 const LOOPBACK_HOSTS: [&str; 3] = ["127.0.0.1", "localhost", "[::1]"];
 
 /// The secret in the link. It lasts as long as the process.

@@ -1,4 +1,5 @@
-//! The unary calls that the web UI needs: which they are, which of them change the cluster, and their translation.
+//! The unary calls that the web UI needs: which they are, which of them change the cluster, and
+//! their translation.
 
 use bytes::Bytes;
 use http::HeaderValue;
@@ -20,7 +21,8 @@ const TXN: &str = "/etcdserverpb.KV/Txn";
 
 /// The release of a lock needs a lease.
 const GRANT: &str = "/etcdserverpb.Lease/LeaseGrant";
-/// A repeated release renews that lease. A stream with one request and one response is sent like a unary call.
+/// A repeated release renews that lease. A stream with one request and one response is sent like a
+/// unary call.
 const KEEP_ALIVE: &str = "/etcdserverpb.Lease/LeaseKeepAlive";
 
 /// The paths whose responses differ between members.
@@ -93,7 +95,8 @@ impl Call {
         client: &Client,
         token: Option<HeaderValue>,
     ) -> Result<Bytes, Refusal> {
-        // Fails once all endpoints have failed. The call itself would wait for one until its deadline.
+        // Fails once all endpoints have failed. The call itself would wait for one until its
+        // deadline.
         client.ready().await?;
         let relay = Relay::new(client, token);
         let response = match self.changes {

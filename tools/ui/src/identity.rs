@@ -1,5 +1,5 @@
-//! Identifies the user whose credentials `keystead ui` adds to requests. The web UI needs the name to ask which keys
-//! that user may read.
+//! Identifies the user whose credentials `keystead ui` adds to requests. The web UI needs the name
+//! to ask which keys that user may read.
 
 use std::fs;
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! `keystead ui`: serves the web UI on loopback for any cluster, Keystead or etcd. It translates the web UI's JSON to
-//! gRPC, so the cluster needs no gateway, and the browser no certificate.
+//! `keystead ui`: serves the web UI on loopback for any cluster, Keystead or etcd. It translates
+//! the web UI's JSON to gRPC, so the cluster needs no gateway, and the browser no certificate.
 //!
 //! ```text
 //!   browser ─► connection ─► admission ─► routes ─┬► keystead_web_ui: the files
@@ -7,8 +7,9 @@
 //!                                                 └► members: status and metrics of one member
 //! ```
 //!
-//! It adds the user's credentials to the web UI's requests. It therefore accepts only requests with the secret from its
-//! link, forwards only the calls that the web UI needs, and never takes an address from a request.
+//! It adds the user's credentials to the web UI's requests. It therefore accepts only requests with
+//! the secret from its link, forwards only the calls that the web UI needs, and never takes an
+//! address from a request.
 
 mod admission;
 mod calls;
@@ -117,8 +118,8 @@ impl Ui {
         &self.link
     }
 
-    /// Why the password could not be checked at startup, for example because there is no leader. The web UI keeps
-    /// retrying.
+    /// Why the password could not be checked at startup, for example because there is no leader.
+    /// The web UI keeps retrying.
     pub fn login_failure(&self) -> Option<&Error> {
         self.login_failure.as_ref()
     }

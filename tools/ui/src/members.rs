@@ -1,5 +1,5 @@
-//! Finds the address of a member by its id. Addresses come only from the user's endpoints and from the cluster's member
-//! list. The user's come first, because they also work through a tunnel.
+//! Finds the address of a member by its id. Addresses come only from the user's endpoints and from
+//! the cluster's member list. The user's come first, because they also work through a tunnel.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,7 +20,8 @@ use tokio::time::timeout;
 use crate::endpoint::Endpoint;
 use crate::refusal::Refusal;
 
-/// How long only the user's endpoints are asked. One that hangs must not hide the members at other addresses.
+/// How long only the user's endpoints are asked. One that hangs must not hide the members at other
+/// addresses.
 const HEAD_START: Duration = Duration::from_secs(1);
 
 /// The members that were found so far.
@@ -42,7 +43,8 @@ impl Members {
         }
     }
 
-    /// Returns the address at which a member responds. The caller must [`Members::forget`] it when it stops responding.
+    /// Returns the address at which a member responds. The caller must [`Members::forget`] it when
+    /// it stops responding.
     pub(crate) async fn find(
         &self,
         id: u64,
@@ -62,7 +64,8 @@ impl Members {
         Ok(endpoint)
     }
 
-    /// The metrics of the first endpoint that serves them. They need no login, so they also tell why none succeeds.
+    /// The metrics of the first endpoint that serves them. They need no login, so they also tell
+    /// why none succeeds.
     pub(crate) async fn any_metrics(&self) -> Result<Response<Bytes>, Refusal> {
         let given = self.given();
         let mut responses = FuturesUnordered::from_iter(given.iter().map(|it| it.metrics()));

@@ -1,4 +1,5 @@
-//! Routes one HTTP request by its path. Every request passes [`Secret::admit`] before anything else is done with it.
+//! Routes one HTTP request by its path. Every request passes [`Secret::admit`] before anything else
+//! is done with it.
 
 use std::time::Duration;
 
@@ -20,7 +21,8 @@ use crate::calls::{self, Call};
 use crate::members::Members;
 use crate::refusal::Refusal;
 
-/// The largest request: base64 of the 10 MiB that etcd advises as the highest `--max-request-bytes`.
+/// The largest request: base64 of the 10 MiB that etcd advises as the highest
+/// `--max-request-bytes`.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// How long a browser may take to send a request's body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -97,7 +99,8 @@ impl Routes {
         }
     }
 
-    /// The findings of `keystead status` about the user's endpoints, which the browser does not know.
+    /// The findings of `keystead status` about the user's endpoints, which the browser does not
+    /// know.
     async fn comparison(&self) -> Response<Bytes> {
         let options = self.client.current_options();
         let findings = match options.endpoints.len() {
@@ -159,7 +162,8 @@ fn token(head: &Parts) -> Option<HeaderValue> {
     token.filter(|token| !token.is_empty()).cloned()
 }
 
-/// Unlike a member, this ignores the cookie `token`: it would be that of another program on localhost.
+/// Unlike a member, this ignores the cookie `token`: it would be that of another program on
+/// localhost.
 fn accept_watch(head: &Parts) -> Result<Response<Bytes>, Refusal> {
     let mut response = handshake::accept(head).map_err(|(_, cause)| Refusal::invalid(cause))?;
     let token = handshake::token_in_subprotocols(&head.headers).map(HeaderValue::from_str);

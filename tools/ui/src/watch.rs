@@ -1,5 +1,6 @@
-//! Passes the watches of one WebSocket to one gRPC stream. When either closes, so does the other. The web UI then opens
-//! a new WebSocket, whose stream goes to an endpoint that works, and resumes its watches.
+//! Passes the watches of one WebSocket to one gRPC stream. When either closes, so does the other.
+//! The web UI then opens a new WebSocket, whose stream goes to an endpoint that works, and resumes
+//! its watches.
 
 use std::time::Duration;
 
@@ -22,7 +23,8 @@ use crate::refusal::Refusal;
 
 /// The largest request. It holds little more than two keys.
 const MAX_REQUEST_BYTES: usize = 256 << 10;
-/// The most requests in a row without any response. They wait in memory while a member does not read.
+/// The most requests in a row without any response. They wait in memory while a member does not
+/// read.
 const MAX_UNANSWERED: usize = 1000;
 /// How long a browser may take to confirm the end of the connection.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -94,8 +96,8 @@ fn to_json(method: &MethodDescriptor, response: &WatchResponse) -> Message {
     Message::text(String::from_utf8(json).expect("JSON is text"))
 }
 
-/// Reads on until the browser confirms, because closing a socket with unread bytes may lose the last message. Sending
-/// fails if the browser has closed first.
+/// Reads on until the browser confirms, because closing a socket with unread bytes may lose the
+/// last message. Sending fails if the browser has closed first.
 async fn close(mut socket: Socket, refusal: Option<Refusal>) {
     if let Some(Refusal { code, message }) = refusal {
         let line = status::last_line(code, &message);

@@ -1,5 +1,5 @@
-//! Checks the handshake of a WebSocket. Browsers cannot set headers in it, so the token comes in the
-//! subprotocols `Bearer, TOKEN` or in the cookie `token`, as in etcd.
+//! Checks the handshake of a WebSocket. Browsers cannot set headers in it, so the token comes in
+//! the subprotocols `Bearer, TOKEN` or in the cookie `token`, as in etcd.
 
 use aws_lc_rs::digest::{SHA1_FOR_LEGACY_USE_ONLY, digest};
 use base64::Engine as _;

@@ -1,5 +1,6 @@
-//! The wire form of etcd's JSON gateway: messages as JSON, errors as HTTP responses, and the handshake of a WebSocket.
-//! The member serves its own services in this form, and `keystead ui` those of any cluster. This crate does no I/O.
+//! The wire form of etcd's JSON gateway: messages as JSON, errors as HTTP responses, and the
+//! handshake of a WebSocket. The member serves its own services in this form, and `keystead ui`
+//! those of any cluster. This crate does no I/O.
 
 pub mod handshake;
 pub mod read;

@@ -27,7 +27,8 @@ const SYSTEM_CONFIGURATION: &str = if cfg!(target_os = "linux") {
 
 /// A resolver for one set of name servers.
 pub struct Dns {
-    /// One that begins with each name server. Hickory spends its whole timeout on the first if that is silent.
+    /// One that begins with each name server. Hickory spends its whole timeout on the first if that
+    /// is silent.
     resolvers: Vec<TokioResolver>,
     /// The first name server, for error texts.
     server: String,

@@ -1,7 +1,8 @@
-//! Keeps the last good result of each lookup, so that a slow or failed name server does not prevent connections.
+//! Keeps the last good result of each lookup, so that a slow or failed name server does not prevent
+//! connections.
 //!
-//! This is not a cache: a restarted host may have a new address under the same name, so every call asks again. A lookup
-//! outlives a caller that gives up, and its result serves the next one.
+//! This is not a cache: a restarted host may have a new address under the same name, so every call
+//! asks again. A lookup outlives a caller that gives up, and its result serves the next one.
 //!
 //! An error of the kind `NotFound` is an answer: the name does not exist, and its last good result
 //! is forgotten.
@@ -15,7 +16,8 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 
-/// How long a lookup may take before callers get the previous result. An election may be waiting for it.
+/// How long a lookup may take before callers get the previous result. An election may be waiting
+/// for it.
 const FRESH_WAIT: Duration = Duration::from_millis(50);
 /// The number of names whose results are kept: far more than a cluster has.
 const MAX_NAMES: usize = 1024;
@@ -48,8 +50,9 @@ impl<T> Default for LastGood<T> {
 }
 
 impl<T: Clone + Send + Sync + 'static> LastGood<T> {
-    /// Runs `lookup` as a task, unless one is in progress for `name`, and returns its result. If it fails or takes
-    /// longer than 50 ms, returns the last good result instead. Only the first lookup of a name is awaited to its end.
+    /// Runs `lookup` as a task, unless one is in progress for `name`, and returns its result. If it
+    /// fails or takes longer than 50 ms, returns the last good result instead. Only the first
+    /// lookup of a name is awaited to its end.
     ///
     /// # Errors
     /// The name has no good result. The error is that of the latest lookup to end.

@@ -95,7 +95,8 @@ impl Acceptor {
         }
     }
 
-    /// The certificates that the next handshake sends or trusts, except for the system's CA certificates.
+    /// The certificates that the next handshake sends or trusts, except for the system's CA
+    /// certificates.
     pub fn certificates(&self) -> Vec<Validity> {
         let mut all = Validity::of_identity(&self.settings.identity, &self.identity);
         if let (Some(file), Some(roots)) = (&self.settings.trusted_ca, &self.roots) {

@@ -10,8 +10,8 @@ use tokio_rustls::client::TlsStream;
 use crate::handshake_error;
 use crate::holder::Holder;
 
-/// An encrypted connection that this process opened. In TLS 1.3 the server refuses a certificate only after the client's
-/// handshake, so the first read returns that error.
+/// An encrypted connection that this process opened. In TLS 1.3 the server refuses a certificate
+/// only after the client's handshake, so the first read returns that error.
 #[derive(Debug)]
 pub struct ClientStream<S>(pub(crate) TlsStream<S>);
 

@@ -95,7 +95,8 @@ impl Connector {
         Self::with_pem(settings.into(), None, None)
     }
 
-    /// Like [`Connector::new`], with PEM text in the place of the trusted certificates, or of the certificate and its key.
+    /// Like [`Connector::new`], with PEM text in the place of the trusted certificates, or of the
+    /// certificate and its key.
     ///
     /// # Errors
     /// See [`Connector::new`].
@@ -140,7 +141,8 @@ impl Connector {
         Ok(Self(Arc::new(shared)))
     }
 
-    /// The certificates that the next handshake sends or trusts, except for the system's CA certificates.
+    /// The certificates that the next handshake sends or trusts, except for the system's CA
+    /// certificates.
     pub fn certificates(&self) -> Vec<Validity> {
         let shared = &self.0;
         let mut all = Vec::new();

@@ -1,4 +1,5 @@
-//! Detects from its metadata whether a file has changed. The available metadata differs between operating systems.
+//! Detects from its metadata whether a file has changed. The available metadata differs between
+//! operating systems.
 
 use std::fs::{self, Metadata};
 use std::path::Path;

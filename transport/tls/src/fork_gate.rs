@@ -1,8 +1,10 @@
-//! Keeps `fork` out of code that holds a process-wide lock or runs a one-time initialization, as AWS-LC does in every
-//! handshake. The child lacks the thread that would finish, and would wait for it for ever.
+//! Keeps `fork` out of code that holds a process-wide lock or runs a one-time initialization, as
+//! AWS-LC does in every handshake. The child lacks the thread that would finish, and would wait for
+//! it for ever.
 //!
-//! Such code runs in a *section*. The language bindings install the three fork handlers, with which a fork waits for the
-//! running sections and holds back new ones. The gate has only counters, because a child could not reset a lock.
+//! Such code runs in a *section*. The language bindings install the three fork handlers, with which
+//! a fork waits for the running sections and holds back new ones. The gate has only counters,
+//! because a child could not reset a lock.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -18,7 +20,8 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_micros(100);
 /// How long a section that is stuck, for example on a network file system, delays a fork.
 const FORK_LIMIT: Duration = Duration::from_secs(5);
-/// How long the lookup of a host delays a fork. One that takes longer waits for a name server, and holds no lock then.
+/// How long the lookup of a host delays a fork. One that takes longer waits for a name server, and
+/// holds no lock then.
 const LOOKUP_LIMIT: Duration = Duration::from_millis(250);
 
 /// The threads in a section.
@@ -45,7 +48,8 @@ pub async fn poll_without_fork<T>(work: impl Future<Output = T>) -> T {
     poll_fn(|context| without_fork(|| work.as_mut().poll(context))).await
 }
 
-/// Looks up a host and blocks. The C library's resolver takes process-wide locks too, but may be too slow for a section.
+/// Looks up a host and blocks. The C library's resolver takes process-wide locks too, but may be
+/// too slow for a section.
 pub fn look_up_host(name: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     without_fork(|| LOOKUPS.fetch_add(1, SeqCst));
     let found = (name, port).to_socket_addrs();

@@ -22,7 +22,8 @@ use tokio_util::either::Either;
 use crate::acceptor::{Acceptor, ClientIdentity, ServerStream, Session};
 use crate::validity::Validity;
 
-/// How long a client may take for its part of a handshake, as in etcd. The wait for a [`Turn`] does not count.
+/// How long a client may take for its part of a handshake, as in etcd. The wait for a [`Turn`] does
+/// not count.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The first byte of every TLS connection. No unencrypted request begins with it.
 const HANDSHAKE_RECORD: u8 = 0x16;
@@ -96,8 +97,9 @@ impl Handshakes {
         self.accept_in_turn(socket, may_be_plain, None).await
     }
 
-    /// Like [`Handshakes::accept`], but waits for `turn` once the client has sent its first bytes. The permit is held
-    /// only while the response to those is computed, so a slow client delays no other.
+    /// Like [`Handshakes::accept`], but waits for `turn` once the client has sent its first bytes.
+    /// The permit is held only while the response to those is computed, so a slow client delays no
+    /// other.
     ///
     /// # Errors
     /// Also [`io::ErrorKind::UnexpectedEof`] as soon as the client leaves before its turn.
@@ -113,8 +115,8 @@ impl Handshakes {
         }
     }
 
-    /// Starts a handshake. Dropping the returned set cancels it. If this function were `async`, every calling crate
-    /// would compile the task.
+    /// Starts a handshake. Dropping the returned set cancels it. If this function were `async`,
+    /// every calling crate would compile the task.
     fn spawn(
         &self,
         socket: Socket,
@@ -189,7 +191,8 @@ async fn await_turn(
         () = closed(&socket) => None,
     };
     let permit = permit.ok_or(io::ErrorKind::UnexpectedEof)?;
-    // A new registration restores the readiness that `closed` has cleared, and shows the socket's current state.
+    // A new registration restores the readiness that `closed` has cleared, and shows the socket's
+    // current state.
     let socket = Socket::from_registered(socket)?.register()?;
     match readiness(&socket).await?.is_read_closed() {
         true => Err(io::ErrorKind::UnexpectedEof.into()),
@@ -197,7 +200,8 @@ async fn await_turn(
     }
 }
 
-/// Waits until the client has closed the connection, without reading its bytes. Clears the socket's readiness.
+/// Waits until the client has closed the connection, without reading its bytes. Clears the socket's
+/// readiness.
 async fn closed(socket: &RegisteredSocket) {
     while readiness(socket).await.is_ok_and(|it| !it.is_read_closed()) {
         let would_block = || Err::<(), _>(io::ErrorKind::WouldBlock.into());

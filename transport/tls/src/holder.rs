@@ -1,7 +1,8 @@
-//! The member or user to whom a certificate authority (CA) of `keystead init` has issued a certificate.
+//! The member or user to whom a certificate authority (CA) of `keystead init` has issued a
+//! certificate.
 //!
-//! `keystead_setup` writes the names that this file reads. Certificates of other CAs have no holder, so the revocations
-//! that a cluster stores never affect them.
+//! `keystead_setup` writes the names that this file reads. Certificates of other CAs have no
+//! holder, so the revocations that a cluster stores never affect them.
 
 use crate::x509::Certificate;
 
@@ -30,7 +31,8 @@ pub struct Holder {
     pub ca: CaName,
     /// The common name, or the organizational unit if the certificate has no common name.
     pub name: String,
-    /// Increases with each new key of the holder. It is the subject's `dnQualifier`, or 0 if there is none.
+    /// Increases with each new key of the holder. It is the subject's `dnQualifier`, or 0 if there
+    /// is none.
     pub generation: u64,
 }
 
@@ -65,7 +67,8 @@ impl CaName {
 }
 
 impl Holder {
-    /// Reads the holder from a certificate in DER. None if it is malformed or comes from another CA.
+    /// Reads the holder from a certificate in DER. None if it is malformed or comes from another
+    /// CA.
     pub fn of_der(der: &[u8]) -> Option<Self> {
         Self::of(&Certificate::parse(der).ok()?)
     }

@@ -1,4 +1,5 @@
-//! Removes secrets from texts that quote what a user has typed, such as a private key in the place of a file's name.
+//! Removes secrets from texts that quote what a user has typed, such as a private key in the place
+//! of a file's name.
 
 /// Stands for a secret.
 pub const REDACTED: &str = "[redacted]";
@@ -39,7 +40,8 @@ fn end_of_pem(text: &str) -> usize {
     end.unwrap_or(text.len())
 }
 
-/// Replaces each range that `find` returns for the remaining text. An empty range only skips the text before it.
+/// Replaces each range that `find` returns for the remaining text. An empty range only skips the
+/// text before it.
 fn replace_all(mut text: &str, find: impl Fn(&str) -> Option<(usize, usize)>) -> String {
     let mut kept = String::new();
     while let Some((start, end)) = find(text) {

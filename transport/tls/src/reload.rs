@@ -28,8 +28,8 @@ pub struct ReloadStatus {
 
 struct Last<T> {
     seen: Vec<Option<FileVersion>>,
-    /// Whether `value` is from the files that were seen. If not, every access tries again: the cause, such as too many
-    /// open files, may pass without a change of the files.
+    /// Whether `value` is from the files that were seen. If not, every access tries again: the
+    /// cause, such as too many open files, may pass without a change of the files.
     is_current: bool,
     value: Arc<T>,
 }

@@ -1,10 +1,13 @@
-//! The revocations that a cluster stores for the certificates of `keystead init` and `keystead cert`.
+//! The revocations that a cluster stores for the certificates of `keystead init` and
+//! `keystead cert`.
 //!
-//! A revocation specifies a holder and a generation instead of a serial number. It therefore covers renewed copies and
-//! certificates that are lost, and the owner of the CA can issue a valid successor without reaching the cluster.
+//! A revocation specifies a holder and a generation instead of a serial number. It therefore covers
+//! renewed copies and certificates that are lost, and the owner of the CA can issue a valid
+//! successor without reaching the cluster.
 //!
-//! Each revocation is the key of one permission of the role [`Revocation::ROLE`]. Roles are already replicated, restricted
-//! to root, and carried by snapshots, backups and standbys, so revocations need no stored form of their own.
+//! Each revocation is the key of one permission of the role [`Revocation::ROLE`]. Roles are already
+//! replicated, restricted to root, and carried by snapshots, backups and standbys, so revocations
+//! need no stored form of their own.
 
 use std::collections::{BTreeSet, HashMap};
 use std::fmt;
@@ -25,12 +28,14 @@ pub struct Revocation {
     pub kind: CaKind,
     /// The name of their holder.
     pub name: String,
-    /// The id of the CA's cluster. None for all clusters: a standby has its source's users, but CAs of its own.
+    /// The id of the CA's cluster. None for all clusters: a standby has its source's users, but CAs
+    /// of its own.
     pub cluster: Option<String>,
     /// The first generation that stays valid.
     pub valid_from: u64,
-    /// The revocation has no effect while the member with this id is in the cluster. It is stored before that member is
-    /// removed, and so takes effect in the same step as the removal, or never.
+    /// The revocation has no effect while the member with this id is in the cluster. It is stored
+    /// before that member is removed, and so takes effect in the same step as the removal, or
+    /// never.
     pub unless_member: Option<u64>,
 }
 
@@ -38,7 +43,8 @@ pub struct Revocation {
 #[derive(Clone, Debug, Default)]
 pub struct Revocations {
     by_name: watch::Sender<HashMap<String, Vec<Revocation>>>,
-    /// The members whose latest handshake had a revoked certificate. Each has had a revocation, which bounds them.
+    /// The members whose latest handshake had a revoked certificate. Each has had a revocation,
+    /// which bounds them.
     refused_members: watch::Sender<BTreeSet<String>>,
 }
 
@@ -63,8 +69,8 @@ impl Revocation {
         })
     }
 
-    /// Returns a generation above all `known` ones. It is at least the current time in microseconds, so that it also
-    /// exceeds the earlier generations that the caller does not know.
+    /// Returns a generation above all `known` ones. It is at least the current time in
+    /// microseconds, so that it also exceeds the earlier generations that the caller does not know.
     pub fn next_generation(known: impl IntoIterator<Item = u64>) -> u64 {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = u64::try_from(now.unwrap_or_default().as_micros()).unwrap_or(u64::MAX);

@@ -1,4 +1,5 @@
-//! The trusted certificates: those of certificate authorities (CAs), and those of individual servers or clients.
+//! The trusted certificates: those of certificate authorities (CAs), and those of individual
+//! servers or clients.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -63,7 +63,8 @@ impl Settings {
         }
     }
 
-    /// Whether a port with these settings admits certificates that a port with the settings `other` admits.
+    /// Whether a port with these settings admits certificates that a port with the settings `other`
+    /// admits.
     ///
     /// # Errors
     /// A file of trusted certificates cannot be read.
@@ -92,7 +93,8 @@ impl Settings {
             .any(|root| others.iter().any(|other| covers(root, other))))
     }
 
-    /// Whether clients must have a certificate. As in etcd, they also must if a trusted CA file is set.
+    /// Whether clients must have a certificate. As in etcd, they also must if a trusted CA file is
+    /// set.
     pub fn verifies_clients(&self) -> bool {
         self.requires_certificate || self.trusted_ca.is_some()
     }

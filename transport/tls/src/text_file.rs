@@ -1,5 +1,5 @@
-//! Reads password files, profiles and other text files that people edit, however their editor has saved them. The
-//! client and the member's configuration both use it.
+//! Reads password files, profiles and other text files that people edit, however their editor has
+//! saved them. The client and the member's configuration both use it.
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -33,7 +33,8 @@ pub fn read_secret(file: &Path) -> io::Result<String> {
     }
 }
 
-/// Decodes a file by its byte order mark: UTF-8 or UTF-16. Editors and shells on Windows write both.
+/// Decodes a file by its byte order mark: UTF-8 or UTF-16. Editors and shells on Windows write
+/// both.
 pub fn decode(bytes: &[u8]) -> Option<String> {
     let utf_16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (units, rest) = bytes.as_chunks();

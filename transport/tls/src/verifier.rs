@@ -1,4 +1,5 @@
-//! Verifies the other side of one handshake as etcd does: chain, host, revocation and allowed names.
+//! Verifies the other side of one handshake as etcd does: chain, host, revocation and allowed
+//! names.
 
 use std::io;
 use std::sync::{Arc, OnceLock};

@@ -16,7 +16,8 @@ impl WakeFd {
     }
 
     pub(crate) fn write(&self) {
-        // The write fails only when the counter would overflow; the descriptor is readable then anyway.
+        // The write fails only when the counter would overflow; the descriptor is readable then
+        // anyway.
         let _ = rustix::io::write(&self.0, &1_u64.to_ne_bytes());
     }
 

@@ -1,4 +1,5 @@
-//! The descriptor that wakes an event loop on Windows, where `select` and its like wait only for sockets.
+//! The descriptor that wakes an event loop on Windows, where `select` and its like wait only for
+//! sockets.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{Ipv4Addr, TcpListener, TcpStream};

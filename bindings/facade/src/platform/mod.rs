@@ -1,5 +1,6 @@
-//! What the bindings do differently on each operating system: forks, signals, the exit of the process, and the descriptor that wakes an
-//! event loop. `unix.rs` and `windows.rs` define the same names, and so do the three kinds of `WakeFd`.
+//! What the bindings do differently on each operating system: forks, signals, the exit of the
+//! process, and the descriptor that wakes an event loop. `unix.rs` and `windows.rs` define the same
+//! names, and so do the three kinds of `WakeFd`.
 
 #[cfg(target_os = "linux")]
 mod eventfd;

@@ -1,7 +1,9 @@
-//! Runs uniffi's generator on the native library, hides the generated code from users of the jar, and removes from it what would keep a
-//! class loader alive. It first checks the names of the methods. Maven calls it through `../native`.
+//! Runs uniffi's generator on the native library, hides the generated code from users of the jar,
+//! and removes from it what would keep a class loader alive. It first checks the names of the
+//! methods. Maven calls it through `../native`.
 //!
-//! The Kotlin compiler checks the result: it refuses a declaration that is public without saying so.
+//! The Kotlin compiler checks the result: it refuses a declaration that is public without saying
+//! so.
 
 mod names;
 
@@ -17,8 +19,9 @@ const GENERATED: &str = "io/keystead/internal/uniffi/keystead_kotlin.kt";
 /// The first words of the declarations that are public because they name no visibility.
 const DECLARATIONS: [&str; 6] = ["class", "fun", "inline", "interface", "object", "open"];
 
-/// uniffi keeps the status of a call in a thread-local object of JNA, through which every thread that ever made a call would keep the
-/// class loader. A direct buffer belongs to the JDK. The status is a byte, its padding, and a buffer of three 64-bit words.
+/// uniffi keeps the status of a call in a thread-local object of JNA, through which every thread
+/// that ever made a call would keep the class loader. A direct buffer belongs to the JDK. The
+/// status is a byte, its padding, and a buffer of three 64-bit words.
 const STATUS_IN_DIRECT_BUFFER: [(&str, &str); 4] = [
     ("UniffiRustCallStatus().size()", "32"),
     ("ThreadLocal<com.sun.jna.Memory>", "ThreadLocal<ByteBuffer>"),
@@ -56,8 +59,8 @@ fn main() -> Result<()> {
     fs::write(&file, without_direct_mapping(&code)?).with_context(name)
 }
 
-/// Turns each `external fun` into a call through a function pointer of `Library.kt`. JNA's direct mapping would hold a global reference to
-/// each method, and with it the class loader.
+/// Turns each `external fun` into a call through a function pointer of `Library.kt`. JNA's direct
+/// mapping would hold a global reference to each method, and with it the class loader.
 fn without_direct_mapping(code: &str) -> Result<String> {
     let lines = code.split_inclusive('\n');
     let code: String = lines
@@ -83,7 +86,8 @@ fn without_direct_mapping(code: &str) -> Result<String> {
     Ok(result + "\n" + &pointers)
 }
 
-/// Adds `internal` to a line that begins a public top-level declaration. uniffi has no option for this.
+/// Adds `internal` to a line that begins a public top-level declaration. uniffi has no option for
+/// this.
 fn make_internal(line: &str) -> String {
     match line.split_once(' ') {
         Some(("public", rest)) => format!("internal {rest}"),

@@ -1,5 +1,6 @@
-//! Kotlin names each native method by a string such as `"Kv.put"`, and the Rust side matches the same string. No compiler sees both, so this
-//! file compares the sources: every name must stand on both sides.
+//! Kotlin names each native method by a string such as `"Kv.put"`, and the Rust side matches the
+//! same string. No compiler sees both, so this file compares the sources: every name must stand on
+//! both sides.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -16,7 +17,8 @@ type Names = BTreeMap<String, String>;
 /// Compares the names in the Kotlin and the Rust files below `sources`.
 ///
 /// # Errors
-/// A file cannot be read, or a name stands on one side only. The message lists each such name with its place.
+/// A file cannot be read, or a name stands on one side only. The message lists each such name with
+/// its place.
 pub(crate) fn check(sources: &Path) -> Result<()> {
     let (mut requested, mut served) = (Names::new(), Names::new());
     collect(sources, "kt", REQUEST, &mut requested)?;

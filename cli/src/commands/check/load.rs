@@ -1,5 +1,6 @@
-//! `keystead check perf`: writes at a fixed rate for a while, and evaluates whether the cluster kept up. The loads, the
-//! limits and the result lines are etcdctl's. The caller deletes the written keys.
+//! `keystead check perf`: writes at a fixed rate for a while, and evaluates whether the cluster
+//! kept up. The loads, the limits and the result lines are etcdctl's. The caller deletes the
+//! written keys.
 
 use std::collections::BTreeMap;
 use std::pin::pin;

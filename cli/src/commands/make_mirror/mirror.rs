@@ -1,5 +1,6 @@
-//! `keystead make-mirror`: copies the keys under a prefix to another cluster, and then every change. It copies no leases,
-//! and stores no position: after a failure, the error has the revision at which to continue.
+//! `keystead make-mirror`: copies the keys under a prefix to another cluster, and then every
+//! change. It copies no leases, and stores no position: after a failure, the error has the revision
+//! at which to continue.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -30,7 +31,8 @@ pub struct Mirror {
 }
 
 impl Mirror {
-    /// Copies all changes from revision `first` on. As in etcdctl, a revision below 2 means the existing keys too.
+    /// Copies all changes from revision `first` on. As in etcdctl, a revision below 2 means the
+    /// existing keys too.
     ///
     /// # Errors
     /// It returns only with an [`Error`](enum@Error).
@@ -60,8 +62,8 @@ impl Mirror {
         Ok(existing.revision())
     }
 
-    /// Copies all changes from revision `first` on, each revision in one transaction if it is not too large. Returns only
-    /// on failure.
+    /// Copies all changes from revision `first` on, each revision in one transaction if it is not
+    /// too large. Returns only on failure.
     async fn copy_changes(&self, first: i64) -> Result<(), Error> {
         let mut next = first;
         let watcher = self.source.watch(Watch {

@@ -16,8 +16,8 @@ use crate::command_error::{CommandError, Result};
 #[command(next_help_heading = "Health check")]
 #[command(group(ArgGroup::new("checks").args(["check", "check_command"]).multiple(true)))]
 pub(super) struct CheckOptions {
-    /// Register the address only while this health check passes: http[s]://HOST:PORT/PATH, tcp://HOST:PORT or
-    /// grpc[s]://HOST:PORT[/SERVICE]. If repeated, all checks must pass
+    /// Register the address only while this health check passes: http[s]://HOST:PORT/PATH,
+    /// tcp://HOST:PORT or grpc[s]://HOST:PORT[/SERVICE]. If repeated, all checks must pass
     #[arg(long, value_name = "URL")]
     check: Vec<String>,
     /// Register the address only while this shell command exits with 0. May be repeated
@@ -56,7 +56,8 @@ pub(super) struct CheckOptions {
 }
 
 impl CheckOptions {
-    /// Returns the check, if there is one. Headers and TLS options apply to all URLs that can use them.
+    /// Returns the check, if there is one. Headers and TLS options apply to all URLs that can use
+    /// them.
     ///
     /// # Errors
     /// A URL or a header is not valid, a TLS file cannot be used, or no URL can use an option.

@@ -1,5 +1,6 @@
-//! `register`: keeps an address in the registry while an application runs and its health check passes, or until
-//! `register` is stopped. `--file` does the same for many addresses, without running an application.
+//! `register`: keeps an address in the registry while an application runs and its health check
+//! passes, or until `register` is stopped. `--file` does the same for many addresses, without
+//! running an application.
 
 mod check_options;
 
@@ -27,8 +28,8 @@ use crate::error_output::ErrorOutput;
 use crate::terminal::notice;
 use check_options::CheckOptions;
 
-/// Resolvers learn of a change at once, and proxies that ask DNS within a few seconds. The program keeps half of the ten
-/// seconds that `docker stop` allows.
+/// Resolvers learn of a change at once, and proxies that ask DNS within a few seconds. The program
+/// keeps half of the ten seconds that `docker stop` allows.
 const DEFAULT_DRAIN: Duration = Duration::from_secs(5);
 
 /// Keeps an address in the service registry while an application runs and is healthy
@@ -50,7 +51,8 @@ pub struct RegisterCommand {
     /// The application to run, and its arguments
     #[arg(last = true)]
     program: Vec<OsString>,
-    /// JSON metadata to store with the address. Clients use its `weight` and `zone` fields for load balancing
+    /// JSON metadata to store with the address. Clients use its `weight` and `zone` fields for load
+    /// balancing
     #[arg(long, value_name = "JSON", value_parser = metadata)]
     metadata: Option<Value>,
     /// A tag by which clients can select this address, such as primary. May be repeated
@@ -59,13 +61,15 @@ pub struct RegisterCommand {
     /// How long the address stays registered after this command is killed or its host fails
     #[arg(long, value_name = "DURATION", value_parser = values::ttl, default_value = "10s")]
     ttl: Duration,
-    /// How long to wait after deregistering the address [default: 5s with an application, otherwise 0]
+    /// How long to wait after deregistering the address
+    /// [default: 5s with an application, otherwise 0]
     #[arg(long, value_name = "DURATION", value_parser = keystead_duration::parse)]
     drain: Option<Duration>,
     /// Register all services that this YAML file lists, instead of one
     #[arg(long, value_name = "FILE", conflicts_with_all = ["service", "program", "metadata", "tags", "ttl", "CheckOptions"])]
     file: Option<PathBuf>,
-    /// This host's name or IP address, for the file's entries with only a port. Environment variable: KEYSTEAD_REGISTER_HOST
+    /// This host's name or IP address, for the file's entries with only a port. Environment
+    /// variable: KEYSTEAD_REGISTER_HOST
     #[arg(long, value_name = "ADDRESS", value_parser = values::host, requires = "file", conflicts_with = "service")]
     host: Option<String>,
     /// Only validate the file
@@ -143,7 +147,8 @@ async fn validate(context: &Context, path: PathBuf, host: Option<String>) -> Res
     context.printer.text_or_json(&line, &json)
 }
 
-/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a change of the state.
+/// Shows the client's warnings that carry an error, such as a refused write. The others repeat a
+/// change of the state.
 fn show_client_errors() {
     let has_error =
         filter_fn(|event| *event.level() <= Level::WARN && event.fields().field("error").is_some());
@@ -158,7 +163,8 @@ fn start(name: &OsStr, arguments: &[OsString]) -> Result<Supervisor> {
     check_installed(name)?;
     let mut command = Command::new(name);
     command.args(arguments);
-    // A program that reads the terminal takes it, and would get Ctrl-C before its address is drained.
+    // A program that reads the terminal takes it, and would get Ctrl-C before its address is
+    // drained.
     if io::stdin().is_terminal() {
         command.stdin(Stdio::null());
     }

@@ -35,7 +35,8 @@ pub struct Top {
     /// Show the storage usage under this prefix
     #[arg(long, default_value = "", hide_default_value = true)]
     prefix: OsString,
-    /// Maximum number of rows in each table [default: what fits the terminal; 20 in a pipe; all in JSON]
+    /// Maximum number of rows in each table [default: what fits the terminal; 20 in a pipe; all in
+    /// JSON]
     #[arg(long, value_name = "N")]
     limit: Option<usize>,
     /// Print one sample, also on a terminal
@@ -84,7 +85,8 @@ impl Top {
         }
     }
 
-    /// People get the load first, because a large store that is not in the system's cache is slow to measure.
+    /// People get the load first, because a large store that is not in the system's cache is slow
+    /// to measure.
     async fn print_once(&self, printer: &Printer, members: &[Member]) -> Result<()> {
         let (mut sample, measuring) = self.load(members).await?;
         if printer.prints_top_in_parts() {

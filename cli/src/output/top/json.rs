@@ -1,4 +1,5 @@
-//! Formats a sample of `top` as JSON. Keys are strings, with `\xNN` escapes for bytes that are not text.
+//! Formats a sample of `top` as JSON. Keys are strings, with `\xNN` escapes for bytes that are not
+//! text.
 
 use keystead_proto::top::Usage;
 use keystead_top::{ClientRates, PathRates, Sample, Space};

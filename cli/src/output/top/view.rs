@@ -1,5 +1,5 @@
-//! Formats a sample of `top` as human-readable lines. Numbers come first in each table, so a narrow terminal truncates
-//! only names.
+//! Formats a sample of `top` as human-readable lines. Numbers come first in each table, so a narrow
+//! terminal truncates only names.
 
 use anstyle::{AnsiColor, Style};
 use keystead_proto::top::Usage;

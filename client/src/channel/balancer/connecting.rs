@@ -1,6 +1,7 @@
 //! Makes the dials that the policy asks for, until one succeeds.
 //!
-//! Each address gets a *turn*, which lasts until its dial fails or is slow. A slow dial runs on during later turns.
+//! Each address gets a *turn*, which lasts until its dial fails or is slow. A slow dial runs on
+//! during later turns.
 
 use std::io;
 use std::pin::pin;
@@ -37,8 +38,9 @@ struct Candidate {
 }
 
 impl Balancer {
-    /// Dials until there is one more connection. While no call waits, it starts no dial, but completes the running
-    /// ones: otherwise, calls with a short deadline would never reach a slow member.
+    /// Dials until there is one more connection. While no call waits, it starts no dial, but
+    /// completes the running ones: otherwise, calls with a short deadline would never reach a slow
+    /// member.
     pub(super) async fn connect(
         self: &Arc<Self>,
         driven_by: DrivenBy,
@@ -141,7 +143,8 @@ impl Balancer {
         dials.is_due(address, is_busy) || (is_urgent && !is_busy)
     }
 
-    /// Waits for the end of a pause, and looks the next endpoint up. `None` if that gives no address in time.
+    /// Waits for the end of a pause, and looks the next endpoint up. `None` if that gives no
+    /// address in time.
     async fn next_candidate(&self) -> Option<Candidate> {
         let old_records = self.resolve_seeds().await;
         let endpoint = loop {

@@ -1,7 +1,8 @@
 //! The running dials of one runtime, and when an address gets another.
 //!
-//! An address that accepts a connection and stays silent is a busy member, or a load balancer with a silent member. The
-//! first needs patience, and the second another dial. So the oldest dials keep their place, and new ones back off.
+//! An address that accepts a connection and stays silent is a busy member, or a load balancer with
+//! a silent member. The first needs patience, and the second another dial. So the oldest dials keep
+//! their place, and new ones back off.
 
 use std::collections::HashSet;
 use std::pin::Pin;
@@ -91,7 +92,8 @@ impl<'a> Dials<'a> {
         endpoints.len() >= BUSY_ENDPOINTS
     }
 
-    /// Whether the backoff allows a dial. Those that nothing has accepted cost no work, and do not count.
+    /// Whether the backoff allows a dial. Those that nothing has accepted cost no work, and do not
+    /// count.
     pub(super) fn is_due(&self, address: &Address, is_busy: bool) -> bool {
         let pause = REDIALS.after(1 + self.redials + BUSY_STEPS * u32::from(is_busy));
         let is_recent = |it: &Dial<'_>| it.is_accepted() && it.began.elapsed() < pause;

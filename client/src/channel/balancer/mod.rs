@@ -1,16 +1,18 @@
-//! Owns reconnection: it alone decides where and when to dial, for calls, keepalives, watches and feeds.
+//! Owns reconnection: it alone decides where and when to dial, for calls, keepalives, watches and
+//! feeds.
 //!
-//! Its users ask for a connection, report a [`Fault`] of the one that they got, and say how long a lease can wait. They
-//! keep no backoff of their own. A fault *ejects* the endpoint: new calls get a new connection, and running ones continue
-//! on theirs. That helps with a single endpoint too, because one address may lead to several members.
+//! Its users ask for a connection, report a [`Fault`] of the one that they got, and say how long a
+//! lease can wait. They keep no backoff of their own. A fault *ejects* the endpoint: new calls get
+//! a new connection, and running ones continue on theirs. That helps with a single endpoint too,
+//! because one address may lead to several members.
 //!
-//! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials, `dials.rs` limits the
-//! running dials, and `pool.rs` shares the connections. `status.rs` knows whether the cluster is available.
-//! `moving.rs` replaces a connection that still works.
+//! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials,
+//! `dials.rs` limits the running dials, and `pool.rs` shares the connections. `status.rs` knows
+//! whether the cluster is available. `moving.rs` replaces a connection that still works.
 //!
-//! The endpoints come from the user's options and from the SRV records named there. With endpoint sync, the members'
-//! own client URLs replace them. If all of those fail, or their cluster is not the primary, the configured endpoints
-//! are tried again too.
+//! The endpoints come from the user's options and from the SRV records named there. With endpoint
+//! sync, the members' own client URLs replace them. If all of those fail, or their cluster is not
+//! the primary, the configured endpoints are tried again too.
 
 mod connecting;
 mod dials;
@@ -55,8 +57,8 @@ use crate::mutex::Mutex;
 use crate::profile::LiveProfile;
 use crate::telemetry::{self, ConnectionEvent};
 
-/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too little: a member
-/// without a leader serves some calls and refuses the others.
+/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
+/// little: a member without a leader serves some calls and refuses the others.
 const STABLE_AGE: Duration = Duration::from_secs(1);
 
 /// Why a connection is given up.
@@ -70,7 +72,8 @@ pub(super) enum Fault {
     Silent,
     /// The endpoint works, but cannot serve this call or stream.
     Refused,
-    /// The endpoint refused a call that its whole cluster would refuse, and that another cluster may serve.
+    /// The endpoint refused a call that its whole cluster would refuse, and that another cluster
+    /// may serve.
     NotPrimary,
 }
 
@@ -113,7 +116,8 @@ pub(super) struct Configured {
 }
 
 impl Configured {
-    /// Whether the user has chosen the dial timeout, which then ends a dial and includes its lookup.
+    /// Whether the user has chosen the dial timeout, which then ends a dial and includes its
+    /// lookup.
     fn is_strict(&self) -> bool {
         self.dial_limit == self.dial_timeout
     }
@@ -129,14 +133,16 @@ struct BalancerState {
     /// The last ejected connection, until another one is made.
     unreplaced: Weak<Connection>,
     ejections: u64,
-    /// The last ejection was for silence, so a slow attempt has probably reached that member again. After a restart,
-    /// slowness rather means that all clients are reconnecting, and more attempts would add to that load.
+    /// The last ejection was for silence, so a slow attempt has probably reached that member again.
+    /// After a restart, slowness rather means that all clients are reconnecting, and more attempts
+    /// would add to that load.
     met_silence: bool,
     /// When an ejected connection last proved to be only slow.
     reinstated_at: Option<Instant>,
     /// The endpoints came from the member list.
     from_member_list: bool,
-    /// The cluster has refused a call that another cluster may serve, so its member list is not enough.
+    /// The cluster has refused a call that another cluster may serve, so its member list is not
+    /// enough.
     needs_other_cluster: bool,
     demands: Vec<Weak<Demand>>,
     /// Each stream that waits for a [`Replacement`] holds a clone.
@@ -182,8 +188,8 @@ impl Balancer {
     /// which may serve other calls, such as serializable reads.
     ///
     /// # Errors
-    /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused the first connection,
-    /// and the options say not to wait.
+    /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused
+    /// the first connection, and the options say not to wait.
     pub(super) async fn connection(
         self: &Arc<Self>,
         is_first_attempt: bool,
@@ -266,7 +272,8 @@ impl Balancer {
         main.is_some_and(|it| it.is_open())
     }
 
-    /// How long a lease can wait for one attempt. It waits for none while there is a main connection.
+    /// How long a lease can wait for one attempt. It waits for none while there is a main
+    /// connection.
     fn lease_budget(&self) -> Option<Duration> {
         let state = self.state.lock();
         let waits = state.pool.main(self.background()?).is_none() && !failpoint!(WaitForSlowDial);
@@ -308,7 +315,8 @@ impl Balancer {
         }
     }
 
-    /// Takes back an ejected connection of the background tasks that was only slow, unless it has been replaced.
+    /// Takes back an ejected connection of the background tasks that was only slow, unless it has
+    /// been replaced.
     pub(super) fn reinstate(&self, connection: &Arc<Connection>) {
         let mut state = self.state.lock();
         if let Some(driven_by) = self.background()
@@ -331,7 +339,8 @@ impl Balancer {
             .need_within(remaining, Instant::now());
     }
 
-    /// How long a login may take before it is sent again. `None` unless a lease waits and a member was silent.
+    /// How long a login may take before it is sent again. `None` unless a lease waits and a member
+    /// was silent.
     pub(super) fn login_budget(&self) -> Option<Duration> {
         let state = self.state.lock();
         state
@@ -368,7 +377,8 @@ impl Balancer {
         self.state.lock().drop_connection(connection);
     }
 
-    /// Whether `connection` is the main one of its runtime. Once it has been replaced, it never will be again.
+    /// Whether `connection` is the main one of its runtime. Once it has been replaced, it never
+    /// will be again.
     pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
         self.state.lock().pool.driver_of_main(connection).is_some()
     }
@@ -545,18 +555,21 @@ impl BalancerState {
     }
 }
 
-/// A runtime's need for a connection. Each call that waits holds a reference, and so does the task that connects.
+/// A runtime's need for a connection. Each call that waits holds a reference, and so does the task
+/// that connects.
 struct Demand {
     driven_by: DrivenBy,
     has_task: AtomicBool,
 }
 
-/// Wakes the waiting calls when the connecting task ends for any reason, so that one of them can start it again.
+/// Wakes the waiting calls when the connecting task ends for any reason, so that one of them can
+/// start it again.
 struct ConnectingTask<'a>(&'a Balancer, &'a Demand);
 
 impl Drop for ConnectingTask<'_> {
     fn drop(&mut self) {
-        // Under the lock, so that a call which has seen the task is already waiting for the notification.
+        // Under the lock, so that a call which has seen the task is already waiting for the
+        // notification.
         let state = self.0.state.lock();
         self.1.has_task.store(false, Ordering::Release);
         drop(state);

@@ -1,7 +1,7 @@
 //! Tells the owner of a stream when to open it again.
 //!
-//! If the endpoint was at fault, that is at once: the balancer has left it, and paces the dials. Only failures that keep
-//! the connection, such as a refused password, need a pause here.
+//! If the endpoint was at fault, that is at once: the balancer has left it, and paces the dials.
+//! Only failures that keep the connection, such as a refused password, need a pause here.
 
 use std::sync::Arc;
 
@@ -32,7 +32,8 @@ impl Pacer {
         }
     }
 
-    /// Records that the stream has failed or could not be opened. Returns the end of the pause, if there must be one.
+    /// Records that the stream has failed or could not be opened. Returns the end of the pause, if
+    /// there must be one.
     pub fn failed(&mut self) -> Option<Instant> {
         let (state, now) = (self.balancer.state.lock(), Instant::now());
         let has_moved = std::mem::replace(&mut self.ejections, state.ejections) != state.ejections;

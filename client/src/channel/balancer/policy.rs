@@ -1,10 +1,11 @@
 //! Decides where and when to dial. It does no I/O and reads no clock.
 //!
-//! The client stays with one endpoint until that fails. It then tries the others in random order, each once: a *round*.
-//! Only a complete round is followed by a pause, which doubles with each round. A lease that waits for its renewal
-//! shortens the pauses to fit its remaining time.
+//! The client stays with one endpoint until that fails. It then tries the others in random order,
+//! each once: a *round*. Only a complete round is followed by a pause, which doubles with each
+//! round. A lease that waits for its renewal shortens the pauses to fit its remaining time.
 //!
-//! Once a host name has been looked up, each of its addresses is an endpoint here, because each may be another member.
+//! Once a host name has been looked up, each of its addresses is an endpoint here, because each may
+//! be another member.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -14,15 +15,16 @@ use tokio::time::Instant;
 use crate::backoff::ATTEMPTS;
 use crate::channel::address::Address;
 
-/// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305 recommends this delay.
+/// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305
+/// recommends this delay.
 pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(250);
 
 /// How long a GOAWAY does not lead to an endpoint that has left a dial unanswered. Proxies send
 /// one every few seconds under load, and each would stall the calls for a dial timeout.
 const SILENCE_MEMORY: Duration = Duration::from_secs(60);
 
-/// How long to wait for one attempt when `remaining` is left for all of them. A lease with the default TTL gets about a
-/// dozen attempts, and the early ones are long enough for a busy server.
+/// How long to wait for one attempt when `remaining` is left for all of them. A lease with the
+/// default TTL gets about a dozen attempts, and the early ones are long enough for a busy server.
 pub(crate) fn attempt_budget(remaining: Duration) -> Duration {
     (remaining / 5).max(HEDGE_DELAY)
 }
@@ -34,7 +36,8 @@ pub(super) struct Policy {
     endpoints: Vec<Endpoint>,
     /// The endpoint that is in use or being dialled.
     current: Option<Address>,
-    /// The address family to try first: the resolver's choice, then the one that has worked or has not just failed.
+    /// The address family to try first: the resolver's choice, then the one that has worked or has
+    /// not just failed.
     prefers_ipv4: Option<bool>,
     /// Counts all failures.
     failures: u64,
@@ -49,8 +52,8 @@ struct Endpoint {
     address: Address,
     /// It has failed in this round.
     tried: bool,
-    /// The number of its last failure since an endpoint worked. Later rounds thus repeat the order of the first, and
-    /// callers can rely on N attempts in a row to reach N endpoints.
+    /// The number of its last failure since an endpoint worked. Later rounds thus repeat the order
+    /// of the first, and callers can rely on N attempts in a row to reach N endpoints.
     last_failure: Option<u64>,
     /// Why its last dial failed, since the client last connected to any endpoint.
     unreachable: Option<Unreachable>,
@@ -111,7 +114,8 @@ impl Policy {
         self.current = self.current.take().filter(|it| self.contains(it));
     }
 
-    /// Replaces the addresses of `endpoint`, and chooses one of them. `None` if it has none, or was removed.
+    /// Replaces the addresses of `endpoint`, and chooses one of them. `None` if it has none, or was
+    /// removed.
     pub(super) fn resolved(&mut self, endpoint: &Address, found: &[SocketAddr]) -> Option<Address> {
         self.prefers_ipv4.get_or_insert(found.first()?.is_ipv4());
         let first = self
@@ -124,7 +128,8 @@ impl Policy {
         let mut gone = Vec::from_iter(self.endpoints.extract_if(.., is_gone));
         for address in found.iter().map(|it| endpoint.at(*it)) {
             if !self.addresses().any(|known| *known == address) {
-                // It inherits the failures of the one that it replaces, so that rounds end however often DNS changes.
+                // It inherits the failures of the one that it replaces, so that rounds end however
+                // often DNS changes.
                 let added = match gone.pop() {
                     Some(replaced) => Endpoint {
                         address,
@@ -251,7 +256,8 @@ impl Policy {
         self.update(address, |endpoint| endpoint.not_primary = true);
     }
 
-    /// Returns whether the failure explains the endpoint's, because no other address of its name has got further.
+    /// Returns whether the failure explains the endpoint's, because no other address of its name
+    /// has got further.
     pub(super) fn mark_unreachable(&mut self, address: &Address, cause: Unreachable) -> bool {
         self.update(address, |endpoint| {
             endpoint.unreachable = Some(cause);

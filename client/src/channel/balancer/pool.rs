@@ -3,8 +3,9 @@
 //! The I/O thread drives the main connection, so a runtime that is blocked or has ended delays no
 //! other. `second.rs` adds a connection for the unary calls of a busy runtime.
 //!
-//! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch occupies its stream for
-//! as long as it runs. Watches therefore get only half of the main connection, and then overflow connections.
+//! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch
+//! occupies its stream for as long as it runs. Watches therefore get only half of the main
+//! connection, and then overflow connections.
 
 use std::sync::Arc;
 
@@ -14,7 +15,8 @@ use tonic::Code;
 use crate::channel::connection::{Connection, StreamSlot};
 use crate::channel::failure::Failure;
 
-/// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit of open files.
+/// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit
+/// of open files.
 const MAX_OVERFLOW_CONNECTIONS: usize = 256;
 
 /// The runtime that drives a connection.
@@ -27,7 +29,8 @@ impl DrivenBy {
     }
 }
 
-/// The connections that new calls use. Running calls and streams keep theirs open after it has left the pool.
+/// The connections that new calls use. Running calls and streams keep theirs open after it has left
+/// the pool.
 #[derive(Default)]
 pub(super) struct Pool {
     /// One, or for a client without an I/O thread one for each runtime. It ends with its runtime.

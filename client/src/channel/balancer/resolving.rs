@@ -1,6 +1,7 @@
 //! Updates the addresses before a dial: from the profile, SRV records and host names.
 //!
-//! Lookups run on the background runtime, because all runtimes share them and the caller's may stand still.
+//! Lookups run on the background runtime, because all runtimes share them and the caller's may
+//! stand still.
 
 use std::io;
 use std::sync::Arc;

@@ -1,4 +1,5 @@
-//! The scheduled times of some cron expressions in Berlin in 2027, computed without the cron and time zone libraries.
+//! The scheduled times of some cron expressions in Berlin in 2027, computed without the cron and
+//! time zone libraries.
 
 use std::ops::Range;
 

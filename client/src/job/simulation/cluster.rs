@@ -126,7 +126,8 @@ pub(super) struct Session<'a> {
     pub lost_at: Instant,
 }
 
-/// As when its process is killed, the lease is left to expire. A restarted cluster starts its TTL again.
+/// As when its process is killed, the lease is left to expire. A restarted cluster starts its TTL
+/// again.
 impl Drop for Session<'_> {
     fn drop(&mut self) {
         let outage = self.cluster.current_outage();

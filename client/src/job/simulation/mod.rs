@@ -1,9 +1,12 @@
-//! Runs the protocol through a year of virtual time, with late and absent hosts, long and failing runs, outages, kills,
-//! changed schedules and both changes of daylight saving time. It checks these invariants:
+//! Runs the protocol through a year of virtual time, with late and absent hosts, long and failing
+//! runs, outages, kills, changed schedules and both changes of daylight saving time. It checks
+//! these invariants:
 //!
-//! - Each scheduled time runs once, or its callers get an error and the job's record lists it as skipped.
+//! - Each scheduled time runs once, or its callers get an error and the job's record lists it as
+//!   skipped.
 //! - Runs never overlap, and delayed ticks run in order.
-//! - Two jobs never share a record: each runs its own scheduled times, although many of them coincide.
+//! - Two jobs never share a record: each runs its own scheduled times, although many of them
+//!   coincide.
 //!
 //! `KEYSTEAD_SEED` repeats one seed.
 
@@ -90,7 +93,8 @@ struct Deployment {
     times: Vec<(i64, i64)>,
 }
 
-/// The schedules of a job through the year. Around the changes of daylight saving time it is `at_changes`.
+/// The schedules of a job through the year. Around the changes of daylight saving time it is
+/// `at_changes`.
 fn deployments(name: &str, retry: bool, at_changes: &'static str) -> Vec<Deployment> {
     let fixed = [SUMMER.start, SUMMER.end].map(|change| change - DAY..change + DAY);
     let mut cuts = BTreeSet::from([NEW_YEAR + 60, NEW_YEAR + 365 * DAY]);
@@ -244,7 +248,8 @@ struct Checker {
     successes: BTreeSet<i64>,
     /// The successes that were also recorded.
     recorded: BTreeSet<i64>,
-    /// The times whose claim was applied for a host that then died or was cut off. The status shows their run as died.
+    /// The times whose claim was applied for a host that then died or was cut off. The status shows
+    /// their run as died.
     died: BTreeSet<i64>,
     /// The times for which a caller was told that there is nothing to do.
     left_to_others: BTreeSet<i64>,
@@ -328,7 +333,8 @@ impl Checker {
             assert!(has_run(time), "{time} was skipped without an error");
         }
         for deployment in deployments {
-            // Only a run tells the cluster about a schedule, so skips are known from its first run to its last.
+            // Only a run tells the cluster about a schedule, so skips are known from its first run
+            // to its last.
             let times = deployment.times.iter().map(|(time, _)| *time);
             let ran = Vec::from_iter(times.clone().filter(|time| self.runs.contains_key(time)));
             let known = ran
@@ -345,7 +351,8 @@ impl Checker {
     }
 }
 
-/// Starts a caller for each of the hourly `ticks`, 3 s apart, and returns the order in which they ran.
+/// Starts a caller for each of the hourly `ticks`, 3 s apart, and returns the order in which they
+/// ran.
 async fn order_of_runs(cluster: &Cluster, ticks: [i64; 4]) -> Vec<i64> {
     let (job, ran) = (
         definition("report", HOURLY, false),

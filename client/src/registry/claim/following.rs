@@ -1,5 +1,5 @@
-//! Follows what others do to the keys of a claim, and decides why one is gone: maintenance, a restore, a lost lease or a
-//! removal. It writes nothing.
+//! Follows what others do to the keys of a claim, and decides why one is gone: maintenance, a
+//! restore, a lost lease or a removal. It writes nothing.
 
 use std::time::Duration;
 
@@ -13,8 +13,8 @@ use crate::kv::range::Range;
 use crate::session::clock::BootInstant;
 use crate::watch::notice::{Event, EventKind, Notice};
 
-/// How long a claim whose key is gone waits before it asks for its lease again. A member can report the deletions of a
-/// revoked lease a moment before the leader has forgotten that lease.
+/// How long a claim whose key is gone waits before it asks for its lease again. A member can report
+/// the deletions of a revoked lease a moment before the leader has forgotten that lease.
 const REVOKE_LAG: Duration = Duration::from_millis(200);
 
 impl Claim {
@@ -67,13 +67,15 @@ impl Claim {
         }
     }
 
-    /// Maintenance has started or ended. Its operator deletes healthy keys, so a missing one is no removal.
+    /// Maintenance has started or ended. Its operator deletes healthy keys, so a missing one is no
+    /// removal.
     fn expect_maintenance(&mut self) {
         self.stale = true;
         self.hold = Hold::None;
     }
 
-    /// Derives the hold from the slots. `gone` gives the hold if the key has disappeared without an explanation.
+    /// Derives the hold from the slots. `gone` gives the hold if the key has disappeared without an
+    /// explanation.
     pub(super) fn update_hold(&mut self, gone: impl FnOnce(&KeyValue) -> Hold) {
         if self.hold == Hold::Removed {
             return;
@@ -81,7 +83,8 @@ impl Claim {
         if let Some(kv) = self.own_healthy_key() {
             self.hold = Hold::Key(kv.clone());
         } else if let Hold::Key(held) = &self.hold {
-            // Go and other clients register an address by overwriting its key. That is no request to remove this one.
+            // Go and other clients register an address by overwriting its key. That is no request
+            // to remove this one.
             let overwritten = self.plain.seen.as_ref().is_some_and(|kv| {
                 kv.key == held.key
                     && kv.create_revision == held.create_revision
@@ -96,15 +99,16 @@ impl Claim {
         }
     }
 
-    /// Any interruption may hide a restore. With a raised revision it looks like a compaction, and a watch does not
-    /// notice it at all once the cluster has passed its old revision.
+    /// Any interruption may hide a restore. With a raised revision it looks like a compaction, and
+    /// a watch does not notice it at all once the cluster has passed its old revision.
     pub(in crate::registry) fn suspect_restore(&mut self) {
         self.stale = true;
         self.reason.doubt();
     }
 
-    /// Decides why a key is gone. It counts as removed only if the cluster has its deletion and still has the lease. A
-    /// deletion that was compacted is undone, which does less harm than a healthy endpoint that never returns.
+    /// Decides why a key is gone. It counts as removed only if the cluster has its deletion and
+    /// still has the lease. A deletion that was compacted is undone, which does less harm than a
+    /// healthy endpoint that never returns.
     pub(super) async fn explain_absence(&mut self) -> Result<()> {
         if let Hold::Missing { held, seen_at } = &self.hold {
             let history = Range {
@@ -127,7 +131,8 @@ impl Claim {
         Ok(())
     }
 
-    /// Closes the session if the server does not have its lease, without waiting for the next renewal.
+    /// Closes the session if the server does not have its lease, without waiting for the next
+    /// renewal.
     ///
     /// # Errors
     /// The session is lost, or the server did not respond.

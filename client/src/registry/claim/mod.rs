@@ -1,10 +1,11 @@
-//! The keys of one registration on one session: writes them, and tells what the registry holds. `following` notices
-//! what others do to them.
+//! The keys of one registration on one session: writes them, and tells what the registry holds.
+//! `following` notices what others do to them.
 //!
-//! A claim takes the address's plain key if that is free, and otherwise a further key, until the plain one is free.
-//! Every write requires that both keys and the maintenance marks are as the claim last saw them, and reads them
-//! again. So a write may be repeated, never replaces or deletes the key of another registration, and never offers an
-//! endpoint in maintenance. Only a user with too few permissions for that writes blindly.
+//! A claim takes the address's plain key if that is free, and otherwise a further key, until the
+//! plain one is free. Every write requires that both keys and the maintenance marks are as the
+//! claim last saw them, and reads them again. So a write may be repeated, never replaces or deletes
+//! the key of another registration, and never offers an endpoint in maintenance. Only a user with
+//! too few permissions for that writes blindly.
 
 mod following;
 
@@ -51,7 +52,8 @@ pub(super) struct Claim {
     /// When a write last had an unknown outcome. It may still be applied after later requests.
     unknown_write: Option<Instant>,
     hold: Hold,
-    /// The user may not read the keys or write a further one, so the claim has overwritten the plain key.
+    /// The user may not read the keys or write a further one, so the claim has overwritten the
+    /// plain key.
     blind: bool,
     watch: LazyWatch,
 }
@@ -70,7 +72,8 @@ pub(super) enum Hold {
     None,
     /// It has this key.
     Key(KeyValue),
-    /// A read did not find the key that the claim had at a revision. It was deleted, or a restore has undone it.
+    /// A read did not find the key that the claim had at a revision. It was deleted, or a restore
+    /// has undone it.
     Missing {
         held: KeyValue,
         seen_at: i64,
@@ -104,7 +107,8 @@ impl Claim {
         let further = name.key(session.validity().lease());
         Claim {
             reason: Reason::new(subject.failing_key(&further)),
-            // `$` follows `#`, so the range has the plain key, all further ones and the mark of the instance.
+            // `$` follows `#`, so the range has the plain key, all further ones and the mark of the
+            // instance.
             watch: LazyWatch::new(KeyRange::between(plain.clone(), join(&plain, b"$"))),
             plain: Slot::new(plain),
             further: Slot::new(further),
@@ -126,8 +130,8 @@ impl Claim {
         }
     }
 
-    /// Asks whether the server would accept the healthy key, without writing it. A server checks the permissions for both
-    /// branches of a transaction.
+    /// Asks whether the server would accept the healthy key, without writing it. A server checks
+    /// the permissions for both branches of a transaction.
     ///
     /// # Errors
     /// The server refuses the key for good, or did not respond.
@@ -148,8 +152,8 @@ impl Claim {
         self.hold == Hold::Removed
     }
 
-    /// Brings the registry to `goal`, or in maintenance to that reason, and returns what the claim holds then. Sends
-    /// nothing if it is there already. The future may be dropped.
+    /// Brings the registry to `goal`, or in maintenance to that reason, and returns what the claim
+    /// holds then. Sends nothing if it is there already. The future may be dropped.
     ///
     /// # Errors
     /// A request failed. The call may be repeated, also with another goal.
@@ -199,7 +203,8 @@ impl Claim {
         Ok(())
     }
 
-    /// After [`Claim::leave`], removes what a late write has created, and frees the ID for another registration.
+    /// After [`Claim::leave`], removes what a late write has created, and frees the ID for another
+    /// registration.
     pub(super) async fn finish(mut self) {
         if self.unknown_write.is_some() {
             sleep(LATE_APPLY_LIMIT).await;
@@ -283,8 +288,9 @@ impl Claim {
         writes.into_iter().flatten().collect()
     }
 
-    /// Deletes an absent key while an earlier write is unanswered. A member applies this deletion after that write, while
-    /// a read could miss it. If that write arrives later through another member, [`Claim::finish`] removes its key.
+    /// Deletes an absent key while an earlier write is unanswered. A member applies this deletion
+    /// after that write, while a read could miss it. If that write arrives later through another
+    /// member, [`Claim::finish`] removes its key.
     fn barrier(&self) -> Option<Op> {
         let mut slots = [&self.plain, &self.further].into_iter();
         let empty = slots.find(|slot| slot.seen.is_none())?;
@@ -310,7 +316,8 @@ impl Claim {
             })
     }
 
-    /// Applies `writes` if the slots have not changed, and reads them. Returns whether they had not changed.
+    /// Applies `writes` if the slots have not changed, and reads them. Returns whether they had not
+    /// changed.
     async fn commit(&mut self, writes: Vec<Op>) -> Result<bool> {
         let slots = || {
             [&self.plain, &self.further]
@@ -333,7 +340,8 @@ impl Claim {
         let read_before = std::mem::replace(&mut self.revision, response.header.revision);
         self.stale = false;
         if response.succeeded && self.hold != Hold::Removed {
-            // No other client has changed the slots, so a missing key is one that this claim has deleted.
+            // No other client has changed the slots, so a missing key is one that this claim has
+            // deleted.
             self.hold = Hold::None;
         }
         self.update_hold(|held| Hold::Missing {
@@ -343,7 +351,8 @@ impl Claim {
         Ok(response.succeeded)
     }
 
-    /// Sends a transaction. A write counts as unknown until it gets a response, because the future may be dropped.
+    /// Sends a transaction. A write counts as unknown until it gets a response, because the future
+    /// may be dropped.
     async fn send(&mut self, txn: Txn) -> Result<TxnResult> {
         let before = (self.unknown_write, self.stale);
         let writes = !txn.only_reads();
@@ -364,7 +373,8 @@ impl Claim {
         Ok(response)
     }
 
-    /// Overwrites or deletes the plain key. The deletion spares the key of another lease if the user may read it.
+    /// Overwrites or deletes the plain key. The deletion spares the key of another lease if the
+    /// user may read it.
     async fn settle_blindly(&mut self, goal: Goal<'_>) -> Result<()> {
         let healthy = goal == Goal::Healthy;
         if !self.stale && healthy == (self.hold != Hold::None) {

@@ -1,11 +1,13 @@
-//! Marks of maintenance: what they cover, and their stored form. They have no lease. This file does no I/O.
+//! Marks of maintenance: what they cover, and their stored form. They have no lease. This file does
+//! no I/O.
 //!
 //! ```text
 //!   SERVICE/ADDRESS#maintenance   {"Op":"maintenance","Address":"10.0.0.1:80","Reason":"bad disk","Since":1766605233}
 //!   ROOT#maintenance/HOST         {"Op":"maintenance","Host":"10.0.0.1","Reason":"new kernel","Since":1766605233}
 //! ```
 //!
-//! `ROOT` is the first part of a service's name, such as `services/`, so the permission for that prefix covers both.
+//! `ROOT` is the first part of a service's name, such as `services/`, so the permission for that
+//! prefix covers both.
 
 use std::net::IpAddr;
 use std::time::SystemTime;
@@ -31,7 +33,8 @@ pub enum MaintenanceTarget {
     },
     /// All registrations that have their address or their process on one host.
     Host {
-        /// The first part of the services' names with its slash, such as `services/`. Empty for names without a slash.
+        /// The first part of the services' names with its slash, such as `services/`. Empty for
+        /// names without a slash.
         prefix: Bytes,
         /// An IP address or a name, in any case. It is compared as text, and not looked up.
         host: String,
@@ -48,7 +51,8 @@ pub struct MaintenanceMark {
     pub reason: String,
     /// When the maintenance started, by the operator's clock. It is stored in whole seconds.
     pub since: SystemTime,
-    /// The host whose maintenance this instance's mark stands in for, because the instance may not read that mark.
+    /// The host whose maintenance this instance's mark stands in for, because the instance may not
+    /// read that mark.
     pub(super) for_host: Option<String>,
 }
 
@@ -192,7 +196,8 @@ pub(super) fn hosts_prefix(service: &[u8]) -> Bytes {
     [root(service), MARK_SUFFIX, b"/"].concat().into()
 }
 
-/// The first part of a name with its slash, and with a slash before it. Empty if the name has only one part.
+/// The first part of a name with its slash, and with a slash before it. Empty if the name has only
+/// one part.
 fn root(service: &[u8]) -> &[u8] {
     let slash = (1..service.len()).find(|&index| service[index] == b'/');
     &service[..slash.map_or(0, |index| index + 1)]

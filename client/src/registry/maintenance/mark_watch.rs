@@ -1,5 +1,6 @@
-//! The marks that can cover one registration. The claim compares and reads them in each of its transactions, so it never
-//! writes a healthy key while one of them exists. A watch only tells it when to read again.
+//! The marks that can cover one registration. The claim compares and reads them in each of its
+//! transactions, so it never writes a healthy key while one of them exists. A watch only tells it
+//! when to read again.
 
 use super::mark::{MaintenanceMark, MaintenanceTarget, hosts_prefix};
 use crate::client::Client;
@@ -16,7 +17,8 @@ pub(in crate::registry) struct MarkWatch {
     /// The mark of the instance, and then those of its hosts.
     pub(in crate::registry) slots: Vec<Slot>,
     hosts: KeyRange,
-    /// The claim's own watch has the mark of the instance. `None` if the user may not read the marks of hosts.
+    /// The claim's own watch has the mark of the instance. `None` if the user may not read the
+    /// marks of hosts.
     host_watch: Option<LazyWatch>,
 }
 
@@ -72,8 +74,8 @@ impl MarkWatch {
         }
     }
 
-    /// After a transaction was denied, stops following the marks of hosts if the user may not read them. Returns
-    /// whether it has stopped now.
+    /// After a transaction was denied, stops following the marks of hosts if the user may not read
+    /// them. Returns whether it has stopped now.
     ///
     /// # Errors
     /// The read has failed for another reason.

@@ -1,4 +1,5 @@
-//! Starts, ends and lists maintenance. Every step may be repeated, so a call that has failed is finished by the next.
+//! Starts, ends and lists maintenance. Every step may be repeated, so a call that has failed is
+//! finished by the next.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::SystemTime;
@@ -19,8 +20,8 @@ use crate::registry::slot::delete;
 use crate::txn::compare::{Compare, Relation};
 use crate::txn::{Op, Txn};
 
-/// How often a start reads the keys again because one has changed. Two rounds suffice unless a client that does not
-/// follow marks keeps writing its key.
+/// How often a start reads the keys again because one has changed. Two rounds suffice unless a
+/// client that does not follow marks keeps writing its key.
 const MAX_ROUNDS: usize = 10;
 
 /// The result of [`Client::start_maintenance`].
@@ -29,7 +30,8 @@ const MAX_ROUNDS: usize = 10;
 pub struct MaintenanceStarted {
     /// The registered endpoints that are out of rotation now, as they were before.
     pub covered: Vec<RegistryEntry>,
-    /// Those of them whose client does not follow maintenance, such as Go's. They return if it registers them again.
+    /// Those of them whose client does not follow maintenance, such as Go's. They return if it
+    /// registers them again.
     pub unaware: Vec<RegistryEntry>,
 }
 
@@ -41,7 +43,8 @@ pub struct MaintenanceEnded {
     pub was_marked: bool,
     /// Other marks that keep some of the target's endpoints out of rotation.
     pub remaining: Vec<MaintenanceMark>,
-    /// Endpoints that return only when their process restarts, because its client is older or may not read its keys.
+    /// Endpoints that return only when their process restarts, because its client is older or may
+    /// not read its keys.
     pub need_restart: Vec<RegistryEntry>,
 }
 
@@ -52,9 +55,10 @@ struct Found {
 }
 
 impl Client {
-    /// Takes an instance, or all instances of a host, out of rotation until [`Client::end_maintenance`]. That outlasts
-    /// outages and restarts, and covers instances that register later. When this method returns, the healthy keys are
-    /// deleted. Calling it again replaces the reason.
+    /// Takes an instance, or all instances of a host, out of rotation until
+    /// [`Client::end_maintenance`]. That outlasts outages and restarts, and covers instances that
+    /// register later. When this method returns, the healthy keys are deleted. Calling it again
+    /// replaces the reason.
     ///
     /// ```no_run
     /// # async fn example(client: keystead_client::Client) -> keystead_client::Result<()> {
@@ -68,8 +72,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `InvalidArgument`: the target is not valid, or the reason is longer than 512 bytes. `CompareFailed`: other
-    /// clients kept changing the keys. See also [`Client::txn`]. After an error the maintenance may have started.
+    /// `InvalidArgument`: the target is not valid, or the reason is longer than 512 bytes.
+    /// `CompareFailed`: other clients kept changing the keys. See also [`Client::txn`]. After an
+    /// error the maintenance may have started.
     pub async fn start_maintenance(
         &self,
         target: &MaintenanceTarget,
@@ -122,12 +127,12 @@ impl Client {
         ))
     }
 
-    /// Ends the maintenance of exactly this target. Its healthy endpoints return within moments, unless another mark
-    /// covers them.
+    /// Ends the maintenance of exactly this target. Its healthy endpoints return within moments,
+    /// unless another mark covers them.
     ///
     /// # Errors
-    /// `InvalidArgument`: the target is not valid. See also [`Client::txn`]. After an error the maintenance may have
-    /// ended for only some endpoints.
+    /// `InvalidArgument`: the target is not valid. See also [`Client::txn`]. After an error the
+    /// maintenance may have ended for only some endpoints.
     pub async fn end_maintenance(&self, target: &MaintenanceTarget) -> Result<MaintenanceEnded> {
         let target = target.canonical()?;
         let client = self.for_bulk_call();
@@ -163,7 +168,8 @@ impl Client {
                     ended.remaining.push(mark);
                 }
             } else if let Some(healthy) = unpark(&found.kv, &found.entry) {
-                // This library has taken the deletion for a removal. It would not withdraw a key that came back.
+                // This library has taken the deletion for a removal. It would not withdraw a key
+                // that came back.
                 let is_given_up = found.entry.process.is_some();
                 // Its client may have written the key again, with a newer lease.
                 let is_back = taken.contains(&healthy.key);
@@ -201,7 +207,8 @@ impl Client {
         Ok(marks)
     }
 
-    /// Takes one registration out of rotation. Returns false if its key has changed since it was read.
+    /// Takes one registration out of rotation. Returns false if its key has changed since it was
+    /// read.
     async fn take_out(&self, found: &Found, mark: &MaintenanceMark) -> Result<bool> {
         let Found { kv, entry } = found;
         let follows = Follows::of(&kv.value);

@@ -1,12 +1,13 @@
-//! Keeps the key of a client that does not follow marks, such as Go's or a plain `put`, until its maintenance ends. This
-//! file does no I/O.
+//! Keeps the key of a client that does not follow marks, such as Go's or a plain `put`, until its
+//! maintenance ends. This file does no I/O.
 //!
 //! ```text
 //!   SERVICE/NAME   becomes   SERVICE#failing/ADDRESS#parked-NAME   {"Op":"failing",...,"Parked":VALUE}
 //! ```
 //!
-//! If the key has a lease, `Parked` is `{"Lease":ID,"Value":VALUE}`, which older clients do not restore. The parked key
-//! is not attached to that lease: its owner could no longer renew it without the permission to write the parked key.
+//! If the key has a lease, `Parked` is `{"Lease":ID,"Value":VALUE}`, which older clients do not
+//! restore. The parked key is not attached to that lease: its owner could no longer renew it
+//! without the permission to write the parked key.
 
 use keystead_proto::mvccpb::KeyValue;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode, percent_encode};

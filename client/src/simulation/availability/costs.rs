@@ -1,4 +1,5 @@
-//! What clients compete for: the members' CPU, and one link from the members to all clients. Both are free by default.
+//! What clients compete for: the members' CPU, and one link from the members to all clients. Both
+//! are free by default.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +9,8 @@ use tokio::time::{Instant, sleep_until};
 use super::SITE_SIZE;
 use crate::mutex::Mutex;
 
-/// The units of CPU for a TLS handshake and for a login. Reading a client's packet and responding to it takes one.
+/// The units of CPU for a TLS handshake and for a login. Reading a client's packet and responding
+/// to it takes one.
 pub(super) const HANDSHAKE_UNITS: u32 = 15;
 pub(super) const LOGIN_UNITS: u32 = 5;
 

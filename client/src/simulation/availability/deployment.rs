@@ -1,5 +1,5 @@
-//! A model of two sites with three members each, and of what stands between them and their clients. All members share one
-//! store, so it models who serves a call, and not replication.
+//! A model of two sites with three members each, and of what stands between them and their clients.
+//! All members share one store, so it models who serves a call, and not replication.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
@@ -33,7 +33,8 @@ pub(super) enum Login {
     None,
     /// The handshake takes one more round trip.
     Certificate,
-    /// Also with TLS. As with etcd, a member accepts only tokens that its site has issued since the member started.
+    /// Also with TLS. As with etcd, a member accepts only tokens that its site has issued since the
+    /// member started.
     Password,
 }
 

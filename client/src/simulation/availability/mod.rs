@@ -1,4 +1,5 @@
-//! Checks that no routine operation costs a client anything, for each topology, login, round-trip time and event.
+//! Checks that no routine operation costs a client anything, for each topology, login, round-trip
+//! time and event.
 //!
 //! Invariants, for clients with default settings:
 //! - They keep their locks, leaderships and registrations, and waiters keep their places.

@@ -1,4 +1,5 @@
-//! Routes connections and calls to the members of a deployment, delays them, and applies the state of each member.
+//! Routes connections and calls to the members of a deployment, delays them, and applies the state
+//! of each member.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
@@ -120,7 +121,8 @@ impl Deployment {
         Ok(client)
     }
 
-    /// Runs `work`, except while `member` is silent and after it went down. `None` stands for the proxy.
+    /// Runs `work`, except while `member` is silent and after it went down. `None` stands for the
+    /// proxy.
     async fn run_on(
         &self,
         member: Option<usize>,
@@ -235,7 +237,8 @@ impl Deployment {
 /// The task of one direction of a connection. It ends when its sender has left.
 type Forwarding = JoinHandle<io::Result<()>>;
 
-/// A connection on which data takes `delay` in each direction. Returns its ends, and the direction towards the server.
+/// A connection on which data takes `delay` in each direction. Returns its ends, and the direction
+/// towards the server.
 fn pipe(
     delay: Duration,
     cpu: &Resource,

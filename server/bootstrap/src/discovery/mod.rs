@@ -1,6 +1,6 @@
-//! Finds the initial members of a new cluster: in DNS (`srv.rs`, etcd's `--discovery-srv`) or in the keys of another
-//! cluster (`registry.rs`, etcd's `--discovery-endpoints`). Called by `plan.rs`, only while the data directory is
-//! new; afterwards the directory stores the members.
+//! Finds the initial members of a new cluster: in DNS (`srv.rs`, etcd's `--discovery-srv`) or in
+//! the keys of another cluster (`registry.rs`, etcd's `--discovery-endpoints`). Called by
+//! `plan.rs`, only while the data directory is new; afterwards the directory stores the members.
 
 mod registry;
 mod registry_client;
@@ -31,8 +31,8 @@ pub enum DiscoveryError {
     Interrupted,
 }
 
-/// Returns the sorted peer URLs of all initial members by name. Blocks until they are known or `interrupted` becomes
-/// true.
+/// Returns the sorted peer URLs of all initial members by name. Blocks until they are known or
+/// `interrupted` becomes true.
 ///
 /// # Errors
 /// See [`DiscoveryError`].

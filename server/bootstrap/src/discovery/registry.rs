@@ -1,7 +1,8 @@
 //! Finds the initial members of a new cluster in the keys of another one: etcd's v3 discovery.
 //!
-//! An operator writes the number of members to `/_etcd/registry/TOKEN/_config/size`. Each new member writes its name
-//! and peer URLs to `/_etcd/registry/TOKEN/members/ID`, and the members that came first form the cluster.
+//! An operator writes the number of members to `/_etcd/registry/TOKEN/_config/size`. Each new
+//! member writes its name and peer URLs to `/_etcd/registry/TOKEN/members/ID`, and the members that
+//! came first form the cluster.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -112,8 +113,8 @@ impl Registration {
     }
 }
 
-/// Registers this member and returns the sorted peer URLs of all initial members by name. Waits until all have
-/// registered, and while the other cluster cannot be reached.
+/// Registers this member and returns the sorted peer URLs of all initial members by name. Waits
+/// until all have registered, and while the other cluster cannot be reached.
 ///
 /// # Errors
 /// See [`RegistryError`].

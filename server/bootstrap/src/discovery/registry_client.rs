@@ -1,4 +1,5 @@
-//! The calls that `registry.rs` makes to another etcd or Keystead cluster, over a connection to one of its endpoints.
+//! The calls that `registry.rs` makes to another etcd or Keystead cluster, over a connection to one
+//! of its endpoints.
 
 use std::error::Error;
 use std::io;
@@ -26,7 +27,8 @@ use tower::service_fn;
 
 use crate::config::{Registry, RegistryEndpoint};
 
-/// The shortest time between two pings, as in Go's gRPC client. Servers disconnect clients that ping more often.
+/// The shortest time between two pings, as in Go's gRPC client. Servers disconnect clients that
+/// ping more often.
 const MIN_PING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// A connection to the other cluster.

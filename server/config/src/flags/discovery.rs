@@ -109,7 +109,8 @@ pub const FLAGS: &[Flag] = &[
     ),
 ];
 
-/// Sets where to find the initial members. As in etcd, a discovery token replaces the cluster token.
+/// Sets where to find the initial members. As in etcd, a discovery token replaces the cluster
+/// token.
 ///
 /// # Errors
 /// etcd's message for flags that contradict each other, or what is wrong with a value.
@@ -246,7 +247,8 @@ fn endpoint(text: &str, encrypted: bool) -> Result<RegistryEndpoint, String> {
     })
 }
 
-/// Returns the name and password. Without `--discovery-password`, the password follows the name after a colon.
+/// Returns the name and password. Without `--discovery-password`, the password follows the name
+/// after a colon.
 fn user(flags: &FlagSet) -> Option<(String, String)> {
     let user = flags.text("discovery-user")?;
     let (name, password) = match flags.text("discovery-password") {

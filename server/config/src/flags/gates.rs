@@ -1,5 +1,5 @@
-//! `--feature-gates`: etcd's switches for new features. A gate has an effect, or the log says why it
-//! has none.
+//! `--feature-gates`: etcd's switches for new features. A gate has an effect, or the log says why
+//! it has none.
 
 use std::collections::BTreeMap;
 

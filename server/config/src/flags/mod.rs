@@ -1,6 +1,6 @@
 //! The flags of `serve`, with one file for each subject. A file declares its flags, and its `apply`
-//! reads those that are more than a field of the configuration. The parsers of arguments, environment variables
-//! and the configuration file, and the help, all work from [`TABLE`].
+//! reads those that are more than a field of the configuration. The parsers of arguments,
+//! environment variables and the configuration file, and the help, all work from [`TABLE`].
 
 pub mod auth;
 pub mod auto_compaction;

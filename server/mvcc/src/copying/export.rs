@@ -1,7 +1,8 @@
-//! Exports everything that is durable, as one consistent snapshot: for a follower, and for `Maintenance.Snapshot`.
+//! Exports everything that is durable, as one consistent snapshot: for a follower, and for
+//! `Maintenance.Snapshot`.
 //!
-//! An export contains the state of the last flush. The small tables are copied when it begins, and the rows are read in
-//! revision order in one [long read](crate::lmdb::long_read).
+//! An export contains the state of the last flush. The small tables are copied when it begins, and
+//! the rows are read in revision order in one [long read](crate::lmdb::long_read).
 
 use bytes::Bytes;
 
@@ -93,16 +94,18 @@ impl Export {
         &self.tables
     }
 
-    /// Continues at `revision`: after the rows that a receiver has already, or at an earlier row to read it again.
+    /// Continues at `revision`: after the rows that a receiver has already, or at an earlier row to
+    /// read it again.
     pub fn resume_at(&mut self, revision: Revision) {
         self.next = revision;
     }
 
-    /// The next rows in revision order: at least one, and as many as `max_bytes` of payload allow. Empty at the end.
+    /// The next rows in revision order: at least one, and as many as `max_bytes` of payload allow.
+    /// Empty at the end.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] when the export was aborted to free space, or the store was replaced: begin again.
-    /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
+    /// [`ReadError::Compacted`] when the export was aborted to free space, or the store was
+    /// replaced: begin again. [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn rows(&mut self, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
         self.read.step(|snapshot| {

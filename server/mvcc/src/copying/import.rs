@@ -1,11 +1,13 @@
-//! Builds a second store from an export, alongside the open store, and then replaces the open store with it.
+//! Builds a second store from an export, alongside the open store, and then replaces the open store
+//! with it.
 //!
 //! ```text
 //! Flusher::begin_import, Import::rows, Import::finish     on any thread; the old store continues to serve
 //! Imported::store().hash_kv                               compares the new store with its source
 //! Flusher::install, then Writer::reload                   switches `CURRENT`; readers see the new store
 //! ```
-//! After a crash before the switch the old store is in place, and the next start removes the new directory.
+//! After a crash before the switch the old store is in place, and the next start removes the new
+//! directory.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
@@ -47,12 +49,13 @@ impl Flusher {
         Import::begin(dir, number, options)
     }
 
-    /// Replaces this store by an imported one: rows, tables and revisions. Entries that were not flushed are dropped.
-    /// The writer must not be used until it has [reloaded](crate::Writer::reload). Returns the position of the new
-    /// store.
+    /// Replaces this store by an imported one: rows, tables and revisions. Entries that were not
+    /// flushed are dropped. The writer must not be used until it has
+    /// [reloaded](crate::Writer::reload). Returns the position of the new store.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Abandoned`]: the old store is still in use. [`FlushError::Storage`].
+    /// [`FlushError::Full`] and [`FlushError::Abandoned`]: the old store is still in use.
+    /// [`FlushError::Storage`].
     pub fn install(&mut self, imported: Imported) -> Result<Flushed, FlushError> {
         let Imported {
             env,
@@ -130,10 +133,12 @@ impl Import {
         Ok(())
     }
 
-    /// Completes the import: writes the tables and the durable state, syncs everything and builds the index.
+    /// Completes the import: writes the tables and the durable state, syncs everything and builds
+    /// the index.
     ///
     /// # Errors
-    /// [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. Begin a new import.
+    /// [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. Begin a new
+    /// import.
     pub fn finish(mut self, cut: &Cut, tables: &[TableEntry]) -> Result<Imported, FlushError> {
         let durable = self.write_last(cut, tables).map_err(FlushError::in_copy)?;
         let snapshot = self.env.snapshot().map_err(FlushError::in_copy)?;
@@ -156,8 +161,8 @@ impl Import {
         &self.env
     }
 
-    /// Ends the import of a store that no process has open, and makes it the store of its directory. Reads no rows, so
-    /// the memory does not grow with their number.
+    /// Ends the import of a store that no process has open, and makes it the store of its
+    /// directory. Reads no rows, so the memory does not grow with their number.
     pub(crate) fn create(mut self, cut: &Cut, tables: &[TableEntry]) -> Result<(), FlushError> {
         self.write_last(cut, tables)?;
         self.env.sync()?;

@@ -1,5 +1,5 @@
-//! Creates a store from existing rows, for a member that is restored from a file. [`crate::Import`] does the same
-//! alongside an open store.
+//! Creates a store from existing rows, for a member that is restored from a file. [`crate::Import`]
+//! does the same alongside an open store.
 
 use std::fs;
 use std::path::Path;
@@ -40,7 +40,8 @@ impl NewStore {
         Ok(())
     }
 
-    /// Writes the tables and the state. The store is complete and durable on return, and there is none before.
+    /// Writes the tables and the state. The store is complete and durable on return, and there is
+    /// none before.
     ///
     /// # Errors
     /// [`FlushError::Full`], [`FlushError::Abandoned`] and [`FlushError::Storage`]. Begin anew.
@@ -50,8 +51,8 @@ impl NewStore {
     }
 }
 
-/// A thread that syncs the store while further rows are added, so that the last sync has little left to write. `None` once
-/// it has stopped.
+/// A thread that syncs the store while further rows are added, so that the last sync has little
+/// left to write. `None` once it has stopped.
 struct Syncer(Option<(SyncSender<()>, JoinHandle<Synced>)>);
 
 type Synced = Result<(), StorageError>;
@@ -71,7 +72,8 @@ impl Syncer {
         }
     }
 
-    /// Returns the error of any sync: the kernel reports a lost write only once, so the last sync may not see it.
+    /// Returns the error of any sync: the kernel reports a lost write only once, so the last sync
+    /// may not see it.
     fn stop(&mut self) -> Synced {
         let Some((requests, thread)) = self.0.take() else {
             return Ok(());

@@ -1,7 +1,7 @@
 //! The hashes of short runs of stored rows, which one compaction leaves for the next.
 //!
-//! The CRC of two inputs in a row follows from their own CRCs. So a compaction reads only the blocks that lose a row,
-//! and combines the hashes of the others. Blocks live only in memory.
+//! The CRC of two inputs in a row follows from their own CRCs. So a compaction reads only the
+//! blocks that lose a row, and combines the hashes of the others. Blocks live only in memory.
 
 use std::collections::VecDeque;
 
@@ -93,7 +93,8 @@ impl BlockHasher {
         self.open.hash.add(revision, header, payload);
     }
 
-    /// Adds the rows of a block that is not stale. Blocks that compactions have thinned out are joined.
+    /// Adds the rows of a block that is not stale. Blocks that compactions have thinned out are
+    /// joined.
     pub(super) fn add_block(&mut self, block: Block) {
         self.make_room(block.rows, block.hash.bytes);
         self.open.last = block.last;

@@ -1,7 +1,9 @@
-//! The hash that HashKV returns for a compacted revision: that of the history before the compaction.
+//! The hash that HashKV returns for a compacted revision: that of the history before the
+//! compaction.
 //!
-//! etcd reads the whole history when it compacts, hashes it meanwhile and remembers the last ten hashes. Our compaction
-//! reads only superseded rows. So the flusher computes the hash in limited steps before the first row is removed:
+//! etcd reads the whole history when it compacts, hashes it meanwhile and remembers the last ten
+//! hashes. Our compaction reads only superseded rows. So the flusher computes the hash in limited
+//! steps before the first row is removed:
 //!
 //! ```text
 //!  left by the previous compaction │ written since
@@ -9,11 +11,11 @@
 //!  second: rows not replaced since │ first: every row, and which older rows it replaced
 //! ```
 //!
-//! Of the older rows, only the [blocks](super::blocks) that lose a row are read. The first hash after a start has no
-//! blocks and reads all rows.
+//! Of the older rows, only the [blocks](super::blocks) that lose a row are read. The first hash
+//! after a start has no blocks and reads all rows.
 //!
-//! As in etcd, a compaction that begins before the previous one has finished leaves no hash, and a restart forgets all
-//! hashes.
+//! As in etcd, a compaction that begins before the previous one has finished leaves no hash, and a
+//! restart forgets all hashes.
 
 use std::mem::take;
 
@@ -67,7 +69,8 @@ pub(crate) struct HashedRows {
 }
 
 impl HashedRows {
-    /// Call it for the rows that the compaction at `compacted` removes, because that compaction may have no hash.
+    /// Call it for the rows that the compaction at `compacted` removes, because that compaction may
+    /// have no hash.
     pub(crate) fn forget(&mut self, removed: &[Revision], compacted: i64) {
         if compacted != self.compacted {
             for &row in removed {
@@ -88,12 +91,13 @@ pub(crate) struct CompactionHash {
     /// The blocks of the last hash, as far as they are not reached yet.
     known: Blocks,
     newer: BlockHasher,
-    /// Whether a row written since the previous compaction is still visible at the compacted revision, or is a
-    /// tombstone exactly there.
+    /// Whether a row written since the previous compaction is still visible at the compacted
+    /// revision, or is a tombstone exactly there.
     newer_visible: bool,
     /// How many live keys the newer rows have added, minus those that they have removed.
     live_keys_added: i64,
-    /// The older rows that newer ones have replaced, as far as they are not reached yet. The next one is last.
+    /// The older rows that newer ones have replaced, as far as they are not reached yet. The next
+    /// one is last.
     replaced: Vec<Revision>,
     /// The older rows that are still visible.
     older: BlockHasher,
@@ -109,8 +113,8 @@ enum Phase {
 }
 
 impl CompactionHash {
-    /// Begins the hash of the compaction at `revision`. `before` is the previous compaction, which has finished; -1 for
-    /// none.
+    /// Begins the hash of the compaction at `revision`. `before` is the previous compaction, which
+    /// has finished; -1 for none.
     pub(crate) fn new(before: i64, revision: i64, hashed: HashedRows) -> Self {
         Self {
             before,
@@ -128,8 +132,8 @@ impl CompactionHash {
         }
     }
 
-    /// Hashes at most `rows` more rows or blocks, or fewer large rows. The step that completes the hash returns what the
-    /// next compaction can reuse.
+    /// Hashes at most `rows` more rows or blocks, or fewer large rows. The step that completes the
+    /// hash returns what the next compaction can reuse.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`]: this compaction leaves no hash.
@@ -154,7 +158,8 @@ impl CompactionHash {
         self.rows_read
     }
 
-    /// Hashes the rows written since the previous compaction. Returns how many of `rows` are left for this step.
+    /// Hashes the rows written since the previous compaction. Returns how many of `rows` are left
+    /// for this step.
     fn hash_newer(&mut self, snapshot: &Snapshot, mut rows: usize) -> Result<usize, ReadError> {
         snapshot.walk(self.next, self.revision, |revision, header, payload| {
             if rows == 0 {
@@ -210,7 +215,8 @@ impl CompactionHash {
         Ok(self.read_older(snapshot, end, rows)? > 0)
     }
 
-    /// Reads the older rows up to `last`. Returns how many of `rows` are left, which is 0 unless all were read.
+    /// Reads the older rows up to `last`. Returns how many of `rows` are left, which is 0 unless
+    /// all were read.
     fn read_older(
         &mut self,
         snapshot: &Snapshot,

@@ -1,4 +1,5 @@
-//! The bytes that etcd hashes in addition to the encoded rows. They are the names and keys of its own database.
+//! The bytes that etcd hashes in addition to the encoded rows. They are the names and keys of its
+//! own database.
 
 use crate::Revision;
 

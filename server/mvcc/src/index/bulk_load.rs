@@ -31,8 +31,8 @@ pub struct Builder<const FANOUT: usize> {
 }
 
 impl<const FANOUT: usize> Builder<FANOUT> {
-    /// A builder without keys. It drops the versions that compaction at `compacted` makes unreadable, because that
-    /// compaction does not run again.
+    /// A builder without keys. It drops the versions that compaction at `compacted` makes
+    /// unreadable, because that compaction does not run again.
     pub fn new(compacted: i64) -> Self {
         Self {
             leaves: Vec::new(),
@@ -46,8 +46,8 @@ impl<const FANOUT: usize> Builder<FANOUT> {
         }
     }
 
-    /// Adds `key`. `revision` and `head` are its newest version's revision and metadata (`None` for a tombstone),
-    /// `older` its older versions, oldest first.
+    /// Adds `key`. `revision` and `head` are its newest version's revision and metadata (`None` for
+    /// a tombstone), `older` its older versions, oldest first.
     ///
     /// # Errors
     /// [`Unordered`] when `key` is not greater than the key before it. The key was not added.

@@ -1,20 +1,21 @@
-//! A log of the keys that were recently created or deleted. With it, the count of live keys at a recent revision is
-//! computed from the current count, without a scan.
+//! A log of the keys that were recently created or deleted. With it, the count of live keys at a
+//! recent revision is computed from the current count, without a scan.
 //!
-//! The index records each change, and trims the log when a revision is published. Changes above the published revision
-//! are never dropped, because readers count at or below it.
+//! The index records each change, and trims the log when a revision is published. Changes above the
+//! published revision are never dropped, because readers count at or below it.
 
 use std::collections::VecDeque;
 
-/// How many published changes are kept. This is enough for readers that are some seconds behind, and is scanned in well
-/// under a millisecond.
+/// How many published changes are kept. This is enough for readers that are some seconds behind,
+/// and is scanned in well under a millisecond.
 const KEPT_CHANGES: usize = 64 * 1024;
 /// How many bytes of their keys are kept, because keys may be long.
 const KEPT_KEY_BYTES: usize = 8 << 20;
 /// A block is full at this many changes or key bytes. Only whole blocks are dropped.
 const BLOCK_CHANGES: usize = 1024;
 const BLOCK_KEY_BYTES: usize = 64 * 1024;
-/// How many blocks one call drops while readers wait. It is more than a log entry of many small records adds.
+/// How many blocks one call drops while readers wait. It is more than a log entry of many small
+/// records adds.
 const BLOCKS_PER_TRIM: usize = 64;
 
 /// Whether a key was created or deleted.
@@ -47,7 +48,8 @@ struct KeyChange {
 }
 
 impl ChangeLog {
-    /// Records a change of `key` at revision `main`, which must not be less than that of the last one.
+    /// Records a change of `key` at revision `main`, which must not be less than that of the last
+    /// one.
     pub fn record(&mut self, main: i64, key: &[u8], change: Change) {
         if self.blocks.back().is_none_or(Block::is_full) {
             self.blocks.push_back(Block::default());
@@ -70,8 +72,8 @@ impl ChangeLog {
         self.forgotten_upto = self.forgotten_upto.max(main);
     }
 
-    /// Drops the oldest blocks that exceed the limits, but no change above `published`. After many changes in one
-    /// revision several calls are needed.
+    /// Drops the oldest blocks that exceed the limits, but no change above `published`. After many
+    /// changes in one revision several calls are needed.
     pub fn trim(&mut self, published: i64) {
         for _ in 0..BLOCKS_PER_TRIM {
             if self.changes <= KEPT_CHANGES && self.key_bytes <= KEPT_KEY_BYTES {
@@ -107,7 +109,8 @@ impl ChangeLog {
         Some(changes)
     }
 
-    /// How many of the keys that `counts` accepts were created above revision `at`, minus those deleted.
+    /// How many of the keys that `counts` accepts were created above revision `at`, minus those
+    /// deleted.
     pub fn growth_since(&self, at: i64, counts: impl Fn(&[u8]) -> bool) -> i64 {
         let changes = self.since(at).filter(|(key, _)| counts(key));
         changes

@@ -1,7 +1,8 @@
-//! What the index stores for one key: its newest version inline, and everything that most keys lack in a box.
+//! What the index stores for one key: its newest version inline, and everything that most keys lack
+//! in a box.
 //!
-//! A key with one version, no lease and a version number below 2^32 needs 32 bytes and no allocation. An entry does not
-//! contain its key.
+//! A key with one version, no lease and a version number below 2^32 needs 32 bytes and no
+//! allocation. An entry does not contain its key.
 
 use crate::revision::{Meta, Revision, Version};
 
@@ -25,7 +26,8 @@ struct Rare {
     older: Vec<Older>,
 }
 
-/// A [`Version`] in 12 bytes: the two halves of `main`, then `sub`, whose highest bit is set for a tombstone.
+/// A [`Version`] in 12 bytes: the two halves of `main`, then `sub`, whose highest bit is set for a
+/// tombstone.
 #[derive(Clone, Copy)]
 struct Older([u32; 3]);
 
@@ -118,7 +120,8 @@ impl Entry {
     pub fn advance(&mut self, revision: Revision, head: Option<&Meta>) {
         let older = &mut self.rare.get_or_insert_default().older;
         if older.len() == older.capacity() {
-            // Grow by a quarter, so that a key with many writes does not copy its older versions at each put.
+            // Grow by a quarter, so that a key with many writes does not copy its older versions at
+            // each put.
             older.reserve_exact((older.len() / 4).max(1));
         }
         let head_before = Version {
@@ -129,8 +132,8 @@ impl Entry {
         self.set(revision, head);
     }
 
-    /// Drops the versions that compaction at `at` makes unreadable: those replaced at `at` or before, and a tombstone
-    /// before `at`. Returns whether a version is left.
+    /// Drops the versions that compaction at `at` makes unreadable: those replaced at `at` or
+    /// before, and a tombstone before `at`. Returns whether a version is left.
     pub fn compact(&mut self, at: i64) -> bool {
         let Some(rare) = &mut self.rare else {
             return self.is_live() || self.main >= at;

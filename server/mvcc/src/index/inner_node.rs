@@ -1,9 +1,11 @@
-//! An inner node of the tree: its children, the keys that separate them, and how many live keys each has.
+//! An inner node of the tree: its children, the keys that separate them, and how many live keys
+//! each has.
 
 use super::arena::NodeId;
 use super::packed_keys::PackedKeys;
 
-/// An inner node. `children[i]` contains the keys from `separators[i - 1]` to just before `separators[i]`.
+/// An inner node. `children[i]` contains the keys from `separators[i - 1]` to just before
+/// `separators[i]`.
 #[derive(Default)]
 pub(super) struct InnerNode {
     pub separators: PackedKeys,
@@ -48,7 +50,8 @@ impl InnerNode {
         self.live.remove(slot);
     }
 
-    /// Moves the children from `at` on into a new node. Returns it with the separator between the two nodes.
+    /// Moves the children from `at` on into a new node. Returns it with the separator between the
+    /// two nodes.
     pub fn split_off(&mut self, at: usize) -> (Vec<u8>, Self) {
         let mut separator = Vec::new();
         self.separators.read(at - 1, &mut separator);
@@ -72,7 +75,8 @@ impl InnerNode {
         self.written = self.written.max(right.written);
     }
 
-    /// The pairs of adjacent children that `slot` is part of, given by the position of the left one.
+    /// The pairs of adjacent children that `slot` is part of, given by the position of the left
+    /// one.
     pub fn neighbours(&self, slot: usize) -> impl Iterator<Item = usize> + use<> {
         let right = (slot + 1 < self.children.len()).then_some(slot);
         right.into_iter().chain(slot.checked_sub(1))

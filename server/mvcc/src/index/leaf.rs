@@ -3,8 +3,8 @@
 use super::entry::Entry;
 use super::packed_keys::PackedKeys;
 
-/// A leaf with more key bytes than this is split before the next insert, so that an insert moves little. A single key
-/// may be of any length.
+/// A leaf with more key bytes than this is split before the next insert, so that an insert moves
+/// little. A single key may be of any length.
 const FULL_KEY_BYTES: usize = 16 * 1024;
 
 /// Entries are allocated this many at a time.

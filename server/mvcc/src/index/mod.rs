@@ -1,9 +1,9 @@
 //! The key index: every key with the revisions of its versions, in memory.
 //!
-//! The writer puts, deletes and compacts keys; readers look up, scan and count keys at a revision. The index contains
-//! no values and takes no locks: the store protects it with a lock, which readers release between the steps of a scan.
-//! At start it is rebuilt from a [checkpoint](Checkpoint) and the rows of the history. It must never read or write a
-//! file itself.
+//! The writer puts, deletes and compacts keys; readers look up, scan and count keys at a revision.
+//! The index contains no values and takes no locks: the store protects it with a lock, which
+//! readers release between the steps of a scan. At start it is rebuilt from a
+//! [checkpoint](Checkpoint) and the rows of the history. It must never read or write a file itself.
 
 mod arena;
 mod bulk_load;
@@ -33,7 +33,8 @@ pub use self::versions::KeyVersion;
 
 /// The index with the node size that the store uses.
 ///
-/// With 64 keys a leaf, an insert moves about 1 KB, and a lookup visits three nodes per million keys.
+/// With 64 keys a leaf, an insert moves about 1 KB, and a lookup visits three nodes per million
+/// keys.
 pub type Index = KeyIndex<64>;
 
 /// An ordered tree of keys with the revisions of their versions. It also counts the live keys.
@@ -58,9 +59,11 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         Self::over(Tree::new(), 0)
     }
 
-    /// Writes a version of `key` at `revision`, attached to `lease`. Returns the version that it replaces.
+    /// Writes a version of `key` at `revision`, attached to `lease`. Returns the version that it
+    /// replaces.
     ///
-    /// `revision` must be greater than that of every earlier write. A key that is not live is created, with version 1.
+    /// `revision` must be greater than that of every earlier write. A key that is not live is
+    /// created, with version 1.
     pub fn put(&mut self, key: &[u8], revision: Revision, lease: i64) -> Option<Meta> {
         self.put_with(key, revision, |previous| next(previous, revision, lease))
     }
@@ -99,7 +102,8 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         previous
     }
 
-    /// Deletes `key` at `revision` and returns its last version. Does nothing if the key is not live.
+    /// Deletes `key` at `revision` and returns its last version. Does nothing if the key is not
+    /// live.
     pub fn delete(&mut self, key: &[u8], revision: Revision) -> Option<Meta> {
         let mut path = std::mem::take(&mut self.path);
         let id = self.tree.descend(key, &mut path);
@@ -119,10 +123,11 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         previous
     }
 
-    /// Adds a row of the history at start: a version of `key` with its metadata, or a tombstone for `None`.
+    /// Adds a row of the history at start: a version of `key` with its metadata, or a tombstone for
+    /// `None`.
     ///
-    /// Rows must come in revision order. A row that the key has already, from a checkpoint, changes nothing. Counts at
-    /// revisions before the newest restored row need a scan.
+    /// Rows must come in revision order. A row that the key has already, from a checkpoint, changes
+    /// nothing. Counts at revisions before the newest restored row need a scan.
     pub fn restore(&mut self, key: &[u8], revision: Revision, head: Option<&Meta>) {
         let mut path = std::mem::take(&mut self.path);
         let id = self.tree.descend(key, &mut path);
@@ -146,11 +151,11 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         self.change_log.forget_upto(revision.main);
     }
 
-    /// Drops the versions of `key` that no read at `revision` or later can see, and the key itself when none is left.
-    /// As in etcd, a tombstone exactly at `revision` stays.
+    /// Drops the versions of `key` that no read at `revision` or later can see, and the key itself
+    /// when none is left. As in etcd, a tombstone exactly at `revision` stays.
     ///
-    /// Compaction must call this for each key that has a version above the previous compaction revision, or a tombstone
-    /// at it, up to this one. No other key has anything to drop.
+    /// Compaction must call this for each key that has a version above the previous compaction
+    /// revision, or a tombstone at it, up to this one. No other key has anything to drop.
     pub fn compact_key(&mut self, key: &[u8], revision: i64) {
         let mut path = std::mem::take(&mut self.path);
         let id = self.tree.descend(key, &mut path);

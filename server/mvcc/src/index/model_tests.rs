@@ -31,8 +31,8 @@ enum Step {
         percent: i64,
     },
     Publish,
-    /// Writes a checkpoint at this percentage of the revisions since the last compaction, reads it back and replays the
-    /// newer rows.
+    /// Writes a checkpoint at this percentage of the revisions since the last compaction, reads it
+    /// back and replays the newer rows.
     Restart {
         percent: i64,
     },

@@ -155,7 +155,8 @@ impl PackedKeys {
             self.ends.reserve_exact(ENDS_STEP);
         }
         if self.bytes.capacity() - self.bytes.len() < suffix_len {
-            // Room for four such keys, or an eighth of the list. Lists of short keys then grow about when `ends` does.
+            // Room for four such keys, or an eighth of the list. Lists of short keys then grow
+            // about when `ends` does.
             let room = min(suffix_len * 4, 128).max(self.bytes.len() / 8);
             self.bytes.reserve_exact(room.max(suffix_len));
         }

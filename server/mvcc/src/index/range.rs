@@ -2,8 +2,8 @@
 
 /// A range of keys in etcd's convention.
 ///
-/// An empty `end` means the single key `key`. An `end` of one zero byte means `key` and all greater keys. Any other
-/// `end` is the first key after the range.
+/// An empty `end` means the single key `key`. An `end` of one zero byte means `key` and all greater
+/// keys. Any other `end` is the first key after the range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct KeyRange<'a> {
     /// The first key.
@@ -61,8 +61,8 @@ impl Cursor {
         Self::default()
     }
 
-    /// Like [`new`](Self::new), for a scan that needs only the keys written at `revision` or later. It also visits their
-    /// neighbours, so the caller must still filter.
+    /// Like [`new`](Self::new), for a scan that needs only the keys written at `revision` or later.
+    /// It also visits their neighbours, so the caller must still filter.
     pub fn since(revision: i64) -> Self {
         Self {
             since: revision,

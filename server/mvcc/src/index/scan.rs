@@ -1,8 +1,8 @@
 //! Reads of the index at a revision: single keys, ranges in steps, and counts.
 //!
-//! Readers lock the index for one call at a time. They read at a published revision and ignore newer versions, so the
-//! steps of a scan are consistent whatever is written in between. After the last step the caller must check that no
-//! compaction has passed the revision.
+//! Readers lock the index for one call at a time. They read at a published revision and ignore
+//! newer versions, so the steps of a scan are consistent whatever is written in between. After the
+//! last step the caller must check that no compaction has passed the revision.
 
 use std::ops::Bound;
 
@@ -13,11 +13,12 @@ use super::range::{Cursor, KeyRange};
 use super::tree::Tree;
 use crate::revision::{Meta, Revision};
 
-/// The change log is scanned in one call. If it has more changes than this, or more than this many per live key, the
-/// caller counts the keys in steps instead.
+/// The change log is scanned in one call. If it has more changes than this, or more than this many
+/// per live key, the caller counts the keys in steps instead.
 const MAX_CHANGES: u64 = 64 * 1024;
 const CHANGES_PER_KEY: u64 = 4;
-/// A scan skips deleted keys only if it is at most this many changes behind, because each of its steps reads them all.
+/// A scan skips deleted keys only if it is at most this many changes behind, because each of its
+/// steps reads them all.
 const MAX_CHANGES_TO_SKIP: usize = 1024;
 
 impl<const FANOUT: usize> KeyIndex<FANOUT> {
@@ -31,11 +32,11 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         self.tree.find(key)?.live_at(at)
     }
 
-    /// Calls `each` for the keys of `range` that are live at revision `at`, in order, with the revision of the live
-    /// version, until `each` returns false.
+    /// Calls `each` for the keys of `range` that are live at revision `at`, in order, with the
+    /// revision of the live version, until `each` returns false.
     ///
-    /// One call visits at most `max` keys, deleted ones included, from the position of `cursor`. Call again until the
-    /// cursor is done.
+    /// One call visits at most `max` keys, deleted ones included, from the position of `cursor`.
+    /// Call again until the cursor is done.
     pub fn scan(
         &self,
         range: KeyRange<'_>,
@@ -54,7 +55,8 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         });
     }
 
-    /// Like [`scan`](Self::scan), with the metadata of each version that is still the newest of its key.
+    /// Like [`scan`](Self::scan), with the metadata of each version that is still the newest of its
+    /// key.
     pub fn scan_metas(
         &self,
         range: KeyRange<'_>,
@@ -93,10 +95,12 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         });
     }
 
-    /// Calls `each` for the versions before `before` of the keys of `range`, tombstones included, as a compaction at
-    /// `compacted` leaves them. The versions of a key come newest first, until `each` returns false for one.
+    /// Calls `each` for the versions before `before` of the keys of `range`, tombstones included,
+    /// as a compaction at `compacted` leaves them. The versions of a key come newest first, until
+    /// `each` returns false for one.
     ///
-    /// One call ends with the key at which it has seen `max` keys or versions. Call again until the cursor is done.
+    /// One call ends with the key at which it has seen `max` keys or versions. Call again until the
+    /// cursor is done.
     pub fn scan_versions(
         &self,
         range: KeyRange<'_>,
@@ -137,8 +141,8 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         Some(newest.saturating_add_signed(-growth))
     }
 
-    /// Counts the keys of `range` that are live at revision `at`, from the position of `cursor`. Visits at most `max`
-    /// keys.
+    /// Counts the keys of `range` that are live at revision `at`, from the position of `cursor`.
+    /// Visits at most `max` keys.
     pub fn count_chunk(
         &self,
         range: KeyRange<'_>,
@@ -163,8 +167,9 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
 
     /// Like [`walk`](Self::walk), for the keys that may be live at revision `at`.
     ///
-    /// Under load a reader is slightly behind the newest revision. Each step but the first then skips to the next key
-    /// that is live now or has changed since. Otherwise each read of a queue would visit all items that it ever had.
+    /// Under load a reader is slightly behind the newest revision. Each step but the first then
+    /// skips to the next key that is live now or has changed since. Otherwise each read of a queue
+    /// would visit all items that it ever had.
     fn walk_at(
         &self,
         range: KeyRange<'_>,
@@ -200,8 +205,9 @@ impl<const FANOUT: usize> KeyIndex<FANOUT> {
         }
     }
 
-    /// Visits at most `max` keys of `range` from the position of `cursor`, until `visit` returns false. Leaves the
-    /// cursor after the last visited key. `live_only` skips subtrees without live keys.
+    /// Visits at most `max` keys of `range` from the position of `cursor`, until `visit` returns
+    /// false. Leaves the cursor after the last visited key. `live_only` skips subtrees without live
+    /// keys.
     pub(super) fn walk(
         &self,
         range: KeyRange<'_>,
@@ -254,8 +260,8 @@ struct Skip {
 }
 
 impl<const FANOUT: usize> Tree<FANOUT> {
-    /// Calls `run` for each leaf, in order, with the position of its first key at or after `from`, until `run` returns
-    /// false. Returns whether all leaves were visited.
+    /// Calls `run` for each leaf, in order, with the position of its first key at or after `from`,
+    /// until `run` returns false. Returns whether all leaves were visited.
     fn runs(
         &self,
         node: NodeId,

@@ -1,7 +1,9 @@
-//! The B+ tree of the index: inner nodes with counts of live keys above packed leaves, and how nodes split and merge.
+//! The B+ tree of the index: inner nodes with counts of live keys above packed leaves, and how
+//! nodes split and merge.
 //!
-//! Three invariants: the separators lead every key to its leaf, each inner node knows the number of live keys below
-//! each child, and no key is newer than the `written` revision of the nodes above it.
+//! Three invariants: the separators lead every key to its leaf, each inner node knows the number of
+//! live keys below each child, and no key is newer than the `written` revision of the nodes above
+//! it.
 //!
 //! ```text
 //!              inner:  live   [ 90 | 64 | 71 ]
@@ -26,7 +28,8 @@ pub(super) struct Step {
     pub slot: usize,
 }
 
-/// The tree. `FANOUT`, at least 4, is the maximum number of keys in a leaf and of children in an inner node.
+/// The tree. `FANOUT`, at least 4, is the maximum number of keys in a leaf and of children in an
+/// inner node.
 pub(super) struct Tree<const FANOUT: usize> {
     pub leaves: Arena<Leaf>,
     pub inners: Arena<InnerNode>,
@@ -50,7 +53,8 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         }
     }
 
-    /// Builds a tree from sorted leaves. `lows[i]` separates leaf `i` from the previous one; `lows[0]` is ignored.
+    /// Builds a tree from sorted leaves. `lows[i]` separates leaf `i` from the previous one;
+    /// `lows[0]` is ignored.
     pub fn over(leaves: Vec<Leaf>, mut lows: Vec<Vec<u8>>) -> Self {
         if leaves.is_empty() {
             return Self::new();
@@ -139,8 +143,8 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         adjust(&mut self.live);
     }
 
-    /// Records a write in the nodes along `path`. `newest` must be the newest revision of the whole tree, because a new
-    /// root has none yet.
+    /// Records a write in the nodes along `path`. `newest` must be the newest revision of the whole
+    /// tree, because a new root has none yet.
     pub fn mark_written(&mut self, path: &Path, newest: i64) {
         for step in path {
             self.inners.get_mut(step.node).written = newest;
@@ -187,8 +191,9 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         self.leaves.heap_bytes(Leaf::heap_bytes) + self.inners.heap_bytes(InnerNode::heap_bytes)
     }
 
-    /// Splits the full leaf at the end of `path` to make room for `key`. If `key` is greater than all its keys, the
-    /// leaf stays full and `key` gets a new leaf, so keys written in order fill their leaves.
+    /// Splits the full leaf at the end of `path` to make room for `key`. If `key` is greater than
+    /// all its keys, the leaf stays full and `key` gets a new leaf, so keys written in order fill
+    /// their leaves.
     fn split_leaf(&mut self, id: NodeId, key: &[u8], path: &Path) {
         let leaf = self.leaves.get_mut(id);
         let last = leaf.len() - 1;
@@ -215,8 +220,8 @@ impl<const FANOUT: usize> Tree<FANOUT> {
         );
     }
 
-    /// Adds the new node `right` after the node at the end of `path`. It has taken that node's keys from `separator`
-    /// on.
+    /// Adds the new node `right` after the node at the end of `path`. It has taken that node's keys
+    /// from `separator` on.
     fn link(&mut self, path: &[Step], separator: &[u8], left_live: u64, right: (NodeId, u64)) {
         let Some((step, above)) = path.split_last() else {
             let left = (self.root, left_live);

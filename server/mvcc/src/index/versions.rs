@@ -1,4 +1,5 @@
-//! Walks over all versions of a range of keys, in steps. A step may end inside a key, which can have millions of versions.
+//! Walks over all versions of a range of keys, in steps. A step may end inside a key, which can
+//! have millions of versions.
 
 use std::ops::RangeInclusive;
 
@@ -18,8 +19,9 @@ pub struct KeyVersion {
 }
 
 impl<const FANOUT: usize> KeyIndex<FANOUT> {
-    /// Visits at most `max` versions from `start` on, by key and then by revision, up to the range's `end`. Appends to `found`
-    /// those that a read or a watch of the `readable` revisions can see. Returns where to continue, or None at the end.
+    /// Visits at most `max` versions from `start` on, by key and then by revision, up to the
+    /// range's `end`. Appends to `found` those that a read or a watch of the `readable` revisions
+    /// can see. Returns where to continue, or None at the end.
     pub fn walk_versions(
         &self,
         start: &KeyVersion,

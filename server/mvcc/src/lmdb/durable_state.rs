@@ -1,4 +1,5 @@
-//! The store's durable state: one record, written in the same transaction as the rows and tables that it describes.
+//! The store's durable state: one record, written in the same transaction as the rows and tables
+//! that it describes.
 //!
 //! It is one record so that its parts always agree (see docs/storage-format.md).
 

@@ -1,8 +1,8 @@
 //! The LMDB environment: one directory with the history, the small tables and the durable state.
 //!
-//! The flusher writes it; readers open short transactions on it. Every commit is synced, except while a new store is
-//! filled. LMDB's flag WRITEMAP must not be set, nor NOSYNC for a store in use: with them a crash can corrupt the data
-//! without notice.
+//! The flusher writes it; readers open short transactions on it. Every commit is synced, except
+//! while a new store is filled. LMDB's flag WRITEMAP must not be set, nor NOSYNC for a store in
+//! use: with them a crash can corrupt the data without notice.
 
 #![allow(unsafe_code, reason = "LMDB's memory map")]
 
@@ -41,15 +41,16 @@ pub(crate) const DATA_FILE: &str = "data.mdb";
 const PROBE_FILE: &str = "room";
 /// What a commit writes beside its rows: branch pages and the list of free pages.
 const COMMIT_OVERHEAD_PAGES: u64 = 256;
-/// LMDB's table of readers. Each reader has a slot of one cache line, after a header with the locks.
+/// LMDB's table of readers. Each reader has a slot of one cache line, after a header with the
+/// locks.
 const READER_TABLE_FILE: &str = "lock.mdb";
 const READER_SLOT_BYTES: u64 = 64;
 const READER_TABLE_HEADER_BYTES: u64 = 1024;
 const HISTORY: &str = "history";
 const DURABLE_KEY: &[u8] = b"durable";
 
-/// Whether an I/O error is really a full disk. LMDB reports a partly completed write as EIO, whatever the cause.
-/// Nothing was committed, and the next transaction writes the pages again.
+/// Whether an I/O error is really a full disk. LMDB reports a partly completed write as EIO,
+/// whatever the cause. Nothing was committed, and the next transaction writes the pages again.
 fn is_short_write(error: &io::Error, env: &Environment, bytes: u64) -> bool {
     let eio = rustix::io::Errno::IO.raw_os_error();
     let needed_bytes = 2 * bytes + COMMIT_OVERHEAD_PAGES * env.page_bytes;
@@ -65,8 +66,8 @@ fn has_space(dir: &Path, bytes: u64) -> bool {
     !allocated.is_err_and(|error| is_full(&error))
 }
 
-/// Allocates disk space for LMDB's table of readers. LMDB writes it through a memory map, where a full disk would kill
-/// the process with SIGBUS.
+/// Allocates disk space for LMDB's table of readers. LMDB writes it through a memory map, where a
+/// full disk would kill the process with SIGBUS.
 fn preallocate_reader_table(dir: &Path, max_readers: u32) -> Result<(), StorageError> {
     let table = fs::File::options()
         .write(true)
@@ -115,12 +116,14 @@ pub(crate) struct Environment {
     catalog: Database,
     /// The data file, only for reading ahead.
     file: File,
-    /// Every transaction begins by reading LMDB's two meta pages, while its thread holds the store's lock. If one came
-    /// from the disk, the writer would wait too, and all readers behind it. `None` if the process may not lock memory.
+    /// Every transaction begins by reading LMDB's two meta pages, while its thread holds the
+    /// store's lock. If one came from the disk, the writer would wait too, and all readers behind
+    /// it. `None` if the process may not lock memory.
     _meta_pages: Option<platform::LockedPages>,
     dir: PathBuf,
     number: EnvNumber,
-    /// The size of the file's pages, which depends on the machine that created it. A change of one entry may write a whole page.
+    /// The size of the file's pages, which depends on the machine that created it. A change of one
+    /// entry may write a whole page.
     page_bytes: u64,
     retired: AtomicBool,
     /// How many reads have found damage.
@@ -141,11 +144,12 @@ impl Environment {
         open.map_size(options.map_size())
             .max_readers(options.max_readers)
             .max_dbs(3);
-        // NO_MEM_INIT must not be set: with it, freed memory, passwords included, could reach the unused parts of pages
-        // on the disk.
+        // NO_MEM_INIT must not be set: with it, freed memory, passwords included, could reach the
+        // unused parts of pages on the disk.
         //
-        // SAFETY: NO_READ_AHEAD weakens none of LMDB's guarantees. Only this process opens the file, because the caller
-        // holds the lock of the data directory, and heed refuses a second handle.
+        // SAFETY: NO_READ_AHEAD weakens none of LMDB's guarantees. Only this process opens the
+        // file, because the caller holds the lock of the data directory, and heed refuses a second
+        // handle.
         let env = unsafe { open.flags(EnvFlags::NO_READ_AHEAD).open(&dir) };
         let env = env.map_err(|error| match error {
             heed::Error::Io(error) if error.kind() == io::ErrorKind::OutOfMemory => {
@@ -185,10 +189,11 @@ impl Environment {
         })
     }
 
-    /// Stops syncing commits, until [`sync`](Self::sync). Only for an environment that `CURRENT` does not name yet, because a
-    /// crash may corrupt it.
+    /// Stops syncing commits, until [`sync`](Self::sync). Only for an environment that `CURRENT`
+    /// does not name yet, because a crash may corrupt it.
     pub(crate) fn defer_syncs(&self) -> Result<(), StorageError> {
-        // SAFETY: no other thread uses this new environment yet. The flag may change while it is open.
+        // SAFETY: no other thread uses this new environment yet. The flag may change while it is
+        // open.
         let deferred = unsafe { self.env.set_flags(EnvFlags::NO_SYNC, FlagSetMode::Enable) };
         deferred.map_err(StorageError::from)
     }
@@ -198,8 +203,9 @@ impl Environment {
         Ok(self.env.force_sync()?)
     }
 
-    /// LMDB syncs the pages of a commit, and then writes the page that points to them with `O_DSYNC`. Where that write is not
-    /// durable, this syncs it, because the log may be purged next. It does nothing while syncs are deferred.
+    /// LMDB syncs the pages of a commit, and then writes the page that points to them with
+    /// `O_DSYNC`. Where that write is not durable, this syncs it, because the log may be purged
+    /// next. It does nothing while syncs are deferred.
     fn sync_commit(&self) -> Result<(), StorageError> {
         if platform::SYNCHRONOUS_WRITES_ARE_DURABLE
             || self.env.get_flags()? & EnvFlags::NO_SYNC.bits() != 0
@@ -230,7 +236,8 @@ impl Environment {
         }
     }
 
-    /// Like [`error`](Self::error), for an access to a row. A damaged page is then the same as a wrong checksum.
+    /// Like [`error`](Self::error), for an access to a row. A damaged page is then the same as a
+    /// wrong checksum.
     fn row_error(&self, error: heed::Error, revision: Revision) -> ReadError {
         match self.error(error) {
             StorageError::DamagedPage(_) => DamagedRow { revision }.into(),
@@ -238,7 +245,8 @@ impl Environment {
         }
     }
 
-    /// The member raises the alarm CORRUPT when the count rises. Repeated damage is logged less and less often.
+    /// The member raises the alarm CORRUPT when the count rises. Repeated damage is logged less and
+    /// less often.
     fn count_damage<E: Display>(&self, error: E) -> E {
         let count = self.damaged_reads.fetch_add(1, Ordering::Relaxed) + 1;
         if count.is_power_of_two() {
@@ -278,8 +286,8 @@ impl Environment {
         self.retired.store(false, Ordering::Release);
     }
 
-    /// Frees part of the disk space of a retired environment without readers. Returns true when the environment may be
-    /// dropped, which removes the rest.
+    /// Frees part of the disk space of a retired environment without readers. Returns true when the
+    /// environment may be dropped, which removes the rest.
     pub(crate) fn free_space(&self) -> bool {
         free_space(&self.dir)
     }
@@ -357,16 +365,17 @@ pub(crate) fn sync_dir(dir: &Path) -> Result<(), StorageError> {
     Ok(platform::sync_dir(dir)?)
 }
 
-/// A read transaction. It keeps its environment open. It must be short, or a [long read](crate::lmdb::long_read): LMDB
-/// cannot reuse pages that the transaction may still read.
+/// A read transaction. It keeps its environment open. It must be short, or a
+/// [long read](crate::lmdb::long_read): LMDB cannot reuse pages that the transaction may still
+/// read.
 pub(crate) struct Snapshot {
     txn: RoTxn<'static, WithoutTls>,
     env: Arc<Environment>,
 }
 
 impl Snapshot {
-    /// Reads the row of `revision` and checks its checksum. `admit` gets the row's stored size before its bytes are
-    /// touched.
+    /// Reads the row of `revision` and checks its checksum. `admit` gets the row's stored size
+    /// before its bytes are touched.
     pub(crate) fn row(
         &self,
         revision: Revision,
@@ -403,7 +412,8 @@ impl Snapshot {
         self.env.count_damage(DamagedRow { revision }).into()
     }
 
-    /// Calls `each` for the rows from `from` to main revision `upto`, in order, until it returns false.
+    /// Calls `each` for the rows from `from` to main revision `upto`, in order, until it returns
+    /// false.
     pub(crate) fn walk(
         &self,
         from: Revision,
@@ -414,7 +424,8 @@ impl Snapshot {
             return Ok(());
         }
         let first = row::revision_key(from);
-        // With an upper bound, an invalid key from a damaged page could pass for the end of the range.
+        // With an upper bound, an invalid key from a damaged page could pass for the end of the
+        // range.
         let range = (Bound::Included(&first[..]), Bound::Unbounded);
         let mut before = None;
         let mut ahead = ScanAhead::new(upto);
@@ -468,7 +479,8 @@ impl Snapshot {
         let range = (Bound::Included(&prefix[..]), Bound::Unbounded);
         for found in self.env.tables.range(&self.txn, &range)? {
             let (key, stored) = found.map_err(|error| self.env.error(error))?;
-            // The checksum comes first: a key from a damaged page must not pass for that of the next table.
+            // The checksum comes first: a key from a damaged page must not pass for that of the
+            // next table.
             let value = self.env.checked_value(key, stored)?;
             if !key.starts_with(&prefix) {
                 break;
@@ -481,8 +493,8 @@ impl Snapshot {
         Ok(entries)
     }
 
-    /// Calls `each` for every entry of every table, with its stored key (the table's number, then the key) and its
-    /// value.
+    /// Calls `each` for every entry of every table, with its stored key (the table's number, then
+    /// the key) and its value.
     pub(crate) fn walk_tables(
         &self,
         mut each: impl FnMut(&[u8], &[u8]) -> Result<(), StorageError>,

@@ -1,8 +1,9 @@
 //! Long reads: the LMDB transactions in which exports and hashes read the whole history.
 //!
-//! A long read delays no flush, compaction or defragmentation, and does not count against the quota. But LMDB cannot
-//! reuse a page that was freed after the oldest transaction began, so the file grows with the writes. The flusher
-//! aborts a read that pins too much disk space, without waiting for its reader.
+//! A long read delays no flush, compaction or defragmentation, and does not count against the
+//! quota. But LMDB cannot reuse a page that was freed after the oldest transaction began, so the
+//! file grows with the writes. The flusher aborts a read that pins too much disk space, without
+//! waiting for its reader.
 
 use std::mem;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -33,7 +34,8 @@ pub(crate) struct Age {
     pub env: EnvNumber,
     /// The size of that environment's file when the read began.
     pub file_bytes: u64,
-    /// About how much the store has written since. The read keeps no more than this from being reused.
+    /// About how much the store has written since. The read keeps no more than this from being
+    /// reused.
     pub written_bytes: u64,
     /// The part of that since the read's last step.
     pub idle_bytes: u64,
@@ -43,7 +45,8 @@ struct Slot {
     txn: Mutex<Txn>,
     env: EnvNumber,
     file_bytes: u64,
-    /// The store's counter of written bytes, and its values when the read began and at its last step.
+    /// The store's counter of written bytes, and its values when the read began and at its last
+    /// step.
     written_bytes: Arc<AtomicU64>,
     began_at_bytes: u64,
     stepped_at_bytes: AtomicU64,
@@ -51,13 +54,15 @@ struct Slot {
 
 enum Txn {
     Idle(Snapshot),
-    /// The reader has taken it for a step, so that the flusher never waits for a thread of low priority.
+    /// The reader has taken it for a step, so that the flusher never waits for a thread of low
+    /// priority.
     InUse,
     Ended,
 }
 
 impl LongReads {
-    /// Begins a read of the last commit. The caller must hold the store's lock, so that `env` is not replaced meanwhile.
+    /// Begins a read of the last commit. The caller must hold the store's lock, so that `env` is
+    /// not replaced meanwhile.
     pub(crate) fn begin(&self, env: &Arc<Environment>) -> Result<LongRead, StorageError> {
         let began_at_bytes = self.written_bytes.load(Ordering::Relaxed);
         let slot = Arc::new(Slot {
@@ -80,7 +85,8 @@ impl LongReads {
             .fetch_add(bytes + COMMIT_BYTES, Ordering::Relaxed);
     }
 
-    /// Ends the reads that `is_due` chooses, and returns their number. A step in progress is finished first.
+    /// Ends the reads that `is_due` chooses, and returns their number. A step in progress is
+    /// finished first.
     pub(crate) fn end_if(&self, is_due: impl Fn(&Age) -> bool) -> usize {
         let mut ended = 0;
         self.open.lock().retain(|slot| {
@@ -110,7 +116,8 @@ impl LongRead {
     /// Runs one short step of the read.
     ///
     /// # Errors
-    /// Those of `step`, and [`ReadError::Compacted`] if the read was ended before the step was complete.
+    /// Those of `step`, and [`ReadError::Compacted`] if the read was ended before the step was
+    /// complete.
     pub(crate) fn step<T>(
         &mut self,
         step: impl FnOnce(&Snapshot) -> Result<T, ReadError>,

@@ -1,9 +1,10 @@
-//! The names in a store's directory, and the file `CURRENT`, which identifies the directory of the store's LMDB
-//! environment.
+//! The names in a store's directory, and the file `CURRENT`, which identifies the directory of the
+//! store's LMDB environment.
 //!
-//! `CURRENT` is written under a temporary name, synced and renamed, and the directory is synced. After a crash it
-//! points to the old environment or the new one. Other `env-` directories are left over from a crash; the next start
-//! removes them. An environment is never removed while `CURRENT` may point to it, now or after a power cut.
+//! `CURRENT` is written under a temporary name, synced and renamed, and the directory is synced.
+//! After a crash it points to the old environment or the new one. Other `env-` directories are left
+//! over from a crash; the next start removes them. An environment is never removed while `CURRENT`
+//! may point to it, now or after a power cut.
 
 use std::fs;
 use std::io::{self, Write};
@@ -23,7 +24,8 @@ pub(crate) const INDEX_CHECKPOINT_TMP: &str = "index.new";
 
 /// The state of `CURRENT`.
 pub(crate) enum Pointer {
-    /// The directory is empty, or contains only what an interrupted first start has left: create a new store.
+    /// The directory is empty, or contains only what an interrupted first start has left: create a
+    /// new store.
     New,
     /// `CURRENT` is missing, although the directory contains an environment or other files.
     Missing,
@@ -67,11 +69,12 @@ fn new_or_missing(dir: &Path) -> Result<Pointer, StorageError> {
     })
 }
 
-/// Makes `new` the store's environment in place of `old`, and keeps its directory. The change is durable on return.
+/// Makes `new` the store's environment in place of `old`, and keeps its directory. The change is
+/// durable on return.
 ///
 /// # Errors
-/// [`FlushError::Full`] and [`FlushError::Abandoned`]: `CURRENT` names `old`, also after a power cut.
-/// [`FlushError::Storage`]: it may name either, so both are kept and neither may be written.
+/// [`FlushError::Full`] and [`FlushError::Abandoned`]: `CURRENT` names `old`, also after a power
+/// cut. [`FlushError::Storage`]: it may name either, so both are kept and neither may be written.
 pub(crate) fn switch(dir: &Path, old: EnvNumber, new: &Environment) -> Result<(), FlushError> {
     switch_by(dir, old, new, |staged| Ok(staged.commit()?))
 }
@@ -92,7 +95,8 @@ fn switch_by(
         new.keep();
         return Ok(());
     };
-    // A rename that fails for lack of space has no effect. After any other error, the change must be undone.
+    // A rename that fails for lack of space has no effect. After any other error, the change must
+    // be undone.
     let is_untouched = matches!(error, StorageError::Full) && dir.join(POINTER_TMP).exists();
     let mut undo = || write_temporary(dir, old).and_then(&mut rename);
     if is_untouched || undo().is_ok() {

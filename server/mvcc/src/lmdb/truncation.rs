@@ -1,12 +1,15 @@
-//! Detects a truncated data file before LMDB maps it: reading a mapped page beyond the end of a file raises SIGBUS.
+//! Detects a truncated data file before LMDB maps it: reading a mapped page beyond the end of a
+//! file raises SIGBUS.
 //!
-//! An intact file may end before its last page too, because LMDB does not write a page that the same transaction has
-//! freed. So a file counts as truncated only if it lacks a page that is not on LMDB's free list.
+//! An intact file may end before its last page too, because LMDB does not write a page that the
+//! same transaction has freed. So a file counts as truncated only if it lacks a page that is not on
+//! LMDB's free list.
 //!
 //! ```text
 //! meta page   header 16 | magic 4 | unused 20 | tree of the free list 48 | main tree 48 | last page 8 | transaction 8
 //! ```
-//! A file begins with two meta pages, of which the newer counts. The free list's tree begins with the page size, 4 bytes.
+//! A file begins with two meta pages, of which the newer counts. The free list's tree begins with
+//! the page size, 4 bytes.
 
 use std::fs::File;
 use std::io;
@@ -22,7 +25,8 @@ const FREE_LIST_OFFSET: usize = 40;
 /// LMDB's largest page size.
 const MAX_PAGE_BYTES: u64 = 64 << 10;
 
-/// Refuses a data file that lacks pages in use. That includes an empty one, which LMDB would take for a new store.
+/// Refuses a data file that lacks pages in use. That includes an empty one, which LMDB would take
+/// for a new store.
 pub(crate) fn check(path: &Path) -> Result<(), StorageError> {
     let file = File::open(path)?;
     let size_bytes = file.metadata()?.len();

@@ -1,5 +1,5 @@
-//! Reports whether a read would wait for the disk, and reads ahead for the caller. `page_cache` knows whether the store
-//! is cold.
+//! Reports whether a read would wait for the disk, and reads ahead for the caller. `page_cache`
+//! knows whether the store is cold.
 
 use crate::index::{Cursor, KeyRange};
 use crate::lmdb::page_cache::thread_may_wait;
@@ -12,9 +12,9 @@ impl Store {
         !self.0.page_cache.is_warm()
     }
 
-    /// How many of the first `limit` keys of a range (0 for all) have their newest row in LMDB alone. `u64::MAX` if there are
-    /// too many keys to count quickly. `end` follows etcd's convention, as in [`Query`](crate::Query). Reads only
-    /// memory.
+    /// How many of the first `limit` keys of a range (0 for all) have their newest row in LMDB
+    /// alone. `u64::MAX` if there are too many keys to count quickly. `end` follows etcd's
+    /// convention, as in [`Query`](crate::Query). Reads only memory.
     pub fn stored_rows(&self, key: &[u8], end: &[u8], limit: usize) -> u64 {
         let state = self.0.state.read();
         let is_stored = |revision: Revision| revision.main < state.recent_rows.first();

@@ -1,10 +1,11 @@
 //! HashKV: one hash of the history, for comparing members.
 //!
-//! The hashed bytes are etcd's: the name of its bucket, then each row's key (main revision, `_`, sub revision, `t` for
-//! a tombstone) and its encoded `KeyValue`. A row up to the compaction revision is included only if compaction keeps it
-//! and no row up to the hashed revision has replaced it. A tombstone exactly at the compaction revision is never
-//! included, because older versions of etcd removed it. If no key is live at the hashed revision, all rows that
-//! compaction keeps are included: etcd's rule.
+//! The hashed bytes are etcd's: the name of its bucket, then each row's key (main revision, `_`,
+//! sub revision, `t` for a tombstone) and its encoded `KeyValue`. A row up to the compaction
+//! revision is included only if compaction keeps it and no row up to the hashed revision has
+//! replaced it. A tombstone exactly at the compaction revision is never included, because older
+//! versions of etcd removed it. If no key is live at the hashed revision, all rows that compaction
+//! keeps are included: etcd's rule.
 //!
 //! For a compacted revision the result is the hash from before that compaction: see
 //! [`crate::hashing::compaction_hash`].
@@ -19,13 +20,13 @@ use crate::row::Header;
 use crate::{HashKv, KeyValueRef, Query, Read, ReadError, Revision, Store};
 
 impl Store {
-    /// The hash of the history up to `revision`, 0 for the current one. Reads the whole history, unless a compaction at
-    /// `revision` has left its hash.
+    /// The hash of the history up to `revision`, 0 for the current one. Reads the whole history,
+    /// unless a compaction at `revision` has left its hash.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] below the compaction revision, or when the hash was aborted to free space or because
-    /// the store was replaced. [`ReadError::Future`] above the current revision. [`ReadError::Corrupt`] and
-    /// [`ReadError::Storage`].
+    /// [`ReadError::Compacted`] below the compaction revision, or when the hash was aborted to free
+    /// space or because the store was replaced. [`ReadError::Future`] above the current revision.
+    /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
     pub fn hash_kv(&self, revision: i64) -> Result<HashKv, ReadError> {
         if let Some(kept) = self.0.kept_hashes.at(revision) {
             return Ok(kept);
@@ -60,8 +61,8 @@ impl Store {
         })
     }
 
-    /// The hashes that the last finished compactions have left, oldest first. At most ten, and none from before the
-    /// last start.
+    /// The hashes that the last finished compactions have left, oldest first. At most ten, and none
+    /// from before the last start.
     pub fn compaction_hashes(&self) -> Vec<HashKv> {
         self.0.kept_hashes.all()
     }

@@ -1,5 +1,6 @@
-//! The whole history at one moment, for a hash: the durable rows in a [long read](crate::lmdb::long_read), and the newer ones
-//! from memory. Later writes and compactions do not change it.
+//! The whole history at one moment, for a hash: the durable rows in a
+//! [long read](crate::lmdb::long_read), and the newer ones from memory. Later writes and
+//! compactions do not change it.
 
 use crate::lmdb::long_read::LongRead;
 use crate::pacing::read_cost;
@@ -7,7 +8,8 @@ use crate::row::Header;
 use crate::shared::Shared;
 use crate::{ReadError, Revision, Row, StorageError};
 
-/// How many small rows one step reads. A read that is ended keeps its pages until the end of its step.
+/// How many small rows one step reads. A read that is ended keeps its pages until the end of its
+/// step.
 const ROWS_PER_STEP: usize = 4096;
 
 /// The rows up to a revision.

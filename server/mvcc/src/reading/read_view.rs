@@ -1,8 +1,8 @@
 //! Reads keys and ranges: finds revisions in the index, then fetches the rows from memory or LMDB.
 //!
-//! `Store`, `View` and `Txn` all read through a [`ReadView`], which says what they can see. A read releases the lock
-//! every few hundred keys. It continues at the same revision, and each time it takes the lock it checks that no
-//! compaction has passed that revision.
+//! `Store`, `View` and `Txn` all read through a [`ReadView`], which says what they can see. A read
+//! releases the lock every few hundred keys. It continues at the same revision, and each time it
+//! takes the lock it checks that no compaction has passed that revision.
 
 use parking_lot::RwLockReadGuard;
 
@@ -34,8 +34,8 @@ impl<'a> ReadView<'a> {
         self.compacted.max(self.shared.state.read().compacted)
     }
 
-    /// Reads the latest revision again if a compaction passed it meanwhile. This ends, because each retry needs a newer
-    /// compaction.
+    /// Reads the latest revision again if a compaction passed it meanwhile. This ends, because each
+    /// retry needs a newer compaction.
     pub(crate) fn read(&self, query: &Query<'_>) -> Result<Page, ReadError> {
         loop {
             match self.attempt(query) {

@@ -1,4 +1,5 @@
-//! Reads a range of any size part by part, for callers that must not hold all of it or need no values.
+//! Reads a range of any size part by part, for callers that must not hold all of it or need no
+//! values.
 //!
 //! No callback runs under the store's lock, so a callback may read again.
 
@@ -10,10 +11,12 @@ use crate::{Meta, Options, ReadError, Revision, Row};
 
 /// The keys of a scan's first step. Most scans with a limit end within it.
 const FIRST_STEP_KEYS: usize = 8;
-/// Within [`without_waiting`](crate::without_waiting), a scan visits about this many keys, which takes a millisecond.
+/// Within [`without_waiting`](crate::without_waiting), a scan visits about this many keys, which
+/// takes a millisecond.
 const QUICK_KEYS: usize = 4096;
 
-/// A range at one revision. Each method fails with [`ReadError::Compacted`] once a compaction has passed that revision.
+/// A range at one revision. Each method fails with [`ReadError::Compacted`] once a compaction has
+/// passed that revision.
 pub struct Scan<'a> {
     pub(crate) view: ReadView<'a>,
     pub(crate) range: KeyRange<'a>,
@@ -21,9 +24,9 @@ pub struct Scan<'a> {
 }
 
 impl Scan<'_> {
-    /// Calls `each` in order for the keys with a mod revision of at least `since`, until it returns false. Subtrees of
-    /// older keys are not visited. The metadata come from the index; only a key that has changed since the scan's
-    /// revision needs its row.
+    /// Calls `each` in order for the keys with a mod revision of at least `since`, until it returns
+    /// false. Subtrees of older keys are not visited. The metadata come from the index; only a key
+    /// that has changed since the scan's revision needs its row.
     ///
     /// # Errors
     /// Those of `each`, and every kind of [`ReadError`] but `Future`.
@@ -66,7 +69,8 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Calls `each` with the revisions of the first `limit` keys (0 for all), some at a time, until it returns false.
+    /// Calls `each` with the revisions of the first `limit` keys (0 for all), some at a time, until
+    /// it returns false.
     ///
     /// # Errors
     /// Those of `each`, and [`ReadError::Compacted`].
@@ -95,7 +99,8 @@ impl Scan<'_> {
         Ok(())
     }
 
-    /// Calls `each` for the rows of `revisions`, which this scan has found, one at a time. Returns false if `each` did.
+    /// Calls `each` for the rows of `revisions`, which this scan has found, one at a time. Returns
+    /// false if `each` did.
     ///
     /// # Errors
     /// As [`metas`](Self::metas).
@@ -113,7 +118,8 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    /// The size of the rows of `revisions`: that of their payloads, and up to 17 bytes more for each. It reads no value.
+    /// The size of the rows of `revisions`: that of their payloads, and up to 17 bytes more for
+    /// each. It reads no value.
     ///
     /// # Errors
     /// [`ReadError::Compacted`], [`ReadError::Corrupt`] and [`ReadError::Storage`].

@@ -1,6 +1,7 @@
 //! The read interface of the store, for services, watchers and snapshots.
 //!
-//! [`Store`] reads at the newest published revision, [`View`] at a fixed one. Neither changes anything.
+//! [`Store`] reads at the newest published revision, [`View`] at a fixed one. Neither changes
+//! anything.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -38,20 +39,22 @@ impl Store {
         }
     }
 
-    /// The changes of the revisions `from..=upto`, in order. Revisions above the published one are left out.
+    /// The changes of the revisions `from..=upto`, in order. Revisions above the published one are
+    /// left out.
     ///
-    /// Returns whole revisions until `max_bytes` is reached, and at least one if there is any. If the last returned
-    /// revision is below `upto`, call again from the revision after it.
+    /// Returns whole revisions until `max_bytes` is reached, and at least one if there is any. If
+    /// the last returned revision is below `upto`, call again from the revision after it.
     ///
     /// # Errors
-    /// [`ReadError::Compacted`] when `from` is below the compaction revision, so that changes may be missing.
+    /// [`ReadError::Compacted`] when `from` is below the compaction revision, so that changes may
+    /// be missing.
     pub fn events(&self, from: i64, upto: i64, max_bytes: usize) -> Result<Vec<Row>, ReadError> {
         let rows = self.events_within(from, upto, max_bytes, usize::MAX)?;
         Ok(rows.unwrap_or_default())
     }
 
-    /// Like [`events`](Self::events), but the rows never take more than `memory_bytes`. `None` if the first revision alone
-    /// takes more.
+    /// Like [`events`](Self::events), but the rows never take more than `memory_bytes`. `None` if
+    /// the first revision alone takes more.
     ///
     /// # Errors
     /// As [`events`](Self::events).
@@ -108,8 +111,8 @@ impl Store {
         Ok((!batch.full || !batch.rows.is_empty()).then_some(batch.rows))
     }
 
-    /// The row written at `revision`, for example a change's previous version. `None` if the revision is not published
-    /// or compaction has removed the row.
+    /// The row written at `revision`, for example a change's previous version. `None` if the
+    /// revision is not published or compaction has removed the row.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`].
@@ -127,8 +130,8 @@ impl Store {
         reader.row(&snapshot, revision, &[])
     }
 
-    /// The entries of a small table at the published revision, in key order. Reads the whole table, so call it only at
-    /// start.
+    /// The entries of a small table at the published revision, in key order. Reads the whole table,
+    /// so call it only at start.
     ///
     /// # Errors
     /// [`ReadError::Storage`].
@@ -173,8 +176,8 @@ impl Store {
         }
     }
 
-    /// The memory that the key index uses, for metrics. It visits every node: some tens of microseconds per million
-    /// keys.
+    /// The memory that the key index uses, for metrics. It visits every node: some tens of
+    /// microseconds per million keys.
     pub fn index_bytes(&self) -> usize {
         self.0.state.read().index.heap_bytes()
     }

@@ -1,7 +1,8 @@
 //! Reports the size of each version in a key range, for the analysis of space usage.
 //!
-//! It reads the index and LMDB's tree, but no value. The lock and the LMDB transaction last for one step of a few hundred
-//! versions, so writes and compactions continue, and the result is not a consistent view of one revision.
+//! It reads the index and LMDB's tree, but no value. The lock and the LMDB transaction last for one
+//! step of a few hundred versions, so writes and compactions continue, and the result is not a
+//! consistent view of one revision.
 
 use bytes::Bytes;
 
@@ -22,8 +23,9 @@ pub struct VersionSize<'a> {
 }
 
 impl Store {
-    /// Calls `each` for the versions that are not compacted, by key, in the range from `key` to `end`. After each step
-    /// it calls `goes_on`. Returns false if that callback stopped the scan. It may wait for the disk.
+    /// Calls `each` for the versions that are not compacted, by key, in the range from `key` to
+    /// `end`. After each step it calls `goes_on`. Returns false if that callback stopped the scan.
+    /// It may wait for the disk.
     ///
     /// # Errors
     /// [`ReadError::Corrupt`] and [`ReadError::Storage`].

@@ -1,5 +1,5 @@
-//! Finds the newest changes of a range of keys. It reads only the index, so its cost depends on the keys in the range and
-//! not on how much was written elsewhere.
+//! Finds the newest changes of a range of keys. It reads only the index, so its cost depends on the
+//! keys in the range and not on how much was written elsewhere.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -10,11 +10,11 @@ use crate::Revision;
 use crate::index::{Cursor, KeyRange};
 
 impl Store {
-    /// The revisions of the newest `limit` published changes `within` these revisions, newest first. `end` follows etcd's
-    /// convention, as in [`Query`](crate::Query).
+    /// The revisions of the newest `limit` published changes `within` these revisions, newest
+    /// first. `end` follows etcd's convention, as in [`Query`](crate::Query).
     ///
-    /// Of the compacted history, only what the compaction keeps is found. A later compaction may remove a row before the
-    /// caller reads it.
+    /// Of the compacted history, only what the compaction keeps is found. A later compaction may
+    /// remove a row before the caller reads it.
     pub fn versions(
         &self,
         key: &[u8],

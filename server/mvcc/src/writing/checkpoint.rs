@@ -1,15 +1,17 @@
-//! Index checkpoints: a sorted copy of the key index in a file, so that a start need not read the whole history.
+//! Index checkpoints: a sorted copy of the key index in a file, so that a start need not read the
+//! whole history.
 //!
-//! A checkpoint is optional. If anything is wrong with it, the start reads the history instead. It contains the index
-//! at a durable revision, its revision for short.
+//! A checkpoint is optional. If anything is wrong with it, the start reads the history instead. It
+//! contains the index at a durable revision, its revision for short.
 //!
-//! Keys may change while the checkpoint is written, so it may contain newer metadata. The rows above its revision
-//! correct that when they are replayed. So the file is renamed into place only when every version that the index
-//! contained meanwhile is durable. A checkpoint is usable until physical compaction removes a row above its revision.
-//! Compaction of a large store therefore begins with a new checkpoint.
+//! Keys may change while the checkpoint is written, so it may contain newer metadata. The rows
+//! above its revision correct that when they are replayed. So the file is renamed into place only
+//! when every version that the index contained meanwhile is durable. A checkpoint is usable until
+//! physical compaction removes a row above its revision. Compaction of a large store therefore
+//! begins with a new checkpoint.
 //!
-//! Flushes and compaction steps run between the steps of a checkpoint. It then lacks versions that a start would drop
-//! anyway, because they are below the durable compaction revision.
+//! Flushes and compaction steps run between the steps of a checkpoint. It then lacks versions that
+//! a start would drop anyway, because they are below the durable compaction revision.
 
 use std::fs::{self, File};
 use std::io::{BufReader, ErrorKind};
@@ -30,8 +32,9 @@ use crate::pacing::{CHUNK_BYTES, Pacer};
 
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// A new checkpoint is due when an eighth of all rows are newer than the last one. A start reads eight keys of a
-/// checkpoint in the time of one row. Writing a row to a checkpoint costs a twentieth of its put.
+/// A new checkpoint is due when an eighth of all rows are newer than the last one. A start reads
+/// eight keys of a checkpoint in the time of one row. Writing a row to a checkpoint costs a
+/// twentieth of its put.
 const DUE_SHARE: u64 = 8;
 
 /// The result of writing a checkpoint.
@@ -39,13 +42,14 @@ const DUE_SHARE: u64 = 8;
 pub struct Checkpointed {
     /// The checkpoint's revision.
     pub revision: i64,
-    /// Whether the checkpoint is in use. If not, a later flush puts it in place, once the rows written meanwhile are
-    /// durable.
+    /// Whether the checkpoint is in use. If not, a later flush puts it in place, once the rows
+    /// written meanwhile are durable.
     pub in_use: bool,
 }
 
 impl Flusher {
-    /// Writes a whole checkpoint of the index at the durable revision. Readers and the writer continue meanwhile.
+    /// Writes a whole checkpoint of the index at the durable revision. Readers and the writer
+    /// continue meanwhile.
     ///
     /// # Errors
     /// Those of [`Flusher::checkpoint_step`].
@@ -61,12 +65,13 @@ impl Flusher {
         Ok(Checkpointed { revision, in_use })
     }
 
-    /// Writes the next part of a checkpoint, or begins one at the durable revision. A whole checkpoint of a large index
-    /// takes seconds, so the caller must flush between the steps.
+    /// Writes the next part of a checkpoint, or begins one at the durable revision. A whole
+    /// checkpoint of a large index takes seconds, so the caller must flush between the steps.
     ///
     /// # Errors
-    /// [`FlushError::Full`] and [`FlushError::Storage`]. The checkpoint is given up. The previous one is still in use,
-    /// unless a compaction needs its space. Unlike after a failed flush, the member may continue.
+    /// [`FlushError::Full`] and [`FlushError::Storage`]. The checkpoint is given up. The previous
+    /// one is still in use, unless a compaction needs its space. Unlike after a failed flush, the
+    /// member may continue.
     pub fn checkpoint_step(&mut self) -> Result<(), FlushError> {
         let written = self.write_step().map_err(FlushError::from);
         let target = self.durable.compacted;
@@ -132,7 +137,8 @@ impl Flusher {
         })
     }
 
-    /// Writes the frames of one step. After the last one, returns the newest revision that the index contained meanwhile.
+    /// Writes the frames of one step. After the last one, returns the newest revision that the
+    /// index contained meanwhile.
     fn write_frames(&self, writing: &mut PartialCheckpoint) -> Result<Option<i64>, StorageError> {
         let mut left_bytes = self.shared.options.checkpoint_step_bytes.max(1);
         let mut pacer = Pacer::start();
@@ -182,8 +188,9 @@ impl Flusher {
         sync_dir(&self.shared.dir)
     }
 
-    /// Whether compaction may remove rows up to `revision`. In a large store a checkpoint must cover them first, so
-    /// that a later start is fast. On a full disk compaction continues without one, because it frees the space.
+    /// Whether compaction may remove rows up to `revision`. In a large store a checkpoint must
+    /// cover them first, so that a later start is fast. On a full disk compaction continues without
+    /// one, because it frees the space.
     pub(crate) fn checkpoint_covers(&mut self, revision: i64) -> Result<bool, FlushError> {
         if self.checkpoints.admit(revision) {
             return Ok(true);
@@ -203,8 +210,8 @@ impl Flusher {
     }
 }
 
-/// Reads the checkpoint in `dir`. Returns the index and the checkpoint's revision, or `None` if the file is missing,
-/// damaged or too old.
+/// Reads the checkpoint in `dir`. Returns the index and the checkpoint's revision, or `None` if the
+/// file is missing, damaged or too old.
 pub(crate) fn read(dir: &Path, durable: &DurableState) -> Option<(Index, i64)> {
     let file = File::open(dir.join(INDEX_CHECKPOINT)).ok()?;
     let (index, revision) = read_checkpoint(

@@ -15,13 +15,14 @@ pub(crate) struct Checkpoints {
     pub rows_since: u64,
     /// The compaction revision at the time when compaction began to wait for a checkpoint.
     pub awaited: Option<i64>,
-    /// The compaction revision that continues without a checkpoint, because the disk was full or the checkpoint came
-    /// too late.
+    /// The compaction revision that continues without a checkpoint, because the disk was full or
+    /// the checkpoint came too late.
     pub waived: Option<i64>,
 }
 
 impl Checkpoints {
-    /// The state after a start that used the checkpoint of `revision` (0 for none) and read `rows_since` newer rows.
+    /// The state after a start that used the checkpoint of `revision` (0 for none) and read
+    /// `rows_since` newer rows.
     pub(crate) fn with(revision: i64, rows_since: u64) -> Self {
         Self {
             in_use: revision,
@@ -30,8 +31,9 @@ impl Checkpoints {
         }
     }
 
-    /// Whether compaction may remove rows up to `revision` without waiting for another checkpoint. It waits for one at
-    /// most, because newer compactions may arrive faster than checkpoints are written.
+    /// Whether compaction may remove rows up to `revision` without waiting for another checkpoint.
+    /// It waits for one at most, because newer compactions may arrive faster than checkpoints are
+    /// written.
     pub(crate) fn admit(&mut self, revision: i64) -> bool {
         let in_use = self.in_use;
         if self.awaited.take_if(|awaited| *awaited <= in_use).is_some() {

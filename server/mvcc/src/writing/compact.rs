@@ -4,13 +4,14 @@
 //! removed up to here      cursor          durable compaction revision
 //! ----------------|----------|--------------------|----------------> revisions
 //! ```
-//! Each row after the cursor names the version that it replaced. That version is removed. A tombstone is removed too,
-//! unless it is exactly at the compaction revision.
+//! Each row after the cursor names the version that it replaced. That version is removed. A
+//! tombstone is removed too, unless it is exactly at the compaction revision.
 //!
-//! A compaction reads only the rows since the previous one, so its cost depends on what was replaced and not on the
-//! size of the store. (For its hash, see [`crate::hashing::compaction_hash`].) Each step commits its removals and the
-//! cursor in one transaction, so a restart continues there. The index drops the versions after the commit. Until then
-//! readers cannot reach them, because reads below the compaction revision are refused.
+//! A compaction reads only the rows since the previous one, so its cost depends on what was
+//! replaced and not on the size of the store. (For its hash, see
+//! [`crate::hashing::compaction_hash`].) Each step commits its removals and the cursor in one
+//! transaction, so a restart continues there. The index drops the versions after the commit. Until
+//! then readers cannot reach them, because reads below the compaction revision are refused.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -26,11 +27,13 @@ use crate::pacing::{Pacer, read_cost};
 use crate::shared::SealedEntry;
 use crate::{DamagedRow, KeyValueRef, ReadError, Revision};
 
-/// A step reads at most this many rows for each row that it may remove. Reading a row costs a tenth of removing it.
+/// A step reads at most this many rows for each row that it may remove. Reading a row costs a tenth
+/// of removing it.
 const READS_PER_REMOVAL: usize = 16;
 
-/// A step changes about this many pages at most, which are 8 MB. The commit writes them at once, and a sync of the Raft
-/// log waits for that. Ten thousand rows that lie close together use fewer pages.
+/// A step changes about this many pages at most, which are 8 MB. The commit writes them at once,
+/// and a sync of the Raft log waits for that. Ten thousand rows that lie close together use fewer
+/// pages.
 const STEP_PAGES_MAX: usize = 2048;
 const ROWS_PER_PAGE: i64 = 16;
 const PAGE_BYTES: u64 = 4096;
@@ -48,8 +51,8 @@ pub struct CompactStep {
     pub deleted: u64,
     /// Physical compaction has reached the durable compaction revision.
     pub done: bool,
-    /// Nothing was removed, because a defragmentation copies the rows or the index checkpoint is not in place yet.
-    /// Flush, then try again later.
+    /// Nothing was removed, because a defragmentation copies the rows or the index checkpoint is
+    /// not in place yet. Flush, then try again later.
     pub blocked: bool,
 }
 
@@ -116,8 +119,8 @@ impl Flusher {
         })
     }
 
-    /// Begins the hash of a compaction. As in etcd, only a compaction that begins after the previous one has finished
-    /// leaves a hash.
+    /// Begins the hash of a compaction. As in etcd, only a compaction that begins after the
+    /// previous one has finished leaves a hash.
     pub(crate) fn begin_hash(&mut self, flushed: &[Arc<SealedEntry>]) {
         let before = self.durable.compacted;
         let first = flushed.iter().find_map(|entry| entry.first_compaction);
@@ -178,8 +181,9 @@ impl Flusher {
             self.durable.compaction_cursor,
             target,
             |revision, header, payload| {
-                // The rows of the target revision must be in one step. A tombstone among them stays now, and the next
-                // compaction must read it again. It could not do that if the cursor had stopped behind it.
+                // The rows of the target revision must be in one step. A tombstone among them stays
+                // now, and the next compaction must read it again. It could not do that if the
+                // cursor had stopped behind it.
                 let full = left == 0
                     || found.superseded.len() >= most
                     || found.pages.len() >= self.shared.options.chunk_size(STEP_PAGES_MAX);

@@ -1,14 +1,16 @@
 //! Defragmentation: replaces the LMDB environment by a copy without free space.
 //!
-//! The rows are copied one by one. Compaction leaves pages of small rows up to three quarters empty, and LMDB's own copy
-//! would keep these pages as they are: 256-byte values then use 5.7 times their size, instead of 1.5 times.
+//! The rows are copied one by one. Compaction leaves pages of small rows up to three quarters
+//! empty, and LMDB's own copy would keep these pages as they are: 256-byte values then use 5.7
+//! times their size, instead of 1.5 times.
 //!
 //! ```text
 //! begin     stops physical compaction, so that no row is removed during the copy
 //! copy      runs on any thread; flushes continue into the old environment, and most of their rows are copied too
 //! finish    writes the rows flushed since, and all tables, then switches `CURRENT` and the readers
 //! ```
-//! Readers wait only while one pointer is replaced. The old environment is removed after its last reader.
+//! Readers wait only while one pointer is replaced. The old environment is removed after its last
+//! reader.
 
 use std::sync::Arc;
 
@@ -21,8 +23,8 @@ use crate::lmdb::store_dir;
 use crate::pacing::{CHUNK_BYTES, Pacer};
 use crate::{Revision, Row, StorageError};
 
-/// How often the copying thread adds the rows that were flushed meanwhile. Each round leaves less for the flusher, which
-/// flushes nothing while it adds the rest.
+/// How often the copying thread adds the rows that were flushed meanwhile. Each round leaves less
+/// for the flusher, which flushes nothing while it adds the rest.
 const CATCH_UP_ROUNDS: usize = 8;
 
 /// A defragmentation that has begun. [`copy`](Self::copy) makes the copy.
@@ -35,7 +37,8 @@ pub struct Defragment {
     copying: Arc<()>,
 }
 
-/// A finished copy. [`Flusher::finish_defragment`] puts it in place of the environment; dropping it removes its files.
+/// A finished copy. [`Flusher::finish_defragment`] puts it in place of the environment; dropping it
+/// removes its files.
 pub struct Copied {
     env: Arc<Environment>,
     /// The first row that the copy may lack.
@@ -63,8 +66,8 @@ impl Flusher {
         self.finish_defragment(copied)
     }
 
-    /// Begins a defragmentation. Run [`copy`](Defragment::copy) on another thread while this one continues to flush,
-    /// then call [`finish_defragment`](Self::finish_defragment).
+    /// Begins a defragmentation. Run [`copy`](Defragment::copy) on another thread while this one
+    /// continues to flush, then call [`finish_defragment`](Self::finish_defragment).
     pub fn begin_defragment(&mut self) -> Defragment {
         let copying = self.copying.upgrade().unwrap_or_default();
         self.copying = Arc::downgrade(&copying);
@@ -103,7 +106,8 @@ impl Flusher {
         })
     }
 
-    /// Writes to `new` what was flushed to `old` after the copy: the rows from `next` on, and the tables.
+    /// Writes to `new` what was flushed to `old` after the copy: the rows from `next` on, and the
+    /// tables.
     fn catch_up(
         &self,
         old: &Arc<Environment>,
@@ -125,8 +129,8 @@ impl Flusher {
     }
 }
 
-/// Appends to `new` the rows from `next` on that `old` has now, in transactions of `txn_bytes`. Calls `committed` after
-/// each. Returns where the next call must continue.
+/// Appends to `new` the rows from `next` on that `old` has now, in transactions of `txn_bytes`.
+/// Calls `committed` after each. Returns where the next call must continue.
 fn copy_rows(
     old: &Arc<Environment>,
     new: &Environment,
@@ -158,8 +162,8 @@ impl Defragment {
     /// Makes the copy. This may take minutes, and may run on any thread.
     ///
     /// # Errors
-    /// [`FlushError::Overtaken`], [`FlushError::Full`], [`FlushError::Corrupt`] and [`FlushError::Abandoned`]. The
-    /// partial copy is removed.
+    /// [`FlushError::Overtaken`], [`FlushError::Full`], [`FlushError::Corrupt`] and
+    /// [`FlushError::Abandoned`]. The partial copy is removed.
     pub fn copy(self) -> Result<Copied, FlushError> {
         self.copy_while(|| true)
     }
@@ -212,8 +216,8 @@ impl Defragment {
         Ok((env, next))
     }
 
-    /// Creates the new environment with the rows that are durable now, and closes it. Each chunk is synced once, where an
-    /// ordinary commit would sync twice.
+    /// Creates the new environment with the rows that are durable now, and closes it. Each chunk is
+    /// synced once, where an ordinary commit would sync twice.
     fn copy_with_pauses(
         &self,
         check: impl Fn() -> Result<(), FlushError>,

@@ -1,4 +1,5 @@
-//! The hash of a compaction reuses what the previous one has read. It must still be that of the model.
+//! The hash of a compaction reuses what the previous one has read. It must still be that of the
+//! model.
 
 use keystead_harness::is_long;
 use keystead_mvcc::{Options, Read};
@@ -30,7 +31,8 @@ fn compacted(value_bytes: usize) -> Harness {
     harness
 }
 
-/// Compacts at `back` revisions before the newest and checks the hash. Returns how many rows were read for it.
+/// Compacts at `back` revisions before the newest and checks the hash. Returns how many rows were
+/// read for it.
 fn compact(harness: &mut Harness, back: i64) -> u64 {
     let (before, read) = (harness.store.compacted(), harness.store.counters());
     let revision = (harness.model.revision() - back).max(before + 1);
@@ -42,7 +44,8 @@ fn compact(harness: &mut Harness, back: i64) -> u64 {
     harness.store.counters().rows_hashed - read.rows_hashed
 }
 
-/// Runs two compactions at once, so that the second leaves no hash. `edits` are written between their revisions.
+/// Runs two compactions at once, so that the second leaves no hash. `edits` are written between
+/// their revisions.
 fn compact_twice(harness: &mut Harness, edits: &[Edit]) {
     harness.put("first", "compaction");
     harness.compact_entry(harness.model.revision());

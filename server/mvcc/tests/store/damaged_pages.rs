@@ -13,7 +13,8 @@ use crate::harness::{Harness, named, store_dir};
 
 const KEYS: usize = 40;
 
-/// A closed store with several pages of rows and of table entries, compacted up to its last revision.
+/// A closed store with several pages of rows and of table entries, compacted up to its last
+/// revision.
 struct Closed {
     dir: TempDir,
     file: PathBuf,

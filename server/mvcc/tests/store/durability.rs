@@ -368,7 +368,8 @@ fn freed_memory_does_not_reach_the_disk() {
     const PAGE_BYTES: usize = 4096;
     const SECRET: &[u8] = b"a password in freed memory;";
     let page: Vec<u8> = SECRET.iter().copied().cycle().take(PAGE_BYTES).collect();
-    // The allocator gives a freed page to LMDB only if it is not merged with others, so every second one is kept.
+    // The allocator gives a freed page to LMDB only if it is not merged with others, so every
+    // second one is kept.
     let mut pages = vec![page; 2000];
     let kept: Vec<_> = pages.drain(..).step_by(2).collect();
     let mut harness = Harness::new(Options::default());

@@ -1,4 +1,5 @@
-//! A store under test together with its model. Each operation runs on both, and their responses are compared.
+//! A store under test together with its model. Each operation runs on both, and their responses are
+//! compared.
 
 use std::path::{Path, PathBuf};
 
@@ -206,7 +207,8 @@ impl Harness {
         }
     }
 
-    /// Simulates a crash: drops the store and opens it again without the entries that were not flushed.
+    /// Simulates a crash: drops the store and opens it again without the entries that were not
+    /// flushed.
     pub fn crash(self) -> Self {
         let Self {
             dir,
@@ -243,7 +245,8 @@ impl Harness {
         }
     }
 
-    /// Copies the directory as it is on the disk, opens the copy and checks that it contains what was flushed.
+    /// Copies the directory as it is on the disk, opens the copy and checks that it contains what
+    /// was flushed.
     pub fn open_copy(&self) {
         let copy = tempfile::tempdir().expect("a directory");
         copy_dir(&store_dir(self.dir.path()), copy.path());
@@ -298,7 +301,8 @@ pub fn named<T>(response: Result<T, ReadError>) -> Result<T, &'static str> {
     })
 }
 
-/// Compares a store with its model and with the hashes that compactions have left. All entries must be sealed.
+/// Compares a store with its model and with the hashes that compactions have left. All entries must
+/// be sealed.
 pub fn check(store: &Store, model: &Model, kept: &[HashKv]) {
     assert_eq!(
         (store.current(), store.compacted()),
@@ -380,7 +384,8 @@ fn check_events(store: &Store, model: &Model) {
         from = last.revision.main + 1;
         found.extend(batch);
     }
-    // If the transaction of the compaction revision wrote a key twice, compaction has removed the first write.
+    // If the transaction of the compaction revision wrote a key twice, compaction has removed the
+    // first write.
     let is_kept = |row: &&Row| row.revision.main != model.compacted || found.contains(row);
     assert_eq!(
         found,

@@ -1,4 +1,5 @@
-//! Kills a process with SIGKILL while it flushes. The process flushes one log entry after another until it is killed.
+//! Kills a process with SIGKILL while it flushes. The process flushes one log entry after another
+//! until it is killed.
 
 use std::env;
 use std::io::{BufRead as _, BufReader};
@@ -17,7 +18,8 @@ const VICTIM: &str = "kill::subprocess_that_flushes_until_it_is_killed";
 const KEYS: u64 = 7;
 const KILLS: u32 = 24;
 
-/// Runs in the process. Entry n writes its number to `last` and to one of a few other keys, and is flushed alone.
+/// Runs in the process. Entry n writes its number to `last` and to one of a few other keys, and is
+/// flushed alone.
 #[test]
 #[ignore = "the test below runs it in a separate process"]
 fn subprocess_that_flushes_until_it_is_killed() {
@@ -73,8 +75,8 @@ fn open(dir: &Path) -> Opened {
     Store::open(dir, &options).expect("the store opens")
 }
 
-/// Kills the process during its third flush, after `share` of the time that the second one took. Returns the last
-/// position that the process reported as flushed.
+/// Kills the process during its third flush, after `share` of the time that the second one took.
+/// Returns the last position that the process reported as flushed.
 fn kill_at(share: f64, dir: &Path) -> u64 {
     let mut victim = Command::new(env::current_exe().expect("this test's own file"))
         .args(["--exact", "--ignored", "--nocapture", VICTIM])

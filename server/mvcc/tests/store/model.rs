@@ -200,7 +200,8 @@ impl Model {
         self.hash_of(self.compacted, revision, &self.kept_at(revision))
     }
 
-    /// The hash that a compaction at `revision` leaves, if the previous one was at `before` and has finished.
+    /// The hash that a compaction at `revision` leaves, if the previous one was at `before` and has
+    /// finished.
     pub fn compaction_hash(&self, before: i64, revision: i64) -> HashKv {
         let mut newest = BTreeMap::new();
         for row in self.rows.iter().filter(|row| row.revision.main <= revision) {
@@ -232,8 +233,8 @@ impl Model {
         }
     }
 
-    /// The newest row of each key up to a revision, without deleted keys. A key that the transaction of that revision
-    /// deleted and wrote again counts as deleted.
+    /// The newest row of each key up to a revision, without deleted keys. A key that the
+    /// transaction of that revision deleted and wrote again counts as deleted.
     fn kept_at(&self, revision: i64) -> HashSet<Revision> {
         let mut kept: BTreeMap<Key, &Row> = BTreeMap::new();
         for row in self.rows.iter().filter(|row| row.revision.main <= revision) {

@@ -1,5 +1,5 @@
-//! Power failures: a file system under the store drops everything that was not synced, also file names. The tests are
-//! skipped, with a message, on machines that cannot mount a FUSE file system.
+//! Power failures: a file system under the store drops everything that was not synced, also file
+//! names. The tests are skipped, with a message, on machines that cannot mount a FUSE file system.
 
 use bytes::Bytes;
 use keystead_harness::is_long;
@@ -9,8 +9,8 @@ use tempfile::TempDir;
 
 use crate::harness::tiny;
 
-/// The seed decides which unsynced sectors and names survive a power failure. These seeds include cases where all, none
-/// and some survive.
+/// The seed decides which unsynced sectors and names survive a power failure. These seeds include
+/// cases where all, none and some survive.
 const SEEDS: u64 = 24;
 
 /// Mounts the disk at a directory and runs `then`. `None` if mounting is not possible.

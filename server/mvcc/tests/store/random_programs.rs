@@ -77,8 +77,8 @@ fn edit() -> impl Strategy<Value = Edit> {
     ]
 }
 
-/// Removes the puts of keys that the same transaction has deleted before. etcd refuses such transactions. Its check
-/// misses a few, and for those etcd's own hash is wrong.
+/// Removes the puts of keys that the same transaction has deleted before. etcd refuses such
+/// transactions. Its check misses a few, and for those etcd's own hash is wrong.
 fn without_puts_after_deletes(edits: Vec<Edit>) -> Vec<Edit> {
     let mut deleted: Vec<(Vec<u8>, Vec<u8>)> = Vec::new();
     let mut is_allowed = |edit: &Edit| match edit {

@@ -10,8 +10,8 @@ use crate::harness::tiny;
 
 const KEYS: i64 = 600;
 
-/// Every revision writes its own number to all keys. A read that returns two different numbers saw a partly applied
-/// revision.
+/// Every revision writes its own number to all keys. A read that returns two different numbers saw
+/// a partly applied revision.
 fn assert_whole(store: &Store, query: &Query<'_>) -> Result<(), ReadError> {
     let page = store.read(query)?;
     let values = page.rows.iter().map(|row| {

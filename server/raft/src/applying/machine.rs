@@ -181,7 +181,8 @@ impl Machine {
         Ok(outcomes)
     }
 
-    /// Passes over an entry. The store and the applied position stay before it, so the log keeps it.
+    /// Passes over an entry. The store and the applied position stay before it, so the log keeps
+    /// it.
     fn skip(&self, origins: &[Origin], records: usize) -> Vec<Outcome> {
         // The entry is committed, so the refusal must leave its outcome open.
         let mut outcomes = Vec::from_iter((0..records).map(|_| Err(Refusal::Timeout)));

@@ -1,5 +1,6 @@
-//! The last step that a client waits for: the `machine` applies a committed entry, and the results go to the proposals of
-//! this member, whether it appended the entry (`replies`) or the leader did (`forwarded_writes`).
+//! The last step that a client waits for: the `machine` applies a committed entry, and the results
+//! go to the proposals of this member, whether it appended the entry (`replies`) or the leader did
+//! (`forwarded_writes`).
 
 pub(crate) mod forwarded_writes;
 pub(crate) mod machine;

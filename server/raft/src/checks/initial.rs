@@ -1,8 +1,8 @@
-//! Compares the stored data with the other members' before the member takes part in the cluster (etcd's
-//! `InitialCorruptCheck`). Called by `Consensus::start` if the configuration asks for it.
+//! Compares the stored data with the other members' before the member takes part in the cluster
+//! (etcd's `InitialCorruptCheck`). Called by `Consensus::start` if the configuration asks for it.
 //!
-//! Only hashes of the same revision after the same compaction can be compared. Members that do not respond, are behind
-//! or have compacted the revision are skipped.
+//! Only hashes of the same revision after the same compaction can be compared. Members that do not
+//! respond, are behind or have compacted the revision are skipped.
 
 use std::io;
 

@@ -7,7 +7,8 @@ use keystead_mvcc::{HashKv, ReadError, Store};
 use keystead_platform::lower_priority;
 use tokio::sync::oneshot;
 
-/// Computes a hash on a low-priority thread of its own. The thread is not joined when the member stops.
+/// Computes a hash on a low-priority thread of its own. The thread is not joined when the member
+/// stops.
 pub(crate) async fn hash_store(store: Store, revision: i64) -> Result<HashKv, ReadError> {
     let (done, hashed) = oneshot::channel();
     let hashing = move || {

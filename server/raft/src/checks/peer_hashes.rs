@@ -1,7 +1,7 @@
 //! Asks other members for the hash of their history up to a revision.
-//! Each request has its own connection: the other member reads all its rows for it, and a heartbeat must not wait that long.
-//! The caller need not take part in consensus, so a member can compare hashes before it starts. `serving/hash.rs`
-//! handles the requests.
+//! Each request has its own connection: the other member reads all its rows for it, and a heartbeat
+//! must not wait that long. The caller need not take part in consensus, so a member can compare
+//! hashes before it starts. `serving/hash.rs` handles the requests.
 
 use std::io;
 use std::time::Duration;
@@ -67,8 +67,8 @@ pub struct MemberHash {
     pub response: Result<PeerHash, HashError>,
 }
 
-/// Asks all `members` except `me` at once for their hash at `revision`, and sorts the responses by member id. A member that
-/// takes longer than `max_wait` for the hash counts as unanswered.
+/// Asks all `members` except `me` at once for their hash at `revision`, and sorts the responses by
+/// member id. A member that takes longer than `max_wait` for the hash counts as unanswered.
 pub(crate) async fn fetch_hashes(
     me: Identity,
     tls: Option<PeerTls>,

@@ -1,7 +1,8 @@
 //! Whether a member that has just started can talk with all members that are running.
 //!
-//! In a rolling update, each member returns with a new address, which DNS reports late. Two such members cannot reach each
-//! other, and would lose the quorum when the third one stops. So the second one is not ready until they can.
+//! In a rolling update, each member returns with a new address, which DNS reports late. Two such
+//! members cannot reach each other, and would lose the quorum when the third one stops. So the
+//! second one is not ready until they can.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -12,7 +13,8 @@ use tokio::time::{Instant, sleep, timeout};
 use super::Consensus;
 use crate::raft_handle::member_ids;
 
-/// After this many election timeouts, a missing connection is a lasting fault, with which the member can still serve.
+/// After this many election timeouts, a missing connection is a lasting fault, with which the
+/// member can still serve.
 const WAIT_TIMEOUTS: u32 = 60;
 
 pub(super) struct Connectivity {
@@ -31,8 +33,8 @@ impl Connectivity {
 }
 
 impl Consensus {
-    /// The members that others reach and this one does not. Always empty once there were none while the cluster had a leader,
-    /// and after 60 election timeouts.
+    /// The members that others reach and this one does not. Always empty once there were none while
+    /// the cluster had a leader, and after 60 election timeouts.
     pub async fn unreached_since_start(&self) -> Vec<u64> {
         let (state, election) = (&self.0.connectivity, self.0.election_timeout);
         if state.was_complete.load(Ordering::Relaxed)

@@ -10,8 +10,8 @@ use crate::checks::own_hash::hash_store;
 use crate::checks::peer_hashes::{MemberHash, fetch_hashes};
 
 impl Consensus {
-    /// The hash of this member's history up to `revision`; 0 means the current revision. Reads the whole history at low
-    /// priority.
+    /// The hash of this member's history up to `revision`; 0 means the current revision. Reads the
+    /// whole history at low priority.
     ///
     /// # Errors
     /// See [`Store::hash_kv`].
@@ -19,8 +19,8 @@ impl Consensus {
         hash_store(self.0.store.clone(), revision).await
     }
 
-    /// Asks all other members for their hash at `revision`. A member that takes longer than `max_wait` counts as
-    /// unanswered. Must be awaited on a runtime with I/O enabled.
+    /// Asks all other members for their hash at `revision`. A member that takes longer than
+    /// `max_wait` counts as unanswered. Must be awaited on a runtime with I/O enabled.
     pub fn hashes_of_others(
         &self,
         revision: i64,

@@ -50,7 +50,8 @@ impl Consensus {
         is_quorum(table.voters(), &others)
     }
 
-    /// Checks that this member can sync a write. An idle log is synced for this, at most twice a second.
+    /// Checks that this member can sync a write. An idle log is synced for this, at most twice a
+    /// second.
     ///
     /// # Errors
     /// A disk is slow or hung. It may take seconds to find that out.

@@ -43,8 +43,8 @@ use crate::starting::core::Stop;
 use crate::status::{Counters, QueueDepth, Status, Unit};
 use crate::types::type_config::TypeConfig;
 
-/// A running member of a Raft group. Clones refer to the same member. If the last clone is dropped without
-/// [`shutdown`](Self::shutdown), the member stops as if it had been killed.
+/// A running member of a Raft group. Clones refer to the same member. If the last clone is dropped
+/// without [`shutdown`](Self::shutdown), the member stops as if it had been killed.
 #[derive(Clone)]
 pub struct Consensus(pub(crate) Arc<Inner>);
 
@@ -73,17 +73,17 @@ pub(crate) struct Inner {
 }
 
 impl Consensus {
-    /// Proposes records, each with a token that the sink chooses. Never blocks. Each token gets exactly one response:
-    /// the result or a refusal. After [`Refusal::NotUnderstood`] and [`Refusal::NoLeader`], the record was not
-    /// proposed. After
-    /// [`Refusal::Timeout`], [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`] and
-    /// [`Refusal::Stopped`], it may have been applied or may still be.
+    /// Proposes records, each with a token that the sink chooses. Never blocks. Each token gets
+    /// exactly one response: the result or a refusal. After [`Refusal::NotUnderstood`] and
+    /// [`Refusal::NoLeader`], the record was not proposed. After [`Refusal::Timeout`],
+    /// [`Refusal::LeaderLost`], [`Refusal::ConnectionLost`] and [`Refusal::Stopped`], it may have
+    /// been applied or may still be.
     pub fn propose(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>) {
         self.0.queue.push(sink, self.understood(sink, batch));
     }
 
-    /// Whether more records of this priority may be proposed. [`propose`](Self::propose) accepts any number, so the
-    /// caller must ask before it reads a request. Reads an atomic.
+    /// Whether more records of this priority may be proposed. [`propose`](Self::propose) accepts
+    /// any number, so the caller must ask before it reads a request. Reads an atomic.
     pub fn has_room(&self, priority: Priority) -> bool {
         self.0.queue.has_room(priority)
     }
@@ -93,8 +93,9 @@ impl Consensus {
         self.0.queue.room(priority).await;
     }
 
-    /// Like [`propose`](Self::propose), for decisions that this member made as the leader of `term`. If it no longer leads
-    /// in that term, all records are refused with [`Refusal::NoLeader`], and no other leader proposes them.
+    /// Like [`propose`](Self::propose), for decisions that this member made as the leader of
+    /// `term`. If it no longer leads in that term, all records are refused with
+    /// [`Refusal::NoLeader`], and no other leader proposes them.
     pub fn propose_in_term(&self, sink: &Arc<dyn ReplySink>, batch: Vec<(u64, Record)>, term: u64) {
         let batch = self.understood(sink, batch);
         self.0.queue.push_in_term(sink, batch, term);
@@ -136,7 +137,8 @@ impl Consensus {
     /// Returns once everything that any member acknowledged before the call is applied here.
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`], [`Refusal::Timeout`], [`Refusal::Stopped`] or [`Refusal::TooManyRequests`].
+    /// [`Refusal::NoLeader`], [`Refusal::Timeout`], [`Refusal::Stopped`] or
+    /// [`Refusal::TooManyRequests`].
     pub async fn read_barrier(&self) -> Result<(), Refusal> {
         match self.try_read_barrier() {
             Some(response) => response,
@@ -144,12 +146,14 @@ impl Consensus {
         }
     }
 
-    /// Changes the membership; only the leader can. Returns the new members as soon as a quorum of the previous voters has
-    /// the change on disk. The change is applied once a quorum of the new voters has it too.
+    /// Changes the membership; only the leader can. Returns the new members as soon as a quorum of
+    /// the previous voters has the change on disk. The change is applied once a quorum of the new
+    /// voters has it too.
     ///
     /// # Errors
-    /// [`Refusal::NotLeader`] and etcd's refusals of a change: nothing was changed. [`Refusal::Timeout`],
-    /// [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
+    /// [`Refusal::NotLeader`] and etcd's refusals of a change: nothing was changed.
+    /// [`Refusal::Timeout`], [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have
+    /// been made, or may still be.
     pub async fn change_members(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
         let changed = self.0.members.change(change).await;
         if let MemberChange::Promote(_) = change {
@@ -159,14 +163,15 @@ impl Consensus {
         changed
     }
 
-    /// The members in the latest membership entry of the log, sorted by id, even if that entry is not committed yet. Names
-    /// and client URLs are those that are applied here.
+    /// The members in the latest membership entry of the log, sorted by id, even if that entry is
+    /// not committed yet. Names and client URLs are those that are applied here.
     pub fn members(&self) -> Vec<Member> {
         self.0.members.list()
     }
 
-    /// Whether this member may publish its client URLs: the leader reaches this very process, which it would not do for a
-    /// clone, and the member knows which incarnation of the cluster it has joined.
+    /// Whether this member may publish its client URLs: the leader reaches this very process, which
+    /// it would not do for a clone, and the member knows which incarnation of the cluster it has
+    /// joined.
     pub fn has_joined(&self) -> bool {
         self.status().leader != 0 && !self.0.peers.shared.histories.own().is_provisional()
     }
@@ -176,18 +181,20 @@ impl Consensus {
         self.0.member_state.is_learner()
     }
 
-    /// Transfers the leadership to `target` once that member is up to date and responsive. Returns when it is the
-    /// leader. Writes during the transfer are refused with [`Refusal::NoLeader`] or forwarded.
+    /// Transfers the leadership to `target` once that member is up to date and responsive. Returns
+    /// when it is the leader. Writes during the transfer are refused with [`Refusal::NoLeader`] or
+    /// forwarded.
     ///
     /// # Errors
-    /// [`Refusal::NotLeader`], [`Refusal::BadTransferee`], [`Refusal::UnfitTransferee`]: no transfer was started.
-    /// [`Refusal::TransferTimeout`]: the target does not lead yet; it may still become the leader.
+    /// [`Refusal::NotLeader`], [`Refusal::BadTransferee`], [`Refusal::UnfitTransferee`]: no
+    /// transfer was started. [`Refusal::TransferTimeout`]: the target does not lead yet; it may
+    /// still become the leader.
     pub async fn move_leader(&self, target: u64) -> Result<(), Refusal> {
         self.0.leadership_transfer.to(target).await
     }
 
-    /// Transfers the leadership to the best voter before this member stops. Returns at once if this member does
-    /// not lead, or if no other member can.
+    /// Transfers the leadership to the best voter before this member stops. Returns at once if this
+    /// member does not lead, or if no other member can.
     pub async fn transfer_leadership(&self) {
         self.0.leadership_transfer.before_stop().await;
     }
@@ -217,8 +224,8 @@ impl Consensus {
         self.0.member_state.applied()
     }
 
-    /// The log position up to which another member, as the leader, has reported entries as committed. It advances even
-    /// while this member's disk hangs.
+    /// The log position up to which another member, as the leader, has reported entries as
+    /// committed. It advances even while this member's disk hangs.
     pub fn leader_committed(&self) -> u64 {
         self.0.member_state.leader_committed.load(Ordering::Relaxed)
     }
@@ -235,8 +242,8 @@ impl Consensus {
         member_state.is_leader(metrics.state, metrics.current_term)
     }
 
-    /// The leader, unless it is lost. A leader judges this by the last acknowledgement of its quorum, a follower by the last
-    /// message from the leader.
+    /// The leader, unless it is lost. A leader judges this by the last acknowledgement of its
+    /// quorum, a follower by the last message from the leader.
     fn leader(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<u64> {
         let leader = metrics.current_leader?;
         let is_there = if self.is_leader(metrics) {
@@ -249,16 +256,17 @@ impl Consensus {
         is_there.then_some(leader)
     }
 
-    /// Whether this member leads, and has heard from a quorum within the last election timeout. Another member may have
-    /// been elected since; only a read barrier excludes that.
+    /// Whether this member leads, and has heard from a quorum within the last election timeout.
+    /// Another member may have been elected since; only a read barrier excludes that.
     pub fn leads(&self) -> bool {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
         self.0.member_state.leads(&metrics, self.0.election_timeout)
     }
 
-    /// Whether this member may acknowledge a renewal that it has just made: any later leader's leases outlast it. Returns at
-    /// once, unless the round trip to a quorum takes about an election timeout.
+    /// Whether this member may acknowledge a renewal that it has just made: any later leader's
+    /// leases outlast it. Returns at once, unless the round trip to a quorum takes about an
+    /// election timeout.
     pub async fn confirm_leadership(&self) -> bool {
         let Inner {
             reads, raft, peers, ..
@@ -332,8 +340,8 @@ impl Consensus {
         }
     }
 
-    /// Stops the member: responds to pending proposals, flushes the store and writes a checkpoint of the index. Later
-    /// proposals are refused. Further calls return at once.
+    /// Stops the member: responds to pending proposals, flushes the store and writes a checkpoint
+    /// of the index. Later proposals are refused. Further calls return at once.
     pub async fn shutdown(&self) {
         let Some((stop, core)) = self.0.core.lock().take() else {
             return;
@@ -352,7 +360,8 @@ impl Drop for Inner {
             return;
         };
         stop.send(Stop::AsItStands).ok();
-        // An observer on the core thread may hold the last handle. The core then ends after this returns.
+        // An observer on the core thread may hold the last handle. The core then ends after this
+        // returns.
         if !core.join() {
             tracing::warn!("the core thread panicked");
         }

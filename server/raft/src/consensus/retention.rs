@@ -1,4 +1,5 @@
-//! Lets members learn how much history the others keep. The server compacts; consensus only carries the figure.
+//! Lets members learn how much history the others keep. The server compacts; consensus only carries
+//! the figure.
 
 use std::time::Duration;
 

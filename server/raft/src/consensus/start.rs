@@ -31,12 +31,13 @@ use crate::starting::core::{self, Core, Running};
 use crate::starting::open::{self, Parts, StartError};
 
 impl Consensus {
-    /// Starts the member on its data directory, and blocks until it is ready: every entry that is known to be committed was
-    /// applied and, if the member is the only voter, it leads.
+    /// Starts the member on its data directory, and blocks until it is ready: every entry that is
+    /// known to be committed was applied and, if the member is the only voter, it leads.
     ///
-    /// A new directory bootstraps a cluster of the initial members (`founders`), which works as soon as a majority of
-    /// them has started. Without initial members, the member waits for the cluster that has added it. Other members
-    /// connect to `listeners`. `observer` may be called before this returns.
+    /// A new directory bootstraps a cluster of the initial members (`founders`), which works as
+    /// soon as a majority of them has started. Without initial members, the member waits for the
+    /// cluster that has added it. Other members connect to `listeners`. `observer` may be called
+    /// before this returns.
     ///
     /// # Errors
     /// See [`StartError`]. No thread is left running.

@@ -1,4 +1,5 @@
-//! Reads the applied entries of the log in order, for backups and standbys. It never involves the core thread.
+//! Reads the applied entries of the log in order, for backups and standbys. It never involves the
+//! core thread.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use crate::types::type_config::Payload;
 /// The most entries of one read. The log is locked while it finds them.
 const READ_ENTRIES: u64 = 4096;
 
-/// A reader of the applied log. Until it is dropped, the member retains the entries that it has not read, up to a bound.
+/// A reader of the applied log. Until it is dropped, the member retains the entries that it has not
+/// read, up to a bound.
 pub struct Tail {
     wal: Arc<Wal>,
     member_state: Arc<MemberState>,
@@ -49,7 +51,8 @@ pub enum TailError {
 }
 
 impl Consensus {
-    /// The cluster id by which the members know each other. Positions mean the same only in logs of the same origin.
+    /// The cluster id by which the members know each other. Positions mean the same only in logs of
+    /// the same origin.
     pub fn origin(&self) -> u64 {
         self.0.identity.cluster_id
     }
@@ -59,7 +62,8 @@ impl Consensus {
         self.0.member_state.tails.head()
     }
 
-    /// A reader that begins at `position`, which must not be after the [head](Self::head). `None` if there are too many.
+    /// A reader that begins at `position`, which must not be after the [head](Self::head). `None`
+    /// if there are too many.
     pub fn tail(&self, position: Position) -> Option<Tail> {
         let member_state = self.0.member_state.clone();
         Some(Tail {
@@ -79,7 +83,8 @@ impl Consensus {
 }
 
 impl Tail {
-    /// The digest of the entry before the reader's position. `None` if the log does not have it. Blocks.
+    /// The digest of the entry before the reader's position. `None` if the log does not have it.
+    /// Blocks.
     ///
     /// # Errors
     /// [`TailError::Log`].
@@ -91,7 +96,8 @@ impl Tail {
         Ok(entries.first().map(digest))
     }
 
-    /// Reads the next entries before `head`: as many as fit in `max_bytes`, but at least one if there is any. Blocks.
+    /// Reads the next entries before `head`: as many as fit in `max_bytes`, but at least one if
+    /// there is any. Blocks.
     ///
     /// # Errors
     /// See [`TailError`]. The reader stays where it was.
@@ -108,7 +114,8 @@ impl Tail {
         let entries: Result<Vec<_>, _> = stored.into_iter().map(decode).collect();
         let entries = entries.map_err(|error| TailError::Decode(error.to_string()))?;
         self.position += entries.len() as u64;
-        // The last entry stays too, because a stream that continues here is checked against its digest.
+        // The last entry stays too, because a stream that continues here is checked against its
+        // digest.
         self.member_state
             .tails
             .advance(self.slot, self.position - 1);

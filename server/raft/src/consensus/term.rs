@@ -17,12 +17,14 @@ const ELECTIONS: u32 = 20;
 const INTERVAL: Duration = Duration::from_millis(10);
 
 impl Consensus {
-    /// Makes the cluster elect a leader in a term above `term`, and waits for it. The cluster has no leader meanwhile.
+    /// Makes the cluster elect a leader in a term above `term`, and waits for it. The cluster has
+    /// no leader meanwhile.
     ///
     /// # Errors
     /// [`Refusal::Timeout`]: the term may still rise. [`Refusal::Stopped`].
     pub async fn raise_term(&self, term: u64) -> Result<(), Refusal> {
-        // openraft has no call for this, so the member votes in that term for a candidate that does not exist.
+        // openraft has no call for this, so the member votes in that term for a candidate that does
+        // not exist.
         let last = LogId::new_term_index(term, self.status().last_log_index);
         let mut request = VoteRequest::new(Vote::new(term, NO_MEMBER), Some(last));
         let raft = &self.0.raft;

@@ -17,10 +17,12 @@ use waits::{Waits, stalled_after};
 
 /// The samples in an election timeout.
 pub(crate) const SAMPLES: u32 = 10;
-/// A wait for the log makes its disk slow after an election timeout, but not before this time. Healthy disks that are shared
-/// with other programs do take several hundred milliseconds now and then.
+/// A wait for the log makes its disk slow after an election timeout, but not before this time.
+/// Healthy disks that are shared with other programs do take several hundred milliseconds now and
+/// then.
 const SHORTEST_LIMIT: Duration = Duration::from_secs(1);
-/// The store gets this many times as long. No response waits for a flush, and the members do not flush at the same moment.
+/// The store gets this many times as long. No response waits for a flush, and the members do not
+/// flush at the same moment.
 const STORE_FACTOR: u32 = 2;
 /// For this long after a sync, the log's disk is known to respond.
 const SYNC_VALIDITY: Duration = Duration::from_millis(500);
@@ -156,7 +158,8 @@ impl Disks {
     }
 }
 
-/// Warns while a disk is slow, and says when that has ended. `warned` is the time of the last warning.
+/// Warns while a disk is slow, and says when that has ended. `warned` is the time of the last
+/// warning.
 fn warn(disk: Disk, speed: Speed, warned: &mut Option<Instant>) {
     let (disk, waited) = (disk.name(), speed.longest);
     if !speed.is_slow {

@@ -1,4 +1,5 @@
-//! How long one thread waits for its disk, from samples of what it is doing. A plain value without a clock.
+//! How long one thread waits for its disk, from samples of what it is doing. A plain value without
+//! a clock.
 //!
 //! Time is counted in samples, so it does not pass while the whole process is frozen.
 

@@ -1,9 +1,9 @@
-//! Purges the log after flushes. openraft purges only entries that a snapshot covers, and the snapshot is the store's last
-//! flush. So before each purge, openraft must learn of that flush.
+//! Purges the log after flushes. openraft purges only entries that a snapshot covers, and the
+//! snapshot is the store's last flush. So before each purge, openraft must learn of that flush.
 //!
-//! A leader also postpones a purge for as long as it is sending the entries to any member. That saves a slow member a
-//! snapshot, but one whose disk hangs would fill the leader's disk. The limit is a size and not a timeout, because a member
-//! can make progress and still fall further behind.
+//! A leader also postpones a purge for as long as it is sending the entries to any member. That
+//! saves a slow member a snapshot, but one whose disk hangs would fill the leader's disk. The limit
+//! is a size and not a timeout, because a member can make progress and still fall further behind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,8 +20,8 @@ use crate::raft_handle::Raft;
 
 /// How long openraft may take to learn of a flush. After that, the next purge tries again.
 const MAX_WAIT: Duration = Duration::from_secs(10);
-/// The time between two checks of the log's size while a purge is postponed. On a full disk a purge includes the newest
-/// entries, and healthy members acknowledge those before the first check.
+/// The time between two checks of the log's size while a purge is postponed. On a full disk a purge
+/// includes the newest entries, and healthy members acknowledge those before the first check.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 /// The pause between the steps of a purge, each of which costs a log record.
 const STEP_PAUSE: Duration = Duration::from_millis(50);
@@ -56,7 +56,8 @@ impl Purger {
                 if self.raft.trigger().purge_log(step - 1).await.is_err() {
                     return;
                 }
-                // A later purge would replace this one, so a member that stays behind would postpone all of them.
+                // A later purge would replace this one, so a member that stays behind would
+                // postpone all of them.
                 while self.is_postponed(step).await {
                     if self.is_over_limit() && !failpoint!(RetainLogForFollower) {
                         self.disconnect_members_before(step);
@@ -76,9 +77,10 @@ impl Purger {
         self.wal.stored_bytes() > self.flusher.log_limit_bytes()
     }
 
-    /// How far to purge next on the way to `position`. openraft postpones a purge as a whole, so without steps the entries
-    /// that a member has caught up on would count against the limit. A step ends one entry past the slowest member:
-    /// openraft waits for that member if it is receiving entries, and passes it if it is down.
+    /// How far to purge next on the way to `position`. openraft postpones a purge as a whole, so
+    /// without steps the entries that a member has caught up on would count against the limit. A
+    /// step ends one entry past the slowest member: openraft waits for that member if it is
+    /// receiving entries, and passes it if it is down.
     fn next_step(&self, position: Position) -> Position {
         if self.is_over_limit() {
             return position;

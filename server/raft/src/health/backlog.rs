@@ -1,4 +1,5 @@
-//! Measures how long the oldest log entry has waited for its commit, and the oldest committed entry to be applied.
+//! Measures how long the oldest log entry has waited for its commit, and the oldest committed entry
+//! to be applied.
 //!
 //! Heartbeats may pass while entries do not, so a known leader does not prove progress.
 
@@ -7,7 +8,8 @@ use std::time::Duration;
 
 use keystead_storage::Position;
 
-/// Two minutes of samples by default. Later entries share the last mark, which overstates their age.
+/// Two minutes of samples by default. Later entries share the last mark, which overstates their
+/// age.
 const MAX_MARKS: usize = 1200;
 
 /// The entries that this member waits for.

@@ -1,9 +1,10 @@
 //! Keeps this member from starting an election while the last one may still succeed.
 //!
-//! An election needs three syncs in a row: of the candidate's vote, of the voter's, and of the winner's result. openraft's
-//! timer has a fixed length and runs during them, so with slow disks or links each election would end the previous one.
-//! After a vote, the timer is therefore off for a time that grows with this member's sync and with each election that has
-//! failed. The first election after a leader is never delayed, and neither is a failover or a transfer.
+//! An election needs three syncs in a row: of the candidate's vote, of the voter's, and of the
+//! winner's result. openraft's timer has a fixed length and runs during them, so with slow disks or
+//! links each election would end the previous one. After a vote, the timer is therefore off for a
+//! time that grows with this member's sync and with each election that has failed. The first
+//! election after a leader is never delayed, and neither is a failover or a transfer.
 
 use std::time::Duration;
 
@@ -15,7 +16,8 @@ use crate::member_state::VoteState;
 use crate::member_state::incarnation::random_id;
 use crate::raft_handle::Raft;
 
-/// The backoff doubles this often, to seven election timeouts: several times the longest round trip of a live connection.
+/// The backoff doubles this often, to seven election timeouts: several times the longest round trip
+/// of a live connection.
 const DOUBLINGS: u32 = 3;
 
 /// Runs until it is dropped.

@@ -1,18 +1,22 @@
-//! Elects a new leader without the election timeout, once a majority has seen the leader's process exit.
+//! Elects a new leader without the election timeout, once a majority has seen the leader's process
+//! exit.
 //!
-//! 1. A voter has seen that if the leader has closed all its connections and its peer URLs refuse new ones. Silence never counts.
-//! 2. It reports the loss, with its condition and the end of its log, in its pongs. It stops when the leader connects again.
-//! 3. It pings the other voters. If those that report the same loss are a quorum, the one that ranks best campaigns. They
-//!    all compare the same reports, so the vote is not split.
+//! 1. A voter has seen that if the leader has closed all its connections and its peer URLs refuse
+//!    new ones. Silence never counts.
+//! 2. It reports the loss, with its condition and the end of its log, in its pongs. It stops when
+//!    the leader connects again.
+//! 3. It pings the other voters. If those that report the same loss are a quorum, the one that
+//!    ranks best campaigns. They all compare the same reports, so the vote is not split.
 //!
-//! Connections that the voter has dialled back pass through the leader's peer port, so a restart of a proxy there closes them
-//! too. In that case the leader gets time to connect again.
+//! Connections that the voter has dialled back pass through the leader's peer port, so a restart of
+//! a proxy there closes them too. In that case the leader gets time to connect again.
 //!
-//! Until step 3 nothing in openraft changes, so a minority disturbs no leader. If a step fails, the timeout elects as usual.
-//! Members of earlier releases report nothing, but they vote.
+//! Until step 3 nothing in openraft changes, so a minority disturbs no leader. If a step fails, the
+//! timeout elects as usual. Members of earlier releases report nothing, but they vote.
 //!
-//! The leader may still run, behind a firewall that rejects connections. That is as safe as a leadership transfer: writes and
-//! reads need a quorum, and leases outlast what the old leader may renew (`MemberState::is_confirmed`).
+//! The leader may still run, behind a firewall that rejects connections. That is as safe as a
+//! leadership transfer: writes and reads need a quorum, and leases outlast what the old leader may
+//! renew (`MemberState::is_confirmed`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::pending;
@@ -43,7 +47,8 @@ pub(crate) struct Failover {
     peers: Peers,
     me: u64,
     election_timeout: Duration,
-    /// How long a quorum waits for the reports of the remaining voters, one of which may have a longer log.
+    /// How long a quorum waits for the reports of the remaining voters, one of which may have a
+    /// longer log.
     max_wait: Duration,
     /// The time in which a running leader connects again, which it does for its next heartbeat.
     reconnect_time: Duration,
@@ -83,7 +88,8 @@ impl Failover {
         }
     }
 
-    /// Tries to replace the leader whenever it has no connection. After a restart of this member, it may never have had one.
+    /// Tries to replace the leader whenever it has no connection. After a restart of this member,
+    /// it may never have had one.
     async fn watch(&self, leader: Leader) {
         let Leader::Other { id, .. } = leader else {
             return pending().await;
@@ -132,7 +138,8 @@ impl Failover {
                 leader = leader_id,
                 "a majority has lost the leader; starting an election"
             );
-            // Voters refuse other candidates for a while after a heartbeat, but not that of a transfer.
+            // Voters refuse other candidates for a while after a heartbeat, but not that of a
+            // transfer.
             let transfer = TransferLeaderRequest::new(follower.vote, me, None);
             // If openraft refuses, the timeout elects.
             self.raft.handle_transfer_leader(transfer).await.ok();
@@ -178,11 +185,13 @@ impl Failover {
     }
 }
 
-/// The voter that ranks best among those that can vote for it, whose logs are no longer than its own.
+/// The voter that ranks best among those that can vote for it, whose logs are no longer than its
+/// own.
 fn best(reports: &Reports, voters: &[BTreeSet<u64>]) -> Option<u64> {
     let last = |id: &u64| reports[id].last.map(translate::parse_log_id);
     let condition = |id: &u64| Condition::numbered(reports[id].condition);
-    // An earlier release chooses the longest log and the highest id, as the ranking does if all are fit.
+    // An earlier release chooses the longest log and the highest id, as the ranking does if all are
+    // fit.
     let is_known = reports.keys().all(|id| condition(id).is_some());
     let grade = |id| {
         condition(&id)

@@ -1,4 +1,5 @@
-//! The leader gives the cluster's incarnation its id, in a log entry, so that all members agree on it.
+//! The leader gives the cluster's incarnation its id, in a log entry, so that all members agree on
+//! it.
 
 use std::time::Duration;
 
@@ -12,7 +13,8 @@ use crate::raft_handle::{Raft, member_ids};
 use crate::types::encoding;
 use crate::types::type_config::Proposal;
 
-/// Tries whenever this member leads, and at each `interval`. Returns once the incarnation has an id.
+/// Tries whenever this member leads, and at each `interval`. Returns once the incarnation has an
+/// id.
 pub(crate) async fn establish(
     raft: Raft,
     peers: Peers,
@@ -29,12 +31,14 @@ pub(crate) async fn establish(
     }
 }
 
-/// Proposes an id if none can exist yet, and waits until it is applied. The leader must have applied all earlier terms.
+/// Proposes an id if none can exist yet, and waits until it is applied. The leader must have
+/// applied all earlier terms.
 pub(crate) async fn propose(raft: &Raft, peers: &Peers) {
     let histories = &peers.shared.histories;
     let origin = match histories.own() {
         own if own.is_provisional() => own.origin,
-        // An earlier release skips the entry. So this member may have missed an id that an absent member has.
+        // An earlier release skips the entry. So this member may have missed an id that an absent
+        // member has.
         Incarnation { id: 0, .. } if histories.are_upgraded(&member_ids(raft)) => random_id(),
         _ => return,
     };

@@ -1,7 +1,7 @@
 //! Follows the elections and publishes who leads.
 //!
-//! For observers, this member becomes the leader only after it has applied an entry of its own term. Then everything that
-//! was acknowledged in earlier terms is applied too.
+//! For observers, this member becomes the leader only after it has applied an entry of its own
+//! term. Then everything that was acknowledged in earlier terms is applied too.
 
 use std::sync::Arc;
 
@@ -82,7 +82,8 @@ pub(crate) async fn follow(
                 false => member_state.applied_term(),
                 // A single voter has the newest state that can be had, and serves reads from it.
                 true if membership.membership().voter_ids().eq([me]) => term,
-                // Any other must not act as the leader, for example on leases that it does not know.
+                // Any other must not act as the leader, for example on leases that it does not
+                // know.
                 true => 0,
             };
             (

@@ -1,7 +1,7 @@
 //! Makes a leader step down after quorum loss, as etcd's CheckQuorum does.
 //!
-//! openraft's leader would keep its role for ever. Its heartbeats would keep the members that it still reaches from voting, and
-//! leases would expire while no client can renew them.
+//! openraft's leader would keep its role for ever. Its heartbeats would keep the members that it
+//! still reaches from voting, and leases would expire while no client can renew them.
 
 use std::time::Duration;
 
@@ -29,7 +29,8 @@ pub(crate) struct StepDown {
     interval: Duration,
     /// The leader steps down after this long without a response from a quorum.
     max_wait: Duration,
-    /// How long voters may take to save the result of the election, behind a sync in progress. They respond only after that.
+    /// How long voters may take to save the result of the election, behind a sync in progress. They
+    /// respond only after that.
     save_time: Duration,
 }
 
@@ -78,8 +79,9 @@ impl StepDown {
         (elected.elapsed() < self.save_time && is_quorum(voters, &connected)).then(Instant::now)
     }
 
-    /// openraft has no call for this, so the member votes in the next term for a candidate that does not exist. openraft refuses
-    /// that vote if a quorum has responded meanwhile. Returns false if the core has ended.
+    /// openraft has no call for this, so the member votes in the next term for a candidate that
+    /// does not exist. openraft refuses that vote if a quorum has responded meanwhile. Returns
+    /// false if the core has ended.
     async fn step_down(&self) -> bool {
         let (term, last_index) = {
             let metrics = self.raft.metrics();

@@ -1,8 +1,9 @@
-//! Transfers the leadership to another member, on request, for `handover.rs`, or before this member stops.
+//! Transfers the leadership to another member, on request, for `handover.rs`, or before this member
+//! stops.
 //!
-//! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if the target responded
-//! recently and has almost the whole log. If the target does not take over in time, an election ends the term. If this
-//! member wins it, the transfer starts again.
+//! During a transfer the leader accepts no proposals and sends no heartbeats. So it starts only if
+//! the target responded recently and has almost the whole log. If the target does not take over in
+//! time, an election ends the term. If this member wins it, the transfer starts again.
 
 use std::cell::LazyCell;
 use std::time::Duration;
@@ -86,8 +87,8 @@ impl LeadershipTransfer {
         })
     }
 
-    /// Transfers the leadership to the best voter that is ready. Gives up soon, because stopping without a transfer only
-    /// costs an election.
+    /// Transfers the leadership to the best voter that is ready. Gives up soon, because stopping
+    /// without a transfer only costs an election.
     pub(crate) async fn before_stop(&self) {
         let metrics = self.raft.metrics().borrow_watched().clone();
         let voters = metrics.membership_config.membership().voter_ids();
@@ -137,8 +138,8 @@ impl LeadershipTransfer {
                     begun.map_err(|_| Refusal::Stopped)?;
                 }
                 Progress::NotYet => {
-                    // No metric changes when a response becomes too old, so the state is also checked after a heartbeat
-                    // interval.
+                    // No metric changes when a response becomes too old, so the state is also
+                    // checked after a heartbeat interval.
                     let next = timeout(self.heartbeat, metrics.changed()).await;
                     if let Ok(Err(_)) = next {
                         return Err(Refusal::Stopped);
@@ -199,8 +200,8 @@ impl LeadershipTransfer {
         wait < Some(self.election_timeout * 2 / 5)
     }
 
-    /// The other voter among `candidates` that ranks best, and then takes over soonest. It must have
-    /// almost all committed entries. `None` also if this member does not lead.
+    /// The other voter among `candidates` that ranks best, and then takes over soonest. It must
+    /// have almost all committed entries. `None` also if this member does not lead.
     pub(crate) fn successor(&self, candidates: impl Iterator<Item = u64>) -> Option<u64> {
         let table = self.peers.shared.member_state.table.lock();
         let metrics = self.raft.metrics();

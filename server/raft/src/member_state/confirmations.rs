@@ -1,5 +1,5 @@
-//! When the other members last confirmed this leader. A response to a heartbeat proves that its sender had voted for no
-//! later leader when the heartbeat was sent.
+//! When the other members last confirmed this leader. A response to a heartbeat proves that its
+//! sender had voted for no later leader when the heartbeat was sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

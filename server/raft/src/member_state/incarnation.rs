@@ -1,5 +1,5 @@
-//! This member's incarnation, in memory and in its data directory. The state machine sets it from the log, and the
-//! connections set it from what other members report (`peers/histories.rs`).
+//! This member's incarnation, in memory and in its data directory. The state machine sets it from
+//! the log, and the connections set it from what other members report (`peers/histories.rs`).
 
 use std::collections::hash_map::RandomState;
 use std::hash::BuildHasher as _;
@@ -44,7 +44,8 @@ impl OwnIncarnation {
         if self.get().id != 0 {
             return;
         }
-        // A full disk must not stop the member. After a restart, it learns the incarnation from the others again.
+        // A full disk must not stop the member. After a restart, it learns the incarnation from the
+        // others again.
         if let Some(Err(error)) = data_dir.as_deref().map(|dir| new.write(dir)) {
             tracing::warn!(%error, "could not store the incarnation of the cluster");
         }

@@ -1,7 +1,8 @@
-//! This member's state for all threads: what it has applied, whether it leads, and how much waits for a flush. Reading it
-//! does not involve the core thread.
+//! This member's state for all threads: what it has applied, whether it leads, and how much waits
+//! for a flush. Reading it does not involve the core thread.
 //!
-//! Written by the log storage, the state machine, the flusher and the leadership task; read by `Consensus`.
+//! Written by the log storage, the state machine, the flusher and the leadership task; read by
+//! `Consensus`.
 
 mod confirmations;
 pub(crate) mod incarnation;
@@ -72,7 +73,8 @@ pub(crate) struct MemberState {
     pub(crate) retention: OnceLock<Duration>,
     pub(crate) cadence: Cadence,
     begun: Instant,
-    /// When this member last heard from the leader that it follows, in milliseconds after `begun`. Zero means never.
+    /// When this member last heard from the leader that it follows, in milliseconds after `begun`.
+    /// Zero means never.
     heard_leader: AtomicU64,
     /// When this member last stopped leading.
     led_until: Mutex<Option<Instant>>,
@@ -180,8 +182,9 @@ impl MemberState {
         self.vote.send_replace(VoteState::Saving);
     }
 
-    /// Whether this member is the leader, given openraft's `state` and `term`. openraft updates those only after it has saved a
-    /// vote, so with a disk that hangs they would show a leader long after another one was elected.
+    /// Whether this member is the leader, given openraft's `state` and `term`. openraft updates
+    /// those only after it has saved a vote, so with a disk that hangs they would show a leader
+    /// long after another one was elected.
     pub(crate) fn is_leader(&self, state: ServerState, term: u64) -> bool {
         state.is_leader() && self.vote_term.load(Ordering::Acquire) <= term
     }
@@ -197,7 +200,8 @@ impl MemberState {
         }
     }
 
-    /// Records the membership in force. In Raft a membership is in force as soon as it is in the log.
+    /// Records the membership in force. In Raft a membership is in force as soon as it is in the
+    /// log.
     pub(crate) fn set_membership(&self, membership: &Membership) {
         let mut voters = membership.voter_ids();
         let lone = voters.next() == Some(self.member_id) && voters.next().is_none();
@@ -205,8 +209,8 @@ impl MemberState {
         self.take_back_membership(membership);
     }
 
-    /// Records the earlier membership that is in force again after a later one was truncated. This never makes the member
-    /// the lone voter.
+    /// Records the earlier membership that is in force again after a later one was truncated. This
+    /// never makes the member the lone voter.
     pub(crate) fn take_back_membership(&self, membership: &Membership) {
         let learner = membership
             .non_write_voter_ids()
@@ -215,8 +219,9 @@ impl MemberState {
         self.addresses.learn(membership);
     }
 
-    /// Called when the end of the log is truncated: the latest membership may be gone, and openraft reports the one in force
-    /// later. Until then the member does not count as the lone voter. A lone voter that leads never truncates its log.
+    /// Called when the end of the log is truncated: the latest membership may be gone, and openraft
+    /// reports the one in force later. Until then the member does not count as the lone voter. A
+    /// lone voter that leads never truncates its log.
     pub(crate) fn doubt_membership(&self) {
         self.lone_voter.store(false, Ordering::Release);
     }
@@ -229,8 +234,9 @@ impl MemberState {
         self.lone_voter.load(Ordering::Acquire)
     }
 
-    /// Whether the applied state is current without asking another member: no other member can lead, and nothing that was
-    /// acknowledged in an earlier term is missing. (An entry is applied here before it is acknowledged.)
+    /// Whether the applied state is current without asking another member: no other member can
+    /// lead, and nothing that was acknowledged in an earlier term is missing. (An entry is applied
+    /// here before it is acknowledged.)
     pub(crate) fn reads_are_current(&self) -> bool {
         self.is_lone_voter() && self.is_leading()
     }
@@ -277,8 +283,8 @@ impl MemberState {
 
     /// Whether a quorum has confirmed this leader less than an election `timeout` ago.
     ///
-    /// A transfer or a failover may have elected another leader since. Renewals are safe all the same: that leader was elected
-    /// after the confirmation, and adds `timeout` to every lease.
+    /// A transfer or a failover may have elected another leader since. Renewals are safe all the
+    /// same: that leader was elected after the confirmation, and adds `timeout` to every lease.
     pub(crate) fn is_confirmed(
         &self,
         metrics: &RaftMetrics<TypeConfig>,

@@ -1,4 +1,5 @@
-//! The peer URLs at which the members are dialled. They come from the latest membership, and are looked up for every dial.
+//! The peer URLs at which the members are dialled. They come from the latest membership, and are
+//! looked up for every dial.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use crate::types::member_info::Membership;
 pub(crate) struct PeerUrls(Mutex<BTreeMap<u64, Vec<String>>>);
 
 impl PeerUrls {
-    /// Adds the addresses in a membership. Members that it lacks keep theirs, because the membership may be rolled back.
+    /// Adds the addresses in a membership. Members that it lacks keep theirs, because the
+    /// membership may be rolled back.
     pub(crate) fn learn(&self, membership: &Membership) {
         let nodes = membership.nodes();
         self.0

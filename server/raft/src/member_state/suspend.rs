@@ -1,5 +1,6 @@
-//! Detects that the machine was suspended. openraft uses a clock that stops during a suspend. After the machine resumes, an old
-//! acknowledgement therefore looks recent to a leader that may have been replaced in the meantime.
+//! Detects that the machine was suspended. openraft uses a clock that stops during a suspend. After
+//! the machine resumes, an old acknowledgement therefore looks recent to a leader that may have
+//! been replaced in the meantime.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -48,8 +49,9 @@ impl SuspendDetector {
     }
 }
 
-/// Returns the total time in suspend and the time on the clock that stops, in milliseconds. The clock that stops is read last, so
-/// that a thread that is interrupted between the readings sees a shorter suspend, never one that did not happen.
+/// Returns the total time in suspend and the time on the clock that stops, in milliseconds. The
+/// clock that stops is read last, so that a thread that is interrupted between the readings sees a
+/// shorter suspend, never one that did not happen.
 fn read_clocks() -> (u64, u64) {
     let boot = time_since_boot().as_millis() as u64;
     let awake = time_awake().as_millis() as u64;

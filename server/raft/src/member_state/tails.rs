@@ -1,5 +1,5 @@
-//! State that is shared between the member and the readers of the applied log. The state machine publishes how far they
-//! may read, and they report to the flusher which entries they still need.
+//! State that is shared between the member and the readers of the applied log. The state machine
+//! publishes how far they may read, and they report to the flusher which entries they still need.
 
 use keystead_storage::Position;
 use parking_lot::Mutex;
@@ -14,8 +14,8 @@ pub struct Head {
     pub position: Position,
     /// The store's revision at that position.
     pub revision: i64,
-    /// The position of the last snapshot from another member. Until the log is purged, its entries before this position
-    /// may be ones that were never committed.
+    /// The position of the last snapshot from another member. Until the log is purged, its entries
+    /// before this position may be ones that were never committed.
     pub(crate) installed: Position,
 }
 
@@ -67,8 +67,8 @@ impl Tails {
         self.needed.lock().iter().flatten().copied().collect()
     }
 
-    /// The oldest entry that any reader needs, in a log that begins at `first`. A reader that the purges have overtaken
-    /// does not count, because it needs a snapshot anyway.
+    /// The oldest entry that any reader needs, in a log that begins at `first`. A reader that the
+    /// purges have overtaken does not count, because it needs a snapshot anyway.
     pub(crate) fn oldest_needed(&self, first: Position) -> Option<Position> {
         let needed = self.needed().into_iter();
         needed.filter(|index| index + 1 >= first).min()

@@ -1,4 +1,5 @@
-//! Counts the snapshots that this member is sending. While there is one, the flusher retains more of the log.
+//! Counts the snapshots that this member is sending. While there is one, the flusher retains more
+//! of the log.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

@@ -1,8 +1,8 @@
-//! The leader's part of the start mode `auto`: it admits the members that ask to join (`starting/auto.rs`), and removes
-//! those that have left for good.
+//! The leader's part of the start mode `auto`: it admits the members that ask to join
+//! (`starting/auto.rs`), and removes those that have left for good.
 //!
-//! Neither can cost the quorum. A new member is a learner until it has caught up, only members that are down are removed,
-//! and every change passes the checks in `rules.rs`.
+//! Neither can cost the quorum. A new member is a learner until it has caught up, only members that
+//! are down are removed, and every change passes the checks in `rules.rs`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,13 +13,13 @@ use tokio::time::Instant;
 
 use super::{MemberChange, Members};
 
-/// A member that is not permanent is removed after it was down for this many election timeouts. A restart with stale DNS
-/// takes half as long.
+/// A member that is not permanent is removed after it was down for this many election timeouts. A
+/// restart with stale DNS takes half as long.
 const DEPARTURE_TIMEOUTS: u32 = 60;
 
 impl Members {
-    /// Makes `candidate` a member, in place of a former one with its peer URLs. Returns the id that it must use, or why it
-    /// must wait. `None` if this member does not lead. Safe to repeat.
+    /// Makes `candidate` a member, in place of a former one with its peer URLs. Returns the id that
+    /// it must use, or why it must wait. `None` if this member does not lead. Safe to repeat.
     pub(crate) async fn admit(&self, candidate: Member) -> Option<Result<u64, String>> {
         if !self.leads() {
             return None;
@@ -45,7 +45,8 @@ impl Members {
             if former.client_urls.is_empty() && !self.has_responded(id) {
                 return Some(Ok(id));
             }
-            // It may have voted or acknowledged entries, so it must not return without them under the same id.
+            // It may have voted or acknowledged entries, so it must not return without them under
+            // the same id.
             if let Err(refusal) = self.change(&MemberChange::Remove(id)).await {
                 return Some(Err(format!(
                     "the former member {id:x} cannot be removed yet: {refusal}"
@@ -72,8 +73,8 @@ impl Members {
         })
     }
 
-    /// While this member leads, removes the members that are not permanent and stay down. Returns at once in other start
-    /// modes.
+    /// While this member leads, removes the members that are not permanent and stay down. Returns
+    /// at once in other start modes.
     pub(crate) async fn remove_departed(self: Arc<Self>) {
         let Some(permanent) = &self.permanent_peer_urls else {
             return;

@@ -1,10 +1,10 @@
-//! Membership changes. The leader checks each change and writes it as one log entry, which contains all members. After the
-//! cluster was created, the membership changes in no other way.
+//! Membership changes. The leader checks each change and writes it as one log entry, which contains
+//! all members. After the cluster was created, the membership changes in no other way.
 //!
-//! A membership is in force as soon as its entry is in the log. If the change adds a voter that is not running yet, the
-//! entry may not be committed until it runs. The request therefore succeeds as soon as a quorum of the previous voters
-//! has the entry on disk. That is safe: the next leader needs the vote of one of them, by the old membership and by the new
-//! one, so it has the entry.
+//! A membership is in force as soon as its entry is in the log. If the change adds a voter that is
+//! not running yet, the entry may not be committed until it runs. The request therefore succeeds as
+//! soon as a quorum of the previous voters has the entry on disk. That is safe: the next leader
+//! needs the vote of one of them, by the old membership and by the new one, so it has the entry.
 
 mod automatic;
 mod rules;
@@ -75,8 +75,8 @@ impl Members {
         }
     }
 
-    /// The members in the latest membership, with the names and client URLs that they published, as far as they are applied
-    /// here.
+    /// The members in the latest membership, with the names and client URLs that they published, as
+    /// far as they are applied here.
     pub(crate) fn list(&self) -> Vec<Member> {
         let membership = self.metrics().membership_config;
         published_members(membership.membership(), &self.reader)
@@ -85,8 +85,9 @@ impl Members {
     /// Makes a change and returns the new members.
     ///
     /// # Errors
-    /// [`Refusal::NotLeader`] and the refusals in `rules`: nothing was changed. [`Refusal::Timeout`],
-    /// [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have been made, or may still be.
+    /// [`Refusal::NotLeader`] and the refusals in `rules`: nothing was changed.
+    /// [`Refusal::Timeout`], [`Refusal::LeaderLost`] and [`Refusal::Stopped`]: the change may have
+    /// been made, or may still be.
     pub(crate) async fn change(&self, change: &MemberChange) -> Result<Vec<Member>, Refusal> {
         let changing = async {
             let _turn = self.turn.lock().await;
@@ -175,8 +176,9 @@ impl Members {
         written.map(drop).map_err(write_error)
     }
 
-    /// Waits until a quorum of the previous voters has the change on disk but a quorum of the new voters does not. If the
-    /// new voters have it too, it will be applied soon, and `write` returns.
+    /// Waits until a quorum of the previous voters has the change on disk but a quorum of the new
+    /// voters does not. If the new voters have it too, it will be applied soon, and `write`
+    /// returns.
     fn on_quorum_of(&self, before: Arc<StoredMembership>) -> impl Future<Output = ()> {
         let mut metrics = self.raft.metrics();
         let grace = 2 * self.heartbeat;

@@ -1,5 +1,5 @@
-//! Decides whether a membership change is allowed: etcd's checks, in etcd's order. The leader calls it before it writes the
-//! entry. No I/O.
+//! Decides whether a membership change is allowed: etcd's checks, in etcd's order. The leader calls
+//! it before it writes the entry. No I/O.
 
 use std::time::Duration;
 
@@ -26,10 +26,11 @@ pub enum MemberChange {
     Promote(u64),
 }
 
-/// A learner must have this share of the leader's log, in percent, before it can become a voter. As in etcd.
+/// A learner must have this share of the leader's log, in percent, before it can become a voter. As
+/// in etcd.
 const READY_PERCENT: u64 = 90;
-/// A member counts for the quorum after it has been connected for this long, so that one that keeps failing does not. As in
-/// etcd.
+/// A member counts for the quorum after it has been connected for this long, so that one that keeps
+/// failing does not. As in etcd.
 const HEALTH_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What the leader knows about the cluster.
@@ -38,7 +39,8 @@ pub(super) struct Facts<'a> {
     pub(super) members: &'a [Member],
     /// Whether a member with this id was removed.
     pub(super) was_removed: &'a dyn Fn(u64) -> bool,
-    /// How long another member has been connected; `None` if it does not respond. Not called for the leader itself.
+    /// How long another member has been connected; `None` if it does not respond. Not called for
+    /// the leader itself.
     pub(super) connected_for: &'a dyn Fn(u64) -> Option<Duration>,
     /// The number of log entries that a member has on disk.
     pub(super) entries: &'a dyn Fn(u64) -> u64,
@@ -90,7 +92,8 @@ impl Facts<'_> {
         self.members.iter().filter(|member| !member.is_learner)
     }
 
-    /// The number of voters that have been connected for some time, and have the grade `least` or better.
+    /// The number of voters that have been connected for some time, and have the grade `least` or
+    /// better.
     fn active(&self, least: Grade) -> usize {
         let is_healthy = |id| (self.connected_for)(id).is_some_and(|it| it >= HEALTH_INTERVAL);
         let is_active = |member: &&Member| member.id == self.leader || is_healthy(member.id);

@@ -1,10 +1,11 @@
 //! The members' agreement on formats: a record enters the log only if every member can apply it.
 //!
-//! Each member says in every handshake which formats it understands. The member that proposes a record checks it, and the leader
-//! checks forwarded records again. See `keystead_state::Format`.
+//! Each member says in every handshake which formats it understands. The member that proposes a
+//! record checks it, and the leader checks forwarded records again. See `keystead_state::Format`.
 //!
-//! A record does not need its author, so it loses that instead of being refused. An author raises the format only in a new
-//! cluster: an upgraded one must be able to go back until its operator decides otherwise.
+//! A record does not need its author, so it loses that instead of being refused. An author raises
+//! the format only in a new cluster: an upgraded one must be able to go back until its operator
+//! decides otherwise.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -47,7 +48,8 @@ impl Agreement {
     /// Notes the newest format that a member understands.
     ///
     /// # Errors
-    /// The member is too old for the cluster, so its connection must be closed. The text is for the operators of both.
+    /// The member is too old for the cluster, so its connection must be closed. The text is for the
+    /// operators of both.
     pub(crate) fn meet(&self, member: u64, newest: Format) -> Result<(), String> {
         self.understood.lock().insert(member, newest);
         if newest < Format::AUTHORS {
@@ -63,7 +65,8 @@ impl Agreement {
         Ok(())
     }
 
-    /// Prepares a record of this member for the log. `members` returns the ids of all members, learners included.
+    /// Prepares a record of this member for the log. `members` returns the ids of all members,
+    /// learners included.
     ///
     /// # Errors
     /// [`Refusal::NotUnderstood`].
@@ -79,7 +82,8 @@ impl Agreement {
         self.agree(record, members)
     }
 
-    /// Like [`admit`](Self::admit), for a record that a member forwarded whose newest format is `sender`.
+    /// Like [`admit`](Self::admit), for a record that a member forwarded whose newest format is
+    /// `sender`.
     ///
     /// # Errors
     /// [`Refusal::NotUnderstood`].
@@ -92,7 +96,8 @@ impl Agreement {
         let sent_bytes = encoded.len();
         let mut record = Record::decode(encoded).map_err(not_understood)?;
         keep_known_fields(&mut record).map_err(not_understood)?;
-        // Members of the first format pass on whatever fields their clients send. Later ones send only fields with a meaning.
+        // Members of the first format pass on whatever fields their clients send. Later ones send
+        // only fields with a meaning.
         if sender > Format::FIRST && record.encoded_len() != sent_bytes {
             return Err(not_understood(
                 "a record has a field that the leader's release does not know",
@@ -102,8 +107,8 @@ impl Agreement {
         Ok(record)
     }
 
-    /// Whether the cluster got its first key from this release, as far as this member has seen. The response lasts, because a
-    /// founder may start only after the first writes.
+    /// Whether the cluster got its first key from this release, as far as this member has seen. The
+    /// response lasts, because a founder may start only after the first writes.
     fn is_new_cluster(&self) -> bool {
         if self.reader.store().current() == 1 {
             self.had_first_write.store(true, Ordering::Relaxed);

@@ -1,7 +1,7 @@
 //! Stops a member that runs on a clone of the data of another running process.
 //!
-//! The cluster reaches the original at the member's peer URLs. So a member asks these URLs once after its start, and finds
-//! either itself or that other process.
+//! The cluster reaches the original at the member's peer URLs. So a member asks these URLs once
+//! after its start, and finds either itself or that other process.
 
 use keystead_storage::halt::halt;
 

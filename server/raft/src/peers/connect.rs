@@ -1,4 +1,5 @@
-//! Gets a connection to a member, with its handshake done: by dialling it, or by asking it to dial back.
+//! Gets a connection to a member, with its handshake done: by dialling it, or by asking it to dial
+//! back.
 
 use std::io;
 use std::pin::pin;
@@ -20,12 +21,14 @@ pub(crate) async fn connect(
 ) -> Result<OpenConnection, HandshakeError> {
     let mut direct = pin!(directly(shared, target, purpose));
     match timeout(shared.timing.election / 4, &mut direct).await {
-        // Invalid data is a refused certificate or another protocol, which the operator must correct.
+        // Invalid data is a refused certificate or another protocol, which the operator must
+        // correct.
         Ok(Err(HandshakeError::Io(error))) if error.kind() != io::ErrorKind::InvalidData => {
             tokio::select! {
                 biased;
                 connection = by_dial_back(shared, target, purpose) => connection.ok_or(error.into()),
-                // The fault may also have lost the request for a dial back. Once it ends, a direct dial succeeds sooner.
+                // The fault may also have lost the request for a dial back. Once it ends, a direct
+                // dial succeeds sooner.
                 connection = redial(shared, target, purpose) => Ok(connection),
             }
         }
@@ -67,7 +70,8 @@ async fn redial(shared: &Shared, target: u64, purpose: ConnectionPurpose) -> Ope
     }
 }
 
-/// Whether every peer URL of `target` refuses connections. Sends no handshake, which would displace a connection in use.
+/// Whether every peer URL of `target` refuses connections. Sends no handshake, which would displace
+/// a connection in use.
 pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
     let urls = shared.member_state.addresses.of(target);
     for url in &urls {
@@ -79,7 +83,8 @@ pub(crate) async fn is_refused(shared: &Shared, target: u64) -> bool {
     !urls.is_empty()
 }
 
-/// Asks for a dial back now, and again whenever `target` connects: the hanging dial may go to the address of its former host.
+/// Asks for a dial back now, and again whenever `target` connects: the hanging dial may go to the
+/// address of its former host.
 async fn until_dialled_back(
     shared: &Shared,
     target: u64,
@@ -102,7 +107,8 @@ async fn by_dial_back(
     let has_dialled = !shared.member_state.addresses.of(target).is_empty();
     let connection = tokio::select! {
         biased;
-        // The member may have died, and requests for it must not wait until its successor has long been elected.
+        // The member may have died, and requests for it must not wait until its successor has long
+        // been elected.
         () = shared.inbound.all_closed(target) => None,
         connection = shared.dial_backs.request_connection(target, shared.dialler.limit) => connection,
     }?;
@@ -141,7 +147,8 @@ async fn greet(
     Ok(connection)
 }
 
-/// A listener that refuses the connection sends its claim too, so that the right one of the two members stops.
+/// A listener that refuses the connection sends its claim too, so that the right one of the two
+/// members stops.
 async fn compare_histories(
     shared: &Shared,
     target: u64,

@@ -1,7 +1,8 @@
 //! Opens sockets to peer URLs.
 //!
-//! Each step of a dial has its own time limit, so the limit applies to one round trip and not to their sum. Name
-//! resolution has only the resolver's limits: it may need seconds to get past a silent name server.
+//! Each step of a dial has its own time limit, so the limit applies to one round trip and not to
+//! their sum. Name resolution has only the resolver's limits: it may need seconds to get past a
+//! silent name server.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -132,8 +133,9 @@ fn unusable(local_ip: IpAddr, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), text)
 }
 
-/// The error that shows that nothing accepts connections at a peer URL within `limit`. `None` if something does, and after
-/// a failure on this host, such as a lack of file descriptors or a DNS outage.
+/// The error that shows that nothing accepts connections at a peer URL within `limit`. `None` if
+/// something does, and after a failure on this host, such as a lack of file descriptors or a DNS
+/// outage.
 pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Error> {
     use io::ErrorKind::{
         AddrNotAvailable, ConnectionRefused, HostUnreachable, NetworkUnreachable, NotFound,
@@ -161,15 +163,16 @@ pub(crate) async fn why_unreachable(url: &str, limit: Duration) -> Option<io::Er
     })
 }
 
-/// Tells a name that does not exist from a failed lookup, which the standard library's error does not. It blocks.
+/// Tells a name that does not exist from a failed lookup, which the standard library's error does
+/// not. It blocks.
 fn is_unknown_name(authority: &str) -> bool {
     use dns_lookup::LookupErrorKind::{NoData, NoName};
     let host = authority.rsplit_once(':').map(|(host, _)| host);
     dns_lookup::getaddrinfo(host, None, None).is_err_and(|it| matches!(it.kind(), NoData | NoName))
 }
 
-/// The host name that the certificate must contain. For a Unix socket it is the file name if that looks like an address, as in
-/// `localhost:2380`, or else `localhost`.
+/// The host name that the certificate must contain. For a Unix socket it is the file name if that
+/// looks like an address, as in `localhost:2380`, or else `localhost`.
 fn host(authority: &str) -> &str {
     match authority.rsplit_once(':') {
         Some((host, _)) if !host.contains('/') => host,

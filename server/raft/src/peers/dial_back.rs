@@ -1,4 +1,5 @@
-//! Lets a member use connections that the other side dialled, when it cannot dial that member itself.
+//! Lets a member use connections that the other side dialled, when it cannot dial that member
+//! itself.
 //!
 //! ```text
 //!  A cannot dial B     A ── PeerResponse(DialBack) ───► B    on the connection for calls that B has opened
@@ -6,8 +7,8 @@
 //!                      A ── Hello(its purpose) ───────► B    from here on as if A had dialled
 //! ```
 //!
-//! So two members can talk if either can dial the other. Otherwise the followers of a leader whose port stalls would hear its
-//! heartbeats, and could neither use it nor replace it.
+//! So two members can talk if either can dial the other. Otherwise the followers of a leader whose
+//! port stalls would hear its heartbeats, and could neither use it nor replace it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -19,7 +20,8 @@ use tokio::time::timeout;
 
 use super::socket::OpenConnection;
 
-/// Requests of other members that wait for this one to dial. A member asks once for each of its few connections.
+/// Requests of other members that wait for this one to dial. A member asks once for each of its few
+/// connections.
 const WAITING_REQUESTS: usize = 32;
 
 /// Both roles of this member: it asks others to dial back, and they ask it.
@@ -32,7 +34,8 @@ pub(crate) struct DialBacks {
 /// A member that dialled this one.
 #[derive(Default)]
 struct Caller {
-    /// The responses on its connection for calls. `None` after it ignored a request, until it is heard again.
+    /// The responses on its connection for calls. `None` after it ignored a request, until it is
+    /// heard again.
     responses: Option<mpsc::WeakSender<PeerResponse>>,
     /// The dials that wait for a connection from it.
     waiting: VecDeque<oneshot::Sender<OpenConnection>>,
@@ -53,7 +56,8 @@ impl DialBacks {
         self.callers.lock().entry(member).or_default().responses = Some(responses.downgrade());
     }
 
-    /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none comes within `max_wait`.
+    /// Asks `member` for a connection. Returns `None` if there is no way to ask it, or if none
+    /// comes within `max_wait`.
     pub(crate) async fn request_connection(
         &self,
         member: u64,
@@ -77,7 +81,8 @@ impl DialBacks {
         connection.ok()
     }
 
-    /// Passes a connection from `member` to the dial that has waited longest. Closes it if none waits any more.
+    /// Passes a connection from `member` to the dial that has waited longest. Closes it if none
+    /// waits any more.
     pub(crate) fn deliver(&self, member: u64, mut connection: OpenConnection) {
         let mut callers = self.callers.lock();
         let Some(caller) = callers.get_mut(&member) else {
@@ -91,7 +96,8 @@ impl DialBacks {
         }
     }
 
-    /// Notes that `member` asks this one to dial it. If too many requests wait, it asks again later.
+    /// Notes that `member` asks this one to dial it. If too many requests wait, it asks again
+    /// later.
     pub(crate) fn request(&self, member: u64) {
         self.requests.try_send(member).ok();
     }

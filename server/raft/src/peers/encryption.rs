@@ -1,4 +1,5 @@
-//! TLS between members, with the crate `keystead-tls`. The other files in this directory only see a [`Socket`].
+//! TLS between members, with the crate `keystead-tls`. The other files in this directory only see a
+//! [`Socket`].
 
 use std::io;
 use std::sync::Arc;
@@ -46,8 +47,8 @@ pub(crate) enum Accepted {
 /// An accepted connection whose TLS handshake is complete.
 pub(crate) struct Opened {
     pub(crate) socket: Box<dyn Socket>,
-    /// Why the caller must be refused. A revoked certificate passes the TLS handshake, because a removed member has one
-    /// and must learn of its removal.
+    /// Why the caller must be refused. A revoked certificate passes the TLS handshake, because a
+    /// removed member has one and must learn of its removal.
     pub(crate) refusal: Option<String>,
 }
 

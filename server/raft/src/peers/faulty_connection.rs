@@ -1,5 +1,6 @@
-//! A connection between simulated hosts with faults on a single connection: delayed, lost or truncated data, and a limited
-//! bandwidth. turmoil itself can only break the link between two hosts.
+//! A connection between simulated hosts with faults on a single connection: delayed, lost or
+//! truncated data, and a limited bandwidth. turmoil itself can only break the link between two
+//! hosts.
 
 use std::cell::RefCell;
 use std::io;
@@ -26,7 +27,8 @@ pub type Endpoints = (IpAddr, IpAddr);
 pub enum WriteOutcome {
     /// It is delivered.
     Sent,
-    /// It is delayed, with everything after it on this connection, as if a packet was lost and sent again.
+    /// It is delayed, with everything after it on this connection, as if a packet was lost and sent
+    /// again.
     Late(Duration),
     /// This many bytes are delivered, then the connection breaks.
     Cut(usize),
@@ -91,8 +93,8 @@ pub(crate) struct FaultyConnection {
     send_state: SendState,
     /// The other host and this one.
     inbound: (IpAddr, IpAddr),
-    /// The next bytes to read, and when they have passed a link of limited bandwidth. Each connection has one packet on
-    /// the link at a time, so connections share it fairly.
+    /// The next bytes to read, and when they have passed a link of limited bandwidth. Each
+    /// connection has one packet on the link at a time, so connections share it fairly.
     packet: Option<(Bytes, Pin<Box<Sleep>>)>,
 }
 

@@ -6,8 +6,9 @@
 //! body    one message of peer.proto
 //! ```
 //!
-//! TCP's own checksum has only 16 bits and is not preserved across proxies, and the messages become replicated state.
-//! So every frame has a checksum. A checksum mismatch closes the connection, and openraft sends the entries again.
+//! TCP's own checksum has only 16 bits and is not preserved across proxies, and the messages become
+//! replicated state. So every frame has a checksum. A checksum mismatch closes the connection, and
+//! openraft sends the entries again.
 
 use std::io;
 use std::sync::Arc;
@@ -23,13 +24,13 @@ use crate::metrics::PeerMetrics;
 const HEAD_BYTES: usize = 8;
 /// The limit for a message before the handshake is complete.
 pub(crate) const HANDSHAKE_BYTES: usize = 64 << 10;
-/// The limit for any other message. The log is sent in messages of a few megabytes, but a single request may be as large as
-/// its own limit allows.
+/// The limit for any other message. The log is sent in messages of a few megabytes, but a single
+/// request may be as large as its own limit allows.
 pub(crate) const MAX_BYTES: usize = 1 << 30;
 /// The least size of a new read buffer.
 const READ_BYTES: usize = 64 << 10;
-/// Shorter bodies are copied. Otherwise a small log entry would keep the whole read buffer in memory, and the next read
-/// would need another buffer.
+/// Shorter bodies are copied. Otherwise a small log entry would keep the whole read buffer in
+/// memory, and the next read would need another buffer.
 const COPIED_BYTES: usize = 8 << 10;
 
 /// Appends `message` as a frame.
@@ -107,8 +108,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         &self.buffer
     }
 
-    /// Returns the next message, or `None` if the peer closed the connection between two messages. Cancel-safe: dropping the
-    /// future loses no data.
+    /// Returns the next message, or `None` if the peer closed the connection between two messages.
+    /// Cancel-safe: dropping the future loses no data.
     pub(crate) async fn next<M: Message + Default>(&mut self) -> io::Result<Option<M>> {
         loop {
             if let Some(body) = self.cut()? {
@@ -118,7 +119,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 self.report_progress();
             }
             let missing = self.frame_bytes()?.saturating_sub(self.buffer.len());
-            // More room may move what was read so far, so a frame that fits is completed where it is.
+            // More room may move what was read so far, so a frame that fits is completed where it
+            // is.
             if self.buffer.is_empty() || missing > self.buffer.capacity() - self.buffer.len() {
                 self.buffer.reserve(missing.max(READ_BYTES));
             }
@@ -136,7 +138,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// The length of the frame at the front of the buffer; the length of a header while that is incomplete.
+    /// The length of the frame at the front of the buffer; the length of a header while that is
+    /// incomplete.
     fn frame_bytes(&self) -> io::Result<usize> {
         let Some(length) = self.buffer.first_chunk() else {
             return Ok(HEAD_BYTES);

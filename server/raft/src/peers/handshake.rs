@@ -1,5 +1,5 @@
-//! The handshake of a connection between members: both sides say who they are and what the connection is for, and both check
-//! it.
+//! The handshake of a connection between members: both sides say who they are and what the
+//! connection is for, and both check it.
 //! A connection whose handshake fails is logged and closed; no message on it is obeyed.
 
 use std::io;
@@ -14,7 +14,8 @@ use super::frame::{self, FrameReader};
 
 /// The only version of the protocol between members.
 const VERSION: u32 = 1;
-/// How the refusals of a caller from another cluster, and of one that expects another member, begin.
+/// How the refusals of a caller from another cluster, and of one that expects another member,
+/// begin.
 pub(crate) const OTHER_CLUSTER: &str = "cluster ID mismatch";
 pub(crate) const OTHER_MEMBER: &str = "member ID mismatch";
 

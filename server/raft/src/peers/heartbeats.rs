@@ -1,11 +1,13 @@
-//! The leader's heartbeats to one member. They leave at their interval, however long their responses take.
+//! The leader's heartbeats to one member. They leave at their interval, however long their
+//! responses take.
 //!
-//! openraft sends a heartbeat only after the previous one has returned, and refuses writes unless a quorum has
-//! acknowledged one that was *sent* recently. A distant or congested link would then stop all writes. So several
-//! heartbeats are in flight here, and openraft gets any response as that to its latest one.
+//! openraft sends a heartbeat only after the previous one has returned, and refuses writes unless a
+//! quorum has acknowledged one that was *sent* recently. A distant or congested link would then
+//! stop all writes. So several heartbeats are in flight here, and openraft gets any response as
+//! that to its latest one.
 //!
-//! Its times of acknowledgement therefore measure silence, and do not prove leadership. Reads ask the voters themselves,
-//! and renewals use the true times in `member_state/confirmations.rs`.
+//! Its times of acknowledgement therefore measure silence, and do not prove leadership. Reads ask
+//! the voters themselves, and renewals use the true times in `member_state/confirmations.rs`.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,11 +23,14 @@ use super::translate::{self, AppendResult};
 use super::{PeerConnections, Shared};
 use crate::types::type_config::TypeConfig;
 
-/// A heartbeat is forgotten after this many election timeouts, which bounds those to a member whose disk hangs.
+/// A heartbeat is forgotten after this many election timeouts, which bounds those to a member whose
+/// disk hangs.
 const FORGOTTEN_AFTER: u32 = 10;
-/// The shortest time between two warnings about late heartbeats to one member. The metric counts all of them.
+/// The shortest time between two warnings about late heartbeats to one member. The metric counts
+/// all of them.
 const LATE_WARNING_INTERVAL: Duration = Duration::from_secs(10);
-/// How many heartbeats give one sample of the round-trip time: a second's worth with the default interval.
+/// How many heartbeats give one sample of the round-trip time: a second's worth with the default
+/// interval.
 const HEARTBEATS_PER_SAMPLE: u64 = 10;
 
 /// Yields when the heartbeat was sent and its response, unless it fails.
@@ -57,8 +62,8 @@ impl Heartbeats {
         }
     }
 
-    /// Sends a heartbeat, and collects responses until none is missing or the next heartbeat is due. Returns `None` if none
-    /// came.
+    /// Sends a heartbeat, and collects responses until none is missing or the next heartbeat is
+    /// due. Returns `None` if none came.
     pub(super) async fn send(
         &mut self,
         connections: Arc<PeerConnections>,
@@ -107,8 +112,9 @@ impl Heartbeats {
         result
     }
 
-    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while `send` waits, so
-    /// only the time since the response counts: a silent member or link says nothing about this leader.
+    /// Logs etcd's warning if this leader sends a heartbeat too late. openraft sends none while
+    /// `send` waits, so only the time since the response counts: a silent member or link says
+    /// nothing about this leader.
     fn check_delay(&mut self, now: Instant) {
         let shared = &self.shared;
         let interval = shared.timing.heartbeat;
@@ -130,8 +136,8 @@ impl Heartbeats {
         }
     }
 
-    /// Samples the shortest of several round trips. Under load most heartbeats wait for a core thread, and etcd's alert on
-    /// this metric is about the network.
+    /// Samples the shortest of several round trips. Under load most heartbeats wait for a core
+    /// thread, and etcd's alert on this metric is about the network.
     fn note_round_trip(&mut self, took: Duration) {
         self.shortest_round_trip = self.shortest_round_trip.min(took);
         if self.responses.is_multiple_of(HEARTBEATS_PER_SAMPLE) {

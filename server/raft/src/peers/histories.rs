@@ -1,7 +1,8 @@
 //! Compares this member's history with that of every member that it meets, before any Raft message.
 //!
-//! Raft takes two entries with the same term and index for the same entry. That holds only within one life of a cluster, its
-//! [`Incarnation`]. Members exchange theirs in each handshake and ping, and `history_rules.rs` decides what follows.
+//! Raft takes two entries with the same term and index for the same entry. That holds only within
+//! one life of a cluster, its [`Incarnation`]. Members exchange theirs in each handshake and ping,
+//! and `history_rules.rs` decides what follows.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,11 +28,11 @@ use crate::log_storage::{self, LogReader};
 use crate::member_state::MemberState;
 use crate::types::type_config::{LogId, TypeConfig};
 
-/// For this many election timeouts after it has lost its leader, a member may be part of a majority that is electing the
-/// next one. That allows for several split votes.
+/// For this many election timeouts after it has lost its leader, a member may be part of a majority
+/// that is electing the next one. That allows for several split votes.
 const ELECTION_GRACE_TIMEOUTS: u32 = 10;
-/// How many dropped members must report a leader before a recovered member gives way. A single one may be a former leader
-/// that was frozen, and has not noticed the quorum loss yet.
+/// How many dropped members must report a leader before a recovered member gives way. A single one
+/// may be a former leader that was frozen, and has not noticed the quorum loss yet.
 const MIN_WITNESSES: usize = 2;
 
 /// What this member knows about its own history and that of the others.
@@ -47,11 +48,14 @@ pub(crate) struct Histories {
     observer: Arc<dyn Observer>,
     /// The members whose release knows incarnations, by their last handshake.
     upgraded: Mutex<BTreeSet<u64>>,
-    /// The members that this one has removed, and whose last handshake reported a leader in another history.
+    /// The members that this one has removed, and whose last handshake reported a leader in another
+    /// history.
     witnesses: Mutex<BTreeSet<u64>>,
-    /// When a member of this history first reported a recent leader. After a restart, only the others know of it.
+    /// When a member of this history first reported a recent leader. After a restart, only the
+    /// others know of it.
     leader_reported: Mutex<Option<Instant>>,
-    /// The claims to which this member may have to give way. `None` once it has pinged all members after its start.
+    /// The claims to which this member may have to give way. `None` once it has pinged all members
+    /// after its start.
     deferred: Mutex<Option<BTreeMap<u64, Claim>>>,
 }
 
@@ -93,8 +97,8 @@ impl Histories {
         }
     }
 
-    /// This member's incarnation. A provisional one is void once the member has published its client URLs, which only an
-    /// earlier release does in that state.
+    /// This member's incarnation. A provisional one is void once the member has published its
+    /// client URLs, which only an earlier release does in that state.
     pub(crate) fn own(&self) -> Incarnation {
         let own = self.member_state.incarnation.get();
         match own.is_provisional() && self.relation(self.me) == Relation::Started {
@@ -128,7 +132,8 @@ impl Histories {
     }
 
     fn relation(&self, id: u64) -> Relation {
-        // A removal moves the id from the members to the removed ids, so they are read in that order.
+        // A removal moves the id from the members to the removed ids, so they are read in that
+        // order.
         let member = self.reader.members().into_iter().find(|it| it.id == id);
         match member {
             Some(member) if !member.client_urls.is_empty() => Relation::Started,
@@ -140,8 +145,8 @@ impl Histories {
         }
     }
 
-    /// Compares the histories with `peer`, a member of this cluster id, and adopts its incarnation if this member has none
-    /// yet. A peer of an earlier release has no claim.
+    /// Compares the histories with `peer`, a member of this cluster id, and adopts its incarnation
+    /// if this member has none yet. A peer of an earlier release has no claim.
     ///
     /// # Errors
     /// The histories differ. Pass the error to [`resolve`](Self::resolve).
@@ -155,7 +160,8 @@ impl Histories {
         let lacks_incarnations = theirs.is_none_or(|it| it.origin == 0 && it.has_leader);
         let theirs = theirs.unwrap_or_default();
         let can_adopt = theirs.id != 0 && rules::lists(theirs);
-        // An initial member that has only bootstrapped can take any data, also those of a restored cluster.
+        // An initial member that has only bootstrapped can take any data, also those of a restored
+        // cluster.
         let is_blank =
             own.get().origin == Incarnation::EMPTY && log_storage::synced(self.log.wal()) <= 1;
         if can_adopt && is_blank && theirs.relation() == Relation::Listed {
@@ -173,7 +179,8 @@ impl Histories {
         Ok(())
     }
 
-    /// Like [`meet`](Self::meet), if one of the two members has removed the other. Nothing is adopted.
+    /// Like [`meet`](Self::meet), if one of the two members has removed the other. Nothing is
+    /// adopted.
     ///
     /// # Errors
     /// The histories differ, so the removal does not count.
@@ -193,7 +200,8 @@ impl Histories {
         let mut witnesses = self.witnesses.lock();
         witnesses.remove(&peer);
         let is_certain = match cause {
-            // Once the recovered cluster has grown, stopping one of its members would not end the split brain.
+            // Once the recovered cluster has grown, stopping one of its members would not end the
+            // split brain.
             Some(Cause::NeedlessRecovery) => {
                 witnesses.insert(peer);
                 witnesses.len() >= MIN_WITNESSES && self.member_state.is_lone_voter()
@@ -220,7 +228,8 @@ impl Histories {
         deferred.map(|claims| claims.insert(peer, theirs)).is_some()
     }
 
-    /// Decides about the deferred claims. Call it when every member has responded to a ping, or has failed to.
+    /// Decides about the deferred claims. Call it when every member has responded to a ping, or has
+    /// failed to.
     pub(crate) fn resolve_deferred(&self) {
         let deferred = self.deferred.lock().take();
         for (peer, theirs) in deferred.unwrap_or_default() {
@@ -230,7 +239,8 @@ impl Histories {
         }
     }
 
-    /// The conflict with a `peer` of another cluster id, if one of the two lists the other with its right member id.
+    /// The conflict with a `peer` of another cluster id, if one of the two lists the other with its
+    /// right member id.
     pub(crate) fn meet_other_cluster(&self, peer: u64, theirs: Claim) -> Conflict {
         let (mine, has_keys) = (self.claim(peer), self.reader.store().current() > 1);
         Conflict {
@@ -240,8 +250,9 @@ impl Histories {
         }
     }
 
-    /// Stops this member if a leader that it would follow contradicts an entry that it has applied. That leader was elected
-    /// with the vote of an older copy, which this member did not see start. openraft assumes that committed entries match.
+    /// Stops this member if a leader that it would follow contradicts an entry that it has applied.
+    /// That leader was elected with the vote of an older copy, which this member did not see start.
+    /// openraft assumes that committed entries match.
     pub(crate) fn check_leader(&self, request: &AppendEntriesRequest<TypeConfig>) {
         let (leader, saved) = (request.vote.leader_id, self.log.saved_vote());
         let own_term = saved.map_or(0, |vote| vote.leader_id.term);
@@ -287,8 +298,8 @@ impl Histories {
             tracing::error!(reason, "this member must join its cluster again");
             return self.observer.removed();
         }
-        // As in etcd, it exits like a removed member. In the start mode `auto`, that would set its data aside, although they
-        // may have writes that the recovered member lacks.
+        // As in etcd, it exits like a removed member. In the start mode `auto`, that would set its
+        // data aside, although they may have writes that the recovered member lacks.
         if cause == Cause::Dropped && !self.rejoins {
             tracing::warn!("{reason}. Its data are unchanged. {KEEP_THIS_HISTORY}");
             return self.observer.removed();

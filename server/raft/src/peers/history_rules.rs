@@ -1,11 +1,12 @@
-//! Decides from the claims of two members whether their data have the same history, and which of them must stop if not.
-//! Both members apply these rules to the same pair of claims. No I/O.
+//! Decides from the claims of two members whether their data have the same history, and which of
+//! them must stop if not. Both members apply these rules to the same pair of claims. No I/O.
 //!
-//! A cluster that has a leader is never stopped by one that has none, with one exception: a member that was bootstrapped
-//! a second time always gives way to the cluster that it belonged to.
+//! A cluster that has a leader is never stopped by one that has none, with one exception: a member
+//! that was bootstrapped a second time always gives way to the cluster that it belonged to.
 //!
-//! A removal counts only within one history. Between two histories it is a conflict like any other, because member ids are
-//! derived from addresses, and because a forced recovery removes members without their majority.
+//! A removal counts only within one history. Between two histories it is a conflict like any other,
+//! because member ids are derived from addresses, and because a forced recovery removes members
+//! without their majority.
 
 use keystead_proto::peer::{Claim, Relation};
 use keystead_storage::data_dir::Incarnation;
@@ -40,23 +41,27 @@ pub(super) fn conflict(mine: Claim, theirs: Claim) -> bool {
         || disowns(theirs, mine)
 }
 
-/// Whether `other` cannot be the member that `one` knows by its id. A member publishes its client URLs only after its
-/// incarnation has an id, so one that is provisional again has lost that state. A restore may assign a removed id again.
+/// Whether `other` cannot be the member that `one` knows by its id. A member publishes its client
+/// URLs only after its incarnation has an id, so one that is provisional again has lost that state.
+/// A restore may assign a removed id again.
 fn disowns(one: Claim, other: Claim) -> bool {
     let is_provisional = incarnation(other).is_provisional();
     match one.relation() {
         Relation::Stranger => true,
         Relation::Started => is_provisional,
-        // A cluster has no incarnation until all members are upgraded, but a forced recovery gives its member one.
+        // A cluster has no incarnation until all members are upgraded, but a forced recovery gives
+        // its member one.
         Relation::Removed if other.origin == 0 => one.id != 0 && other.has_leader,
         Relation::Removed => is_provisional && other.origin != Incarnation::EMPTY,
         Relation::Listed | Relation::Unknown => false,
     }
 }
 
-/// Why the member that claims `mine` must stop in a [`conflict`]. `None` if it only refuses the other one.
+/// Why the member that claims `mine` must stop in a [`conflict`]. `None` if it only refuses the
+/// other one.
 pub(super) fn cause_to_stop(mine: Claim, theirs: Claim) -> Option<Cause> {
-    // Such a claim may have been overtaken by the log, in which that member has published its URLs since.
+    // Such a claim may have been overtaken by the log, in which that member has published its URLs
+    // since.
     if incarnation(theirs).is_provisional() {
         return None;
     }
@@ -84,8 +89,9 @@ fn was_emptied(one: Claim, other: Claim) -> bool {
             || one.id == 0 && other.relation() == Relation::Started)
 }
 
-/// Like [`cause_to_stop`], for members whose cluster ids differ although one lists the other with its right member id: they
-/// began with different lists of initial members. A member that has keys of its own is kept.
+/// Like [`cause_to_stop`], for members whose cluster ids differ although one lists the other with
+/// its right member id: they began with different lists of initial members. A member that has keys
+/// of its own is kept.
 pub(super) fn cause_to_stop_across_clusters(
     mine: Claim,
     theirs: Claim,
@@ -158,12 +164,14 @@ mod tests {
         use Cause::*;
         #[rustfmt::skip]
         let pairs = [
-            // The only initial member was emptied, whether or not the rest of its cluster has a quorum.
+            // The only initial member was emptied, whether or not the rest of its cluster has a
+            // quorum.
             ((EMPTY, 8, LEADER, Stranger), (EMPTY, 7, LEADER, Started), Some(Emptied)),
             ((EMPTY, 8, LEADER, Stranger), (EMPTY, 7, NO_LEADER, Started), Some(Emptied)),
             ((EMPTY, 0, NO_LEADER, Listed), (EMPTY, 7, NO_LEADER, Started), Some(Emptied)),
             ((EMPTY, 7, LEADER, Stranger), (EMPTY, 7, NO_LEADER, Started), Some(OlderCopy)),
-            // One member was restored into a running cluster: with the others listed, alone, or for a second time.
+            // One member was restored into a running cluster: with the others listed, alone, or for
+            // a second time.
             ((RESTORED, 0, NO_LEADER, Listed), (EMPTY, 7, LEADER, Started), Some(OtherIncarnation)),
             ((RESTORED, 8, LEADER, Stranger), (EMPTY, 7, LEADER, Started), Some(OtherIncarnation)),
             ((RESTORED, 0, NO_LEADER, Listed), (RESTORED, 7, LEADER, Started), Some(OtherIncarnation)),
@@ -177,7 +185,8 @@ mod tests {
             ((EMPTY, 7, NO_LEADER, Started), (7, 8, LEADER, Removed), Some(Dropped)),
             ((7, 8, LEADER, Removed), (EMPTY, 7, LEADER, Started), Some(NeedlessRecovery)),
             ((6, 8, LEADER, Removed), (0, 0, LEADER, Started), Some(NeedlessRecovery)),
-            // The dropped members were restored from a snapshot, so the recovered one may have the only current data.
+            // The dropped members were restored from a snapshot, so the recovered one may have the
+            // only current data.
             ((7, 8, LEADER, Removed), (RESTORED, 9, LEADER, Listed), None),
             // A restored member has an id that the old cluster once removed.
             ((RESTORED, 0, NO_LEADER, Listed), (EMPTY, 7, NO_LEADER, Removed), None),

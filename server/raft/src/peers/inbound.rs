@@ -1,5 +1,6 @@
-//! Tracks the connections on which other members send their calls and their log to this one. When a member's process
-//! exits, its operating system closes them all. When a member returns, it opens one at once.
+//! Tracks the connections on which other members send their calls and their log to this one. When a
+//! member's process exits, its operating system closes them all. When a member returns, it opens
+//! one at once.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +26,8 @@ pub(crate) struct InboundConnection<'a> {
 }
 
 impl Inbound {
-    /// Counts a connection. It `is_dial_back` if this member has dialled it at the other one's request.
+    /// Counts a connection. It `is_dial_back` if this member has dialled it at the other one's
+    /// request.
     pub(crate) fn open(&self, member: u64, is_dial_back: bool) -> InboundConnection<'_> {
         self.change(member, |it| it.open += 1);
         InboundConnection {
@@ -40,7 +42,8 @@ impl Inbound {
         self.change(member, |it| it.arrivals += 1);
     }
 
-    /// A number that grows whenever `member` connects anew. Earlier failures to reach it are then outdated.
+    /// A number that grows whenever `member` connects anew. Earlier failures to reach it are then
+    /// outdated.
     pub(crate) fn arrivals(&self, member: u64) -> u64 {
         of(&self.0.borrow(), member).arrivals
     }

@@ -1,7 +1,7 @@
 //! Finds out to which members this one could send log entries in time, for `leading/handover.rs`.
 //!
-//! The probe is a series of padded pings. It uses the connections for the log, which a follower does not need, so a link
-//! that drops the padding blocks no vote.
+//! The probe is a series of padded pings. It uses the connections for the log, which a follower
+//! does not need, so a link that drops the padding blocks no vote.
 
 use std::time::Duration;
 
@@ -12,7 +12,8 @@ use tokio::time::timeout;
 
 use super::Peers;
 
-/// The padding of one ping, and so the most that a failed probe leaves on a slow link. It fills several packets of any size.
+/// The padding of one ping, and so the most that a failed probe leaves on a slow link. It fills
+/// several packets of any size.
 static PADDING: [u8; 32 << 10] = [0; _];
 
 /// Sends the bytes to all members at once, and returns those that received them in time.

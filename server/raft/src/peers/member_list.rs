@@ -1,5 +1,5 @@
-//! Asks the members of a cluster for the member list. A new member does this before it joins, so it has no id yet.
-//! It also finds out if the members are etcd's, which speak HTTP with each other.
+//! Asks the members of a cluster for the member list. A new member does this before it joins, so it
+//! has no id yet. It also finds out if the members are etcd's, which speak HTTP with each other.
 
 use std::io;
 use std::pin::pin;
@@ -23,7 +23,8 @@ use super::handshake::{HandshakeError, handshake, hello};
 use crate::config::PeerTls;
 use crate::task::boxed;
 
-/// etcd does not respond to a handshake, so a peer that fails or is silent for this long also gets a request of etcd's.
+/// etcd does not respond to a handshake, so a peer that fails or is silent for this long also gets
+/// a request of etcd's.
 const ETCD_PROBE_DELAY: Duration = Duration::from_millis(250);
 /// Only peer ports serve this path.
 const ETCD_PROBE: &[u8] = b"GET /members HTTP/1.0\r\n\r\n";
@@ -50,7 +51,8 @@ pub struct MemberList {
     pub format: Format,
     /// The members, sorted by id. Empty if the member that responded has no log entry yet.
     pub members: Vec<Member>,
-    /// The id of the member that responded. This and the following fields are empty if it runs an earlier release.
+    /// The id of the member that responded. This and the following fields are empty if it runs an
+    /// earlier release.
     pub member_id: u64,
     /// Identifies its process.
     pub process: u64,
@@ -63,15 +65,16 @@ pub struct MemberList {
 }
 
 impl MemberList {
-    /// Whether the cluster has more than the first entry that each initial member writes: it had a leader, or was restored.
+    /// Whether the cluster has more than the first entry that each initial member writes: it had a
+    /// leader, or was restored.
     pub fn has_data(&self) -> bool {
         self.last.1 > 0 || self.members.iter().any(|it| !it.client_urls.is_empty())
     }
 }
 
-/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits, returns the first response that
-/// lists a member: a member that is behind may know fewer members than others. Blocks, and gives up on a peer that is
-/// silent for `max_wait`.
+/// Asks all `peer_urls` at once and returns the first response that `fits`. If none fits, returns
+/// the first response that lists a member: a member that is behind may know fewer members than
+/// others. Blocks, and gives up on a peer that is silent for `max_wait`.
 ///
 /// # Errors
 /// There was no such response: see [`MemberListError`].
@@ -152,8 +155,8 @@ pub(crate) fn is_from_etcd(bytes: &[u8]) -> bool {
     bytes.windows(ETCD_HEADER.len()).any(is_header)
 }
 
-/// Asks all `urls` at once, and returns their results in the same order. A peer may be silent for `limit`.
-/// `join` is sent as a request to join.
+/// Asks all `urls` at once, and returns their results in the same order. A peer may be silent for
+/// `limit`. `join` is sent as a request to join.
 pub(crate) async fn fetch_member_lists(
     urls: &[String],
     tls: Option<&PeerTls>,

@@ -7,11 +7,12 @@
 //!  RaftCore ◄────── Raft's handle ◄── serving ◄───── connections that other members dialled
 //! ```
 //!
-//! A member dials every other member for calls (votes, heartbeats, pings, forwarded requests). While it leads, it also dials them
-//! for the log, so that a heartbeat never waits behind a megabyte of entries. Responses return on the connection of the
-//! request. A member that cannot be dialled is asked to dial back (`dial_back.rs`).
-//! All connections are tasks on the core thread, so a message reaches openraft, and leaves it, without waking another
-//! thread. For a single write those wake-ups were most of a cluster's cost.
+//! A member dials every other member for calls (votes, heartbeats, pings, forwarded requests).
+//! While it leads, it also dials them for the log, so that a heartbeat never waits behind a
+//! megabyte of entries. Responses return on the connection of the request. A member that cannot be
+//! dialled is asked to dial back (`dial_back.rs`). All connections are tasks on the core thread, so
+//! a message reaches openraft, and leaves it, without waking another thread. For a single write
+//! those wake-ups were most of a cluster's cost.
 
 pub(crate) mod agreement;
 pub(crate) mod batching;
@@ -70,7 +71,8 @@ use histories::Histories;
 use inbound::Inbound;
 use older_copy::OlderCopyCheck;
 
-/// How long a peer may be silent on the log's connection, where a congested link causes retransmission timeouts.
+/// How long a peer may be silent on the log's connection, where a congested link causes
+/// retransmission timeouts.
 const LOG_RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a peer may take for one step of a dial, such as the TLS handshake.
 pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
@@ -237,7 +239,8 @@ impl Peers {
         }
     }
 
-    /// How long the connection to a member has been open without interruption; `None` if it is not open.
+    /// How long the connection to a member has been open without interruption; `None` if it is not
+    /// open.
     pub(crate) fn connected_for(&self, target: u64) -> Option<Duration> {
         self.connections(target).calls.open_for()
     }

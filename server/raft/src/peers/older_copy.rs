@@ -1,14 +1,16 @@
-//! Stops a member that runs on an older copy of its data, as after the restore of a virtual machine.
+//! Stops a member that runs on an older copy of its data, as after the restore of a virtual
+//! machine.
 //!
-//! Raft is safe only if no member forgets a vote or an entry that it has acknowledged. The member itself cannot see that it has, so
-//! the others are its witnesses:
+//! Raft is safe only if no member forgets a vote or an entry that it has acknowledged. The member
+//! itself cannot see that it has, so the others are its witnesses:
 //!
-//! - Each member reports what it has on disk. The others remember the highest position, and repeat it in every
-//!   handshake.
-//! - A heartbeat identifies the last entry that the follower has acknowledged to this leader, also in earlier releases.
+//! - Each member reports what it has on disk. The others remember the highest position, and repeat
+//!   it in every handshake.
+//! - A heartbeat identifies the last entry that the follower has acknowledged to this leader, also
+//!   in earlier releases.
 //!
-//! Both refer only to what was synced and is never truncated, so no crash and no late message can wrongly stop a
-//! healthy member.
+//! Both refer only to what was synced and is never truncated, so no crash and no late message can
+//! wrongly stop a healthy member.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! The frames that wait for the socket of a connection to another member.
 //!
-//! Large log entries are not copied into a frame: the socket gets the log's own bytes, which all followers share. The
-//! frames are those of `frame.rs`, byte for byte.
+//! Large log entries are not copied into a frame: the socket gets the log's own bytes, which all
+//! followers share. The frames are those of `frame.rs`, byte for byte.
 
 use std::collections::VecDeque;
 use std::io::IoSlice;

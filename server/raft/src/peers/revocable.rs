@@ -11,8 +11,8 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::socket::Socket;
 
-/// How long a connection outlasts the revocation. The other member may have forwarded the request that revoked it or
-/// removed it, and must still receive the response.
+/// How long a connection outlasts the revocation. The other member may have forwarded the request
+/// that revoked it or removed it, and must still receive the response.
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Only reads fail: a connection is dropped when a read fails, and a sender waits for responses.

@@ -1,8 +1,8 @@
 //! Sends a snapshot to a member that needs entries which the log no longer has.
 //!
-//! The rows are read in revision order, in short transactions on a blocking thread, and sent in small steps, so that the
-//! store's size affects neither memory nor the core thread. Rows that the receiver has from an earlier attempt are not sent
-//! again if they cannot have changed.
+//! The rows are read in revision order, in short transactions on a blocking thread, and sent in
+//! small steps, so that the store's size affects neither memory nor the core thread. Rows that the
+//! receiver has from an earlier attempt are not sent again if they cannot have changed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -58,15 +58,16 @@ impl From<tokio::time::error::Elapsed> for SendError {
     }
 }
 
-/// Sends the store as of its last flush, which may be later than the flush that named the snapshot. Returns the receiver's
-/// vote: a higher one means that another member leads.
+/// Sends the store as of its last flush, which may be later than the flush that named the snapshot.
+/// Returns the receiver's vote: a higher one means that another member leads.
 pub(super) async fn send(
     shared: Arc<Shared>,
     target: u64,
     vote: Vote,
     snapshot: Snapshot,
 ) -> Result<Vote, SendError> {
-    // openraft has named the snapshot already, and continues from there. So the log must last through a slow dial too.
+    // openraft has named the snapshot already, and continues from there. So the log must last
+    // through a slow dial too.
     let _transfer = shared.member_state.transfers.begin();
     let mut connection = connect(&shared, target, Purpose::Snapshot.wire()).await?;
     let metrics = shared.member_state.metrics.peer(target);
@@ -156,7 +157,8 @@ async fn send_message(
                 false => writer.write_buf(&mut out).await.map(|_| false),
             }
         };
-        // A full socket accepts more only when much of it has drained, so the receiver's reports count too.
+        // A full socket accepts more only when much of it has drained, so the receiver's reports
+        // count too.
         tokio::select! {
             biased;
             response = receive(frames) => if !matches!(response?, peer_response::Body::Pong(_)) {

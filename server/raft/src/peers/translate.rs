@@ -131,7 +131,8 @@ pub(crate) fn vote_request(request: &VoteRequest<TypeConfig>, pre_vote: bool) ->
     }
 }
 
-/// The message does not say which leader has asked for a transfer, so it counts as that of the receiver's `own_vote`.
+/// The message does not say which leader has asked for a transfer, so it counts as that of the
+/// receiver's `own_vote`.
 pub(crate) fn parse_vote_request(
     message: &peer::VoteRequest,
     own_vote: Vote,

@@ -1,5 +1,5 @@
-//! The first step of a write: its record waits in the `queue`, by its `priority`, until the `proposer` puts it into a
-//! log entry or forwards it to the leader.
+//! The first step of a write: its record waits in the `queue`, by its `priority`, until the
+//! `proposer` puts it into a log entry or forwards it to the leader.
 
 pub(crate) mod block;
 pub(crate) mod priority;

@@ -1,4 +1,5 @@
-//! Which records may enter the log while the flusher is behind. The others wait in the proposal queue.
+//! Which records may enter the log while the flusher is behind. The others wait in the proposal
+//! queue.
 
 use keystead_proto::internal::{Record, RecordKind};
 
@@ -9,7 +10,8 @@ pub enum Priority {
     Bulk,
     /// Deletions, compactions, leases and all other requests of clients.
     Normal,
-    /// Alarms and the leader's own decisions. They are few and small, and a full disk must not hold them back.
+    /// Alarms and the leader's own decisions. They are few and small, and a full disk must not hold
+    /// them back.
     Essential,
 }
 
@@ -23,8 +25,8 @@ impl Priority {
         }
     }
 
-    /// The least priority that may enter the log while `unflushed_bytes` wait for a flush. The last quarter of the limit is kept
-    /// free of bulk.
+    /// The least priority that may enter the log while `unflushed_bytes` wait for a flush. The last
+    /// quarter of the limit is kept free of bulk.
     pub(crate) fn least_admitted(unflushed_bytes: u64, limit_bytes: u64) -> Self {
         if unflushed_bytes > limit_bytes {
             Self::Essential

@@ -1,7 +1,7 @@
 //! The queue of proposals. Any thread may push; the proposer takes one log entry's worth at a time.
 //!
-//! A full queue refuses nothing. It reports that, and the server then reads no further writes from its clients. Another
-//! member forwards only a few batches at a time.
+//! A full queue refuses nothing. It reports that, and the server then reads no further writes from
+//! its clients. Another member forwards only a few batches at a time.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -21,10 +21,11 @@ use crate::proposing::block::Block;
 use crate::proposing::priority::Priority;
 use crate::status::{QueueDepth, Unit};
 
-/// Requests in one log entry. The limit bounds the time that applying an entry takes on the core thread.
+/// Requests in one log entry. The limit bounds the time that applying an entry takes on the core
+/// thread.
 const ENTRY_REQUESTS: usize = 512;
-/// Requests of one priority at which the queue is full for that priority. At 50,000 requests per second this is a third
-/// of a second of work.
+/// Requests of one priority at which the queue is full for that priority. At 50,000 requests per
+/// second this is a third of a second of work.
 const WAITING_REQUESTS: usize = 16 << 10;
 const WAITING_BYTES: usize = 32 << 20;
 
@@ -136,7 +137,8 @@ impl ProposalQueue {
         self.push_batch(Batch::new(sink.clone(), requests));
     }
 
-    /// Like `push`, for requests that only this member may propose, and only as the leader of `term`.
+    /// Like `push`, for requests that only this member may propose, and only as the leader of
+    /// `term`.
     pub(crate) fn push_in_term(
         &self,
         sink: &Arc<dyn ReplySink>,
@@ -187,7 +189,8 @@ impl ProposalQueue {
         }
     }
 
-    /// Puts batches back to the front of the queue after a failed attempt that certainly proposed nothing.
+    /// Puts batches back to the front of the queue after a failed attempt that certainly proposed
+    /// nothing.
     pub(crate) fn put_back(&self, batches: Vec<Batch>) {
         self.change(|waiting| {
             for batch in batches.into_iter().rev() {
@@ -219,8 +222,8 @@ impl ProposalQueue {
         self.wake.notify_one();
     }
 
-    /// Takes the requests for one entry, of priority `least` or more. Returns `None` until the permit of the previous
-    /// entry is released.
+    /// Takes the requests for one entry, of priority `least` or more. Returns `None` until the
+    /// permit of the previous entry is released.
     pub(crate) fn take(
         self: &Arc<Self>,
         term: u64,
@@ -240,12 +243,14 @@ impl ProposalQueue {
         Some((draft, Arc::new(InFlight(Mutex::new(Some(self.clone()))))))
     }
 
-    /// Takes the requests for one message to the leader. Requests that only this member may propose are refused.
+    /// Takes the requests for one message to the leader. Requests that only this member may propose
+    /// are refused.
     pub(crate) fn take_forward(&self, least: Priority) -> Option<Vec<Batch>> {
         self.take_batches(least, |term_bound| term_bound.is_none())
     }
 
-    /// Takes the next entry's batches for which `meant` returns true for their term. Refuses the others.
+    /// Takes the next entry's batches for which `meant` returns true for their term. Refuses the
+    /// others.
     fn take_batches(
         &self,
         least: Priority,
@@ -281,7 +286,8 @@ impl ProposalQueue {
         waiting.closed && waiting.batches.is_empty()
     }
 
-    /// Removes requests that waited longer than the deadline, and returns them with the time of their arrival.
+    /// Removes requests that waited longer than the deadline, and returns them with the time of
+    /// their arrival.
     pub(crate) fn take_overdue(&self, now: Instant) -> Vec<(Instant, Waiters)> {
         self.change(|waiting| waiting.overdue(now, self.deadline))
     }
@@ -349,8 +355,8 @@ impl Queued {
         taken
     }
 
-    /// Takes an entry of the requests of priority `least` or more. Those that do not fit move to the front of the
-    /// queue.
+    /// Takes an entry of the requests of priority `least` or more. Those that do not fit move to
+    /// the front of the queue.
     fn overtake(&mut self, least: Priority) -> Vec<Batch> {
         let mut urgent = VecDeque::new();
         self.batches.retain_mut(|batch| {
@@ -384,7 +390,8 @@ fn first_entry(batches: &mut VecDeque<Batch>) -> Vec<Batch> {
     while let Some(batch) = batches.front_mut() {
         let whole =
             count + batch.requests.len() <= ENTRY_REQUESTS && bytes + batch.bytes() <= ENTRY_BYTES;
-        // A forwarded batch has a single number, so it is never split. It always fits into an entry of its own.
+        // A forwarded batch has a single number, so it is never split. It always fits into an entry
+        // of its own.
         if !whole && batch.forwarded.is_some() && count > 0 {
             break;
         }
@@ -452,7 +459,8 @@ impl Batch {
         }
     }
 
-    /// Splits off the requests that `block` covers. A forwarded batch has passed its sender's block.
+    /// Splits off the requests that `block` covers. A forwarded batch has passed its sender's
+    /// block.
     fn take_blocked(&mut self, block: Option<Block>) -> Option<(Self, Refusal)> {
         let block = block.filter(|_| self.forwarded.is_none())?;
         Some((self.take_if(&|it| block.covers(it))?, block.refusal()))

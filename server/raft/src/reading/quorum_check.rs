@@ -1,7 +1,8 @@
 //! Proves that this member is still the leader, by asking other members for their vote.
 //!
-//! A member that confirms the leader's vote has voted for no later leader. If a quorum confirms, no later leader was elected
-//! before they responded. openraft's own check must not be used: see `peers/heartbeats.rs`.
+//! A member that confirms the leader's vote has voted for no later leader. If a quorum confirms, no
+//! later leader was elected before they responded. openraft's own check must not be used: see
+//! `peers/heartbeats.rs`.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +16,16 @@ use crate::types::type_config::{TypeConfig, Vote};
 pub(crate) struct LeaderVote {
     /// The vote with which it was elected.
     pub(crate) vote: Vote,
-    /// The commit position. If the vote is confirmed, nothing beyond it was acknowledged before the check.
+    /// The commit position. If the vote is confirmed, nothing beyond it was acknowledged before the
+    /// check.
     pub(crate) position: Position,
     /// The sets of voters. A quorum needs a majority of each.
     pub(super) voters: Vec<BTreeSet<u64>>,
 }
 
 impl LeaderVote {
-    /// Returns `None` if this member does not lead, or has not committed an entry of its own term. Until then it may not
-    /// know everything that earlier leaders committed.
+    /// Returns `None` if this member does not lead, or has not committed an entry of its own term.
+    /// Until then it may not know everything that earlier leaders committed.
     pub(crate) fn of(state: &RaftState<TypeConfig>) -> Option<Self> {
         let vote = *state.vote_ref();
         let committed = state.cluster_committed()?;

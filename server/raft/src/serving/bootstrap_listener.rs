@@ -1,7 +1,8 @@
 //! Serves the peer port of a member that has no data yet and is still looking for its cluster.
 //!
-//! It responds to inquiries with an empty member list, so that other empty members know that it has no cluster. It refuses
-//! all other connections, and notes what they reveal about an established cluster.
+//! It responds to inquiries with an empty member list, so that other empty members know that it has
+//! no cluster. It refuses all other connections, and notes what they reveal about an established
+//! cluster.
 
 use std::io;
 use std::sync::Arc;
@@ -33,7 +34,8 @@ pub(crate) struct BootstrapListener {
 pub(crate) struct Contacts {
     /// The id under which an established cluster has dialled this member.
     pub(crate) listed_as: Option<u64>,
-    /// The id under which the leader of this member's cluster waits for a member that has never run.
+    /// The id under which the leader of this member's cluster waits for a member that has never
+    /// run.
     pub(crate) awaited_as: Option<u64>,
     /// When a TLS handshake was last refused, by either side. Such a caller may have a cluster.
     pub(crate) last_tls_refusal: Option<Instant>,
@@ -69,7 +71,8 @@ impl BootstrapListener {
         *self.responder.contacts.lock()
     }
 
-    /// Returns when the ports are free for consensus. Callers wait in the sockets' backlogs meanwhile.
+    /// Returns when the ports are free for consensus. Callers wait in the sockets' backlogs
+    /// meanwhile.
     pub(crate) async fn close(mut self) {
         self.ports.shutdown().await;
     }

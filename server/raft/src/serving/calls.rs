@@ -1,4 +1,5 @@
-//! Handles calls from another member: votes, heartbeats, reads, forwarded writes and requests to the leader.
+//! Handles calls from another member: votes, heartbeats, reads, forwarded writes and requests to
+//! the leader.
 
 use std::io;
 use std::pin::pin;
@@ -54,8 +55,8 @@ pub(super) async fn respond_to_all(
             return Ok(());
         };
         let body = body.ok_or_else(|| invalid("an empty request"))?;
-        // The removed member learns the reason from the handshake when it dials again. A removed leader first needs this
-        // connection to transfer its leadership.
+        // The removed member learns the reason from the handshake when it dials again. A removed
+        // leader first needs this connection to transfer its leadership.
         let is_ping_or_vote = matches!(
             body,
             peer_request::Body::Ping(_) | peer_request::Body::Vote(_)
@@ -97,7 +98,8 @@ pub(super) async fn respond_to_all(
     }
 }
 
-/// Lets a leader reach a member that has just returned, without the pauses that follow earlier failures.
+/// Lets a leader reach a member that has just returned, without the pauses that follow earlier
+/// failures.
 async fn resume_replication(raft: Raft, member: u64) {
     if raft.server_metrics().borrow_watched().state.is_leader() {
         // Both fail only if the core has stopped.
@@ -147,8 +149,9 @@ impl PeerServer {
         })
     }
 
-    /// Handles a heartbeat, or an append on the connection for calls. A heartbeat only asks whether this member accepts the
-    /// leader, so its response does not wait until earlier entries are on disk.
+    /// Handles a heartbeat, or an append on the connection for calls. A heartbeat only asks whether
+    /// this member accepts the leader, so its response does not wait until earlier entries are on
+    /// disk.
     async fn append(
         &self,
         append: AppendEntriesRequest,
@@ -167,7 +170,8 @@ impl PeerServer {
         let early = match futures::poll!(&mut appended) {
             std::task::Poll::Ready(done) => Some(done),
             std::task::Poll::Pending if is_heartbeat => {
-                // Reads the vote after the heartbeat was processed: both pass through openraft's one queue.
+                // Reads the vote after the heartbeat was processed: both pass through openraft's
+                // one queue.
                 let accepted = self
                     .context
                     .raft
@@ -253,7 +257,8 @@ impl PeerServer {
         }
     }
 
-    /// Compares with the vote on disk, because this member gives its vote to a candidate only once it is there.
+    /// Compares with the vote on disk, because this member gives its vote to a candidate only once
+    /// it is there.
     fn confirm_vote(&self, vote: peer::Vote) -> Result<peer_response::Body, (Reason, String)> {
         let vote = translate::parse_vote(Some(vote)).map_err(unknown)?;
         match self.context.log.saved_vote() == Some(vote) {
@@ -265,9 +270,10 @@ impl PeerServer {
         }
     }
 
-    /// Leadership is checked before and after: the response may take long, and a leader that was paused may not know yet that
-    /// another one was elected. A membership change needs no recent contact with a quorum, because it goes through the log.
-    /// Its result holds even if the change has cost this member its leadership.
+    /// Leadership is checked before and after: the response may take long, and a leader that was
+    /// paused may not know yet that another one was elected. A membership change needs no recent
+    /// contact with a quorum, because it goes through the log. Its result holds even if the change
+    /// has cost this member its leadership.
     async fn request(&self, request: Bytes) -> Result<peer_response::Body, (Reason, String)> {
         let not_led = || (Reason::NotLeader, String::new());
         let body = LeaderRequest::decode(request.clone()).map(|it| it.body);

@@ -1,7 +1,8 @@
-//! Limits the connections from other members. A new connection is never refused; when a limit is reached, the oldest
-//! connection of the same kind is closed.
-//! A connection without a completed handshake can only displace others without one, and a member's connection is displaced
-//! by its next one for the same purpose. So neither silent clients nor dead connections keep a member out.
+//! Limits the connections from other members. A new connection is never refused; when a limit is
+//! reached, the oldest connection of the same kind is closed.
+//! A connection without a completed handshake can only displace others without one, and a member's
+//! connection is displaced by its next one for the same purpose. So neither silent clients nor dead
+//! connections keep a member out.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -24,7 +25,8 @@ pub(super) struct ConnectionLimit(Mutex<Slots>);
 #[derive(Default)]
 struct Slots {
     last_number: u64,
-    /// Connections without a handshake in the order of their arrival, those of members in the order of their handshake.
+    /// Connections without a handshake in the order of their arrival, those of members in the order
+    /// of their handshake.
     slots: VecDeque<Slot>,
 }
 

@@ -39,7 +39,8 @@ pub(super) fn accept(server: &PeerServer, forward: Forward, format: Format, resp
         .push_forwarded(sink, records, (forward.term, id));
 }
 
-/// Responds once to a forwarded batch. It has a slot in the connection's queue, so it needs no task.
+/// Responds once to a forwarded batch. It has a slot in the connection's queue, so it needs no
+/// task.
 pub(super) struct Responder {
     id: u64,
     slot: Mutex<Option<OwnedPermit<PeerResponse>>>,

@@ -1,4 +1,5 @@
-//! The listener's half of the handshake: whether to accept a member's connection, and the response to an inquiry.
+//! The listener's half of the handshake: whether to accept a member's connection, and the response
+//! to an inquiry.
 
 use keystead_proto::etcdserverpb::Member;
 use keystead_proto::peer::{ConnectionPurpose, Hello, LogId, MemberList, Welcome};
@@ -10,8 +11,8 @@ use crate::peers::handshake::{OTHER_CLUSTER, OTHER_MEMBER, refusal, welcome};
 use crate::peers::histories::Conflict;
 
 impl PeerServer {
-    /// Decides whether to accept a connection. Resolve the conflict after the response was sent, because it may stop this
-    /// member.
+    /// Decides whether to accept a connection. Resolve the conflict after the response was sent,
+    /// because it may stop this member.
     pub(super) async fn respond_to_hello(&self, hello: &Hello) -> (Welcome, Option<Conflict>) {
         let (response, conflict) = match refusal(hello, self.shared.me) {
             Some(refusal) => self.refuse(hello, refusal),
@@ -72,8 +73,9 @@ impl PeerServer {
         (response, conflict)
     }
 
-    /// The member list for a caller outside the cluster. It comes from the log, not from the applied state: the entry that
-    /// adds a member may be committed only when that member runs, and it asks for the list before it starts.
+    /// The member list for a caller outside the cluster. It comes from the log, not from the
+    /// applied state: the entry that adds a member may be committed only when that member runs, and
+    /// it asks for the list before it starts.
     async fn member_list(&self, hello: &Hello) -> Welcome {
         let (shared, members) = (&self.shared, &self.context.members);
         let admission = match Member::decode(hello.join.clone()) {

@@ -1,4 +1,5 @@
-//! Serves the connections that other members dialled: checks the handshake, then passes the connection on by its purpose.
+//! Serves the connections that other members dialled: checks the handshake, then passes the
+//! connection on by its purpose.
 
 pub(crate) mod bootstrap_listener;
 mod calls;
@@ -74,7 +75,8 @@ struct PeerServer {
     hashing: tokio::sync::Mutex<()>,
     /// A snapshot that was received in part. At most one snapshot is received at a time.
     partial_snapshot: tokio::sync::Mutex<Option<PartialSnapshot>>,
-    /// The number of snapshots that were started. When it grows, the transfer in progress stops in favour of the new one.
+    /// The number of snapshots that were started. When it grows, the transfer in progress stops in
+    /// favour of the new one.
     snapshots_started: watch::Sender<u64>,
     connection_limit: Arc<ConnectionLimit>,
     /// etcd dials many times a second, so it is reported only once.
@@ -120,7 +122,8 @@ async fn accept_all(server: Arc<PeerServer>, port: Port) {
     }
 }
 
-/// Completes the TLS handshake. A caller with a revoked certificate gets only the reason, and learns if it was removed.
+/// Completes the TLS handshake. A caller with a revoked certificate gets only the reason, and
+/// learns if it was removed.
 async fn open(server: Arc<PeerServer>, accepted: Accepted) -> io::Result<OpenConnection> {
     let opened = accepted.open(server.shared.tls.as_ref()).await?;
     let mut connection = OpenConnection::over(opened.socket);
@@ -141,7 +144,8 @@ async fn open(server: Arc<PeerServer>, accepted: Accepted) -> io::Result<OpenCon
     Err(io::ErrorKind::PermissionDenied.into())
 }
 
-/// Dials the members that ask for it, and serves these connections like accepted ones. Never returns.
+/// Dials the members that ask for it, and serves these connections like accepted ones. Never
+/// returns.
 async fn dial_back_all(server: Arc<PeerServer>) {
     let mut connections = JoinSet::new();
     loop {

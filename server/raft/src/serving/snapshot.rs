@@ -1,8 +1,9 @@
-//! Receives a snapshot. Its rows go into a separate store; only when that store is complete and verified does openraft learn
-//! of the snapshot and install it.
+//! Receives a snapshot. Its rows go into a separate store; only when that store is complete and
+//! verified does openraft learn of the snapshot and install it.
 //!
-//! Any earlier failure, such as a full disk, is reported to the sender and changes nothing on this member. After a broken
-//! connection, the rows received so far are kept, and the next transfer continues after them if it can.
+//! Any earlier failure, such as a full disk, is reported to the sender and changes nothing on this
+//! member. After a broken connection, the rows received so far are kept, and the next transfer
+//! continues after them if it can.
 
 use std::io;
 use std::time::Duration;
@@ -87,8 +88,8 @@ async fn install(
     let cut = cut(begin
         .cut
         .ok_or_else(|| invalid("SnapshotBegin without its cut"))?);
-    // There is one leader, and it sends one snapshot at a time. So an earlier transfer is dead, even if its connection is
-    // still open.
+    // There is one leader, and it sends one snapshot at a time. So an earlier transfer is dead,
+    // even if its connection is still open.
     server.snapshots_started.send_modify(|count| *count += 1);
     let mut newer = server.snapshots_started.subscribe();
     let Ok(mut slot) = timeout(PREVIOUS_TRANSFER_TIMEOUT, server.partial_snapshot.lock()).await
@@ -172,9 +173,10 @@ async fn install(
     Ok(response.map_err(io::Error::other)?.vote)
 }
 
-/// The compaction of a cut, or `None` while its physical part is in progress. Cuts with the same completed compaction have
-/// the same old rows, so a transfer can continue with rows of an earlier one. A compaction in progress removes rows in any
-/// order: the receiver could hold a row that must go, without the later row that says so.
+/// The compaction of a cut, or `None` while its physical part is in progress. Cuts with the same
+/// completed compaction have the same old rows, so a transfer can continue with rows of an earlier
+/// one. A compaction in progress removes rows in any order: the receiver could hold a row that must
+/// go, without the later row that says so.
 fn completed_compaction(cut: &Cut) -> Option<i64> {
     (cut.compacted == cut.physically_compacted).then_some(cut.compacted)
 }

@@ -1,10 +1,13 @@
-//! The start mode `auto`: a member without data finds out whether to bootstrap a cluster or to join one.
+//! The start mode `auto`: a member without data finds out whether to bootstrap a cluster or to join
+//! one.
 //!
-//! In each round it asks all members that it knows of, and the leader among them admits it (`membership/automatic.rs`). It
-//! bootstraps only if every initial member responds, none has a cluster, and no cluster dials it. In all other cases it
-//! waits. It writes nothing until it has decided.
+//! In each round it asks all members that it knows of, and the leader among them admits it
+//! (`membership/automatic.rs`). It bootstraps only if every initial member responds, none has a
+//! cluster, and no cluster dials it. In all other cases it waits. It writes nothing until it has
+//! decided.
 //!
-//! A restore also creates a cluster, so one that runs before each start needs the same evidence as a bootstrap.
+//! A restore also creates a cluster, so one that runs before each start needs the same evidence as
+//! a bootstrap.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -23,10 +26,12 @@ use crate::serving::bootstrap_listener::{BootstrapListener, Contacts};
 
 /// The pause between two rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(250);
-/// How long to listen for an existing cluster before a bootstrap. The members of a cluster dial a missing member at
-/// least four times a second while they have a leader, and about once a second without one.
+/// How long to listen for an existing cluster before a bootstrap. The members of a cluster dial a
+/// missing member at least four times a second while they have a leader, and about once a second
+/// without one.
 const QUIET_PERIOD: Duration = Duration::from_millis(1500);
-/// The same for the start mode `new`. It delays the bootstrap, so it is only long enough for a cluster with a leader.
+/// The same for the start mode `new`. It delays the bootstrap, so it is only long enough for a
+/// cluster with a leader.
 const SHORT_QUIET_PERIOD: Duration = Duration::from_millis(600);
 
 const UNLISTED_CLUSTER: &str = "this member has belonged to a cluster that no member in --initial-cluster has. To join it, \
@@ -43,7 +48,8 @@ pub struct EmptyMember<'a> {
     pub initial_members: &'a [Member],
     /// The member's sorted peer URLs. It need not be an initial member.
     pub peer_urls: &'a [String],
-    /// Unless empty, the only peer URLs with which members other than the initial ones join. They are asked too.
+    /// Unless empty, the only peer URLs with which members other than the initial ones join. They
+    /// are asked too.
     pub join_peer_urls: &'a [String],
     /// Whether it keeps the data of a cluster from which it was removed.
     pub was_removed: bool,
@@ -108,8 +114,8 @@ impl EmptyMember<'_> {
         }
     }
 
-    /// Returns once it is known that no cluster exists, or `None` if there is one that this member can join. `waiting` gets
-    /// the reason for each further round.
+    /// Returns once it is known that no cluster exists, or `None` if there is one that this member
+    /// can join. `waiting` gets the reason for each further round.
     ///
     /// # Errors
     /// The peer ports cannot be served.
@@ -136,7 +142,8 @@ impl EmptyMember<'_> {
         }
     }
 
-    /// Listens briefly for an established cluster that lists this member. Returns the id that it has there.
+    /// Listens briefly for an established cluster that lists this member. Returns the id that it
+    /// has there.
     ///
     /// # Errors
     /// The peer ports cannot be served.
@@ -164,12 +171,14 @@ impl EmptyMember<'_> {
                 .any(|url| self.join_peer_urls.contains(url))
     }
 
-    /// The cluster id that a member reports during its restore. No member bootstraps an empty cluster with such a peer.
+    /// The cluster id that a member reports during its restore. No member bootstraps an empty
+    /// cluster with such a peer.
     fn restoring_id(&self) -> u64 {
         !self.cluster_id
     }
 
-    /// One round. `learned` holds the peer URLs in the previous responses, because the leader need not be configured here.
+    /// One round. `learned` holds the peer URLs in the previous responses, because the leader need
+    /// not be configured here.
     async fn query_peers(
         &self,
         learned: &mut BTreeSet<String>,
@@ -185,7 +194,8 @@ impl EmptyMember<'_> {
         urls.into_iter().zip(member_lists).collect()
     }
 
-    /// Decides as for a start, except that members which are being restored count as empty. The error is the reason to wait.
+    /// Decides as for a start, except that members which are being restored count as empty. The
+    /// error is the reason to wait.
     fn needs_restore(
         &self,
         responses: &mut Responses,
@@ -211,8 +221,8 @@ impl EmptyMember<'_> {
         })
     }
 
-    /// Checks for a cluster that no initial member has, with the `contacts` since the ports were `opened`. The error is the
-    /// reason to wait.
+    /// Checks for a cluster that no initial member has, with the `contacts` since the ports were
+    /// `opened`. The error is the reason to wait.
     fn check_bootstrap(
         &self,
         identity: Identity,

@@ -1,5 +1,5 @@
-//! The core thread. It runs openraft, the state machine, the proposer, reads and the connections to other members on one
-//! single-threaded runtime. Work that waits for a disk runs on other threads.
+//! The core thread. It runs openraft, the state machine, the proposer, reads and the connections to
+//! other members on one single-threaded runtime. Work that waits for a disk runs on other threads.
 //!
 //! If openraft's core stops unexpectedly, the log or the state has failed, and the process exits.
 
@@ -51,7 +51,8 @@ const DRAIN: Duration = Duration::from_secs(5);
 /// How long a start waits for disk space after the ballast was removed, and how often it checks.
 const MAX_SPACE_WAIT: Duration = Duration::from_secs(2);
 const SPACE_STEP: Duration = Duration::from_millis(50);
-/// How long the thread waits at its end for work on blocking threads, such as a slow name resolution.
+/// How long the thread waits at its end for work on blocking threads, such as a slow name
+/// resolution.
 const LAST_ASIDES: Duration = Duration::from_secs(2);
 
 /// How a member stops.
@@ -94,8 +95,8 @@ pub(crate) struct Running {
     pub(crate) ends: Worker,
 }
 
-/// Starts the thread. Returns once every entry that is known to be committed was applied and, if this member is the only
-/// voter, it leads.
+/// Starts the thread. Returns once every entry that is known to be committed was applied and, if
+/// this member is the only voter, it leads.
 pub(crate) async fn start(core: Core) -> Result<Running, StartError> {
     let (started, has_started) = oneshot::channel();
     let (stop, stopped) = oneshot::channel();
@@ -282,9 +283,9 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
     Arc::new(RaftConfig {
         cluster_name: format!("{:016x}", config.identity.cluster_id),
         heartbeat_interval: config.heartbeat.as_millis() as u64,
-        // openraft campaigns after its lease, which is `election_timeout_max`, plus a random time between the two values.
-        // That is 1.1 to 1.3 of the configured timeout. A candidate tries again after the random time, or after
-        // its backoff.
+        // openraft campaigns after its lease, which is `election_timeout_max`, plus a random time
+        // between the two values. That is 1.1 to 1.3 of the configured timeout. A candidate tries
+        // again after the random time, or after its backoff.
         election_timeout_min: election_ms * 45 / 100,
         election_timeout_max: election_ms * 65 / 100,
         // The store itself is the snapshot, and the flusher decides by bytes what to purge.
@@ -296,15 +297,16 @@ fn raft_config(config: &Config) -> Arc<RaftConfig> {
         enable_pre_vote: Some(true),
         // A restarted leader would campaign without a pre-vote, and unseat its successor.
         enable_leader_restore: Some(false),
-        // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not one of an earlier release. Without
-        // this, the leader would offer it the same entries again and again, without a pause.
+        // A follower that has lost acknowledged entries stops (`peers/older_copy.rs`), but not one
+        // of an earlier release. Without this, the leader would offer it the same entries again and
+        // again, without a pause.
         allow_log_reversion: Some(true),
         ..RaftConfig::default()
     })
 }
 
-/// Initializes a new cluster with its founders. If this member is the only voter, waits until it leads and its
-/// incarnation has an id.
+/// Initializes a new cluster with its founders. If this member is the only voter, waits until it
+/// leads and its incarnation has an id.
 async fn lead(
     raft: &Raft,
     config: &Config,
@@ -357,7 +359,8 @@ fn failed(error: impl std::fmt::Display) -> StartError {
 
 /// Waits until openraft's core ends, and returns the reason.
 async fn ended(raft: &Raft) -> String {
-    // The core closes this channel when it ends. The metrics would wake this task for every message.
+    // The core closes this channel when it ends. The metrics would wake this task for every
+    // message.
     let mut votes = raft.watch_vote_progress();
     while votes.changed().await.is_ok() {}
     match &raft.metrics().borrow_watched().running_state {

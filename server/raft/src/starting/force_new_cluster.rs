@@ -1,10 +1,11 @@
-//! A forced recovery: continues with one member and its data after the others are lost for good. `keystead recover`
-//! (`recovery.rs`) and `--force-new-cluster` share it.
+//! A forced recovery: continues with one member and its data after the others are lost for good.
+//! `keystead recover` (`recovery.rs`) and `--force-new-cluster` share it.
 //!
-//! Before anything reads the log, it gets one more entry, whose membership contains only this member. All earlier entries
-//! are kept, committed or not, because they may have been acknowledged to a client. The member begins a new incarnation, so
-//! the others, which lack that entry, can never take part in its cluster. Its origin is the id of the former incarnation,
-//! by which they can tell a recovery of their own cluster from an unrelated one.
+//! Before anything reads the log, it gets one more entry, whose membership contains only this
+//! member. All earlier entries are kept, committed or not, because they may have been acknowledged
+//! to a client. The member begins a new incarnation, so the others, which lack that entry, can
+//! never take part in its cluster. Its origin is the id of the former incarnation, by which they
+//! can tell a recovery of their own cluster from an unrelated one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,5 +1,6 @@
-//! Starts a member. An empty data directory may mean a new cluster, a new member or a lost volume, and a wrong guess
-//! creates a second cluster or a voter that has forgotten its votes. The *start mode*, `--initial-cluster-state`, decides.
+//! Starts a member. An empty data directory may mean a new cluster, a new member or a lost volume,
+//! and a wrong guess creates a second cluster or a voter that has forgotten its votes. The *start
+//! mode*, `--initial-cluster-state`, decides.
 //!
 //! | start mode | a member without data |
 //! |---|---|
@@ -12,18 +13,21 @@
 //!
 //! # The path of a start
 //!
-//! 1. `keystead_bootstrap::identify` determines the cluster and member ids. Stored ids override the start mode.
+//! 1. `keystead_bootstrap::identify` determines the cluster and member ids. Stored ids override the
+//!    start mode.
 //! 2. `open` opens the log and the store, and checks that they match.
 //! 3. `core` starts openraft and the member's tasks on the core thread.
-//! 4. The member compares incarnations in each handshake, before any Raft message (`peers/history_rules.rs`).
+//! 4. The member compares incarnations in each handshake, before any Raft message
+//!    (`peers/history_rules.rs`).
 //!
 //! # Invariants
 //!
-//! - In the mode `auto`, silence never counts as an empty member, and nothing is written before the decision.
+//! - In the mode `auto`, silence never counts as an empty member, and nothing is written before the
+//!   decision.
 //! - `--force-new-cluster` acts only once on a data directory.
-//! - A member publishes its client URLs and serves only once its incarnation has an id. So a member that is known to have
-//!   published and has no id has lost its data. The timeline cannot serve for this: a standby shares it with its source,
-//!   and it changes within one log.
+//! - A member publishes its client URLs and serves only once its incarnation has an id. So a member
+//!   that is known to have published and has no id has lost its data. The timeline cannot serve for
+//!   this: a standby shares it with its source, and it changes within one log.
 //! - A removal counts only within one incarnation.
 
 pub(crate) mod auto;

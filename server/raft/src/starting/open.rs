@@ -1,4 +1,5 @@
-//! Opens the parts of a data directory and checks that they match. If they do not, nothing is changed.
+//! Opens the parts of a data directory and checks that they match. If they do not, nothing is
+//! changed.
 
 use std::io;
 use std::path::PathBuf;
@@ -117,8 +118,8 @@ pub(crate) struct Parts {
     pub(crate) install_marker: Arc<InstallMarker>,
 }
 
-/// Opens the parts of the member's data directory, and creates them in a new one. If the disk is full, removes the ballast
-/// and tries again.
+/// Opens the parts of the member's data directory, and creates them in a new one. If the disk is
+/// full, removes the ballast and tries again.
 pub(crate) async fn open(config: &Config, log: Log) -> Result<Parts, StartError> {
     match open_parts(config, log.clone()).await {
         Err(error) if error.lacks_space() && Ballast::of(&config.data_dir).release() => {
@@ -194,8 +195,9 @@ async fn open_parts(config: &Config, log: Log) -> Result<Parts, StartError> {
     })
 }
 
-/// Removes the ballast if the disk is almost full. LMDB maps its files into memory: on a copy-on-write file system without space
-/// for a copy of a page, writing to it ends the process with a signal instead of an error.
+/// Removes the ballast if the disk is almost full. LMDB maps its files into memory: on a
+/// copy-on-write file system without space for a copy of a page, writing to it ends the process
+/// with a signal instead of an error.
 fn make_space_for_store(config: &Config) {
     let ballast = Ballast::of(&config.data_dir);
     if ballast.room() < config.flush_reserve_bytes() && ballast.release() {
@@ -220,7 +222,8 @@ fn in_parallel<L: Send, S>(
     })
 }
 
-/// Purges the log up to the store's last entry, to complete an interrupted installation. Returns when the purge is durable.
+/// Purges the log up to the store's last entry, to complete an interrupted installation. Returns
+/// when the purge is durable.
 async fn purge_up_to(wal: &Wal, last: &LogId) -> Result<EntryId, StartError> {
     let id = log_storage::entry_id(last);
     let (done, reached) = oneshot::channel();
@@ -262,8 +265,8 @@ fn wal_dir(config: &Config, data_dir: &DataDir) -> Result<PathBuf, StartError> {
     Ok(own.clone())
 }
 
-/// Checks that the store is not ahead of the log, that the log has all entries after the store's last one, and that both
-/// agree on that entry's term.
+/// Checks that the store is not ahead of the log, that the log has all entries after the store's
+/// last one, and that both agree on that entry's term.
 fn check_match(
     wal: &Wal,
     flushed: Position,

@@ -1,7 +1,9 @@
-//! `keystead recover`: makes a stopped member a cluster of its own, after its cluster has lost the quorum for good.
+//! `keystead recover`: makes a stopped member a cluster of its own, after its cluster has lost the
+//! quorum for good.
 //!
-//! It first asks the other members, and refuses if the cluster still has a quorum or one of them has more of the log.
-//! Whatever accepts a connection at a member's address is alive, so the recovery also refuses if it gets no state from there.
+//! It first asks the other members, and refuses if the cluster still has a quorum or one of them
+//! has more of the log. Whatever accepts a connection at a member's address is alive, so the
+//! recovery also refuses if it gets no state from there.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +21,8 @@ use crate::peers::dial::why_unreachable;
 use crate::peers::member_list::{MemberList, fetch_member_lists};
 use crate::types::member_info::{is_quorum, published_members};
 
-/// A recovery that has been checked and has changed nothing yet. It keeps the data directory locked.
+/// A recovery that has been checked and has changed nothing yet. It keeps the data directory
+/// locked.
 pub struct Recovery {
     config: Config,
     parts: Parts,
@@ -79,8 +82,8 @@ pub enum RecoveryError {
 impl Recovery {
     /// Opens the data of a stopped member, and asks the other members for their state. Blocks.
     ///
-    /// `configured` has the peer URLs of the other members in the configuration, by name. They are asked too, because the
-    /// stored members may have moved or have been replaced.
+    /// `configured` has the peer URLs of the other members in the configuration, by name. They are
+    /// asked too, because the stored members may have moved or have been replaced.
     ///
     /// # Errors
     /// See [`RecoveryError`].

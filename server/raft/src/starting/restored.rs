@@ -1,4 +1,5 @@
-//! The applied state with which a restored store begins, as if the new cluster had just replicated that store.
+//! The applied state with which a restored store begins, as if the new cluster had just replicated
+//! that store.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,8 +11,9 @@ use crate::types::encoding::AppliedState;
 use crate::types::member_info::{MemberInfo, Membership};
 use crate::types::type_config::{LogId, StoredMembership};
 
-/// The applied state of a store that contains the log up to `position`, in a new cluster of these members. Save it with the
-/// store. `position` must be at least 2, so that a member that starts without the restored data does not count as equal.
+/// The applied state of a store that contains the log up to `position`, in a new cluster of these
+/// members. Save it with the store. `position` must be at least 2, so that a member that starts
+/// without the restored data does not count as equal.
 pub fn first_applied_state(initial_members: &[Member], position: u64) -> Bytes {
     let voters = initial_members.iter().map(|member| member.id);
     let voters = vec![BTreeSet::from_iter(voters)];

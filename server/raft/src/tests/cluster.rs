@@ -116,7 +116,8 @@ impl Cluster {
         let limit = Instant::now() + TIMEOUT;
         loop {
             match Consensus::start(self.config(member), listeners(), Arc::new(NoObserver)) {
-                // A child process of another test may still hold the lock, between its fork and its exec.
+                // A child process of another test may still hold the lock, between its fork and its
+                // exec.
                 Err(StartError::DataDir(DataDirError::InUse(_))) if Instant::now() < limit => {
                     std::thread::sleep(Duration::from_millis(5));
                 }
@@ -166,7 +167,8 @@ impl Cluster {
         self.alive().find(|member| *member != leader).unwrap()
     }
 
-    /// Writes through a member until a write is acknowledged. Earlier attempts may have been applied too.
+    /// Writes through a member until a write is acknowledged. Earlier attempts may have been
+    /// applied too.
     pub(super) fn write(&self, member: usize, record: &Record) -> i64 {
         let mut done = None;
         eventually("a write", || {
@@ -389,8 +391,8 @@ fn a_kill_between_installing_a_store_and_purging_the_log_is_survived() {
     eventually("the log was purged up to the store", || {
         !dir.join("INSTALLING").exists()
     });
-    // All members are killed: the old log lacks acknowledged entries, and a running leader that knows this would not
-    // continue.
+    // All members are killed: the old log lacks acknowledged entries, and a running leader that
+    // knows this would not continue.
     (0..3).for_each(|member| cluster.kill(member));
     let taken_over = {
         let options = mvcc::Options {
@@ -414,7 +416,8 @@ fn a_kill_between_installing_a_store_and_purging_the_log_is_survived() {
     assert!(!dir.join("INSTALLING").exists());
 }
 
-/// With the wrong address, the member could not reach the other one before the next membership change.
+/// With the wrong address, the member could not reach the other one before the next membership
+/// change.
 #[test]
 fn peer_urls_of_a_truncated_membership_entry_are_not_dialled() {
     let mut cluster = Cluster::started(3);

@@ -1,4 +1,5 @@
-//! Failures that must end the process. Each test runs this test binary again as a child process that is the member.
+//! Failures that must end the process. Each test runs this test binary again as a child process
+//! that is the member.
 
 use std::os::unix::process::ExitStatusExt as _;
 use std::process::{Command, Output, Stdio};
@@ -50,7 +51,8 @@ fn a_panic_on_any_thread_aborts_the_process_with_a_log_line() {
     assert!(log.contains("of this test"), "{log}");
 }
 
-/// The `exit` of glibc and macOS destroys the calling thread's variables, and then runs the destructors of C libraries.
+/// The `exit` of glibc and macOS destroys the calling thread's variables, and then runs the
+/// destructors of C libraries.
 #[test]
 fn a_halt_runs_no_destructors() {
     struct Aborts;

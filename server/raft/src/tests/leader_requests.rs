@@ -11,7 +11,8 @@ use crate::Urgency;
 
 #[test]
 fn a_leader_without_recent_acknowledgements_accepts_a_change_but_no_renewal() {
-    // Two of four members are no quorum. The leader steps down only after a second election timeout, in which the test must end.
+    // Two of four members are no quorum. The leader steps down only after a second election
+    // timeout, in which the test must end.
     let mut cluster = Cluster::started_with(4, |config| config.election_timeout *= 4);
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()

@@ -1,4 +1,5 @@
-//! The state machine without openraft's core: errors that stop the member, snapshots, and long entries.
+//! The state machine without openraft's core: errors that stop the member, snapshots, and long
+//! entries.
 
 use std::sync::atomic::Ordering;
 

@@ -76,7 +76,8 @@ pub(super) fn try_start(config: Config) -> Result<(Consensus, Reader), StartErro
     let limit = Instant::now() + TIMEOUT;
     loop {
         match Consensus::start(config.clone(), Vec::new(), Arc::new(NoObserver)) {
-            // A child process of another test may still hold the lock, between its fork and its exec.
+            // A child process of another test may still hold the lock, between its fork and its
+            // exec.
             Err(StartError::DataDir(DataDirError::InUse(_))) if Instant::now() < limit => {
                 std::thread::sleep(Duration::from_millis(5));
             }

@@ -68,8 +68,8 @@ fn a_member_with_another_vote_does_not_confirm_a_leader() {
     });
     let (leader, follower) = (three.cluster.leader(), three.cluster.follower());
     let term = three.vote(leader).leader_id.term;
-    // A leader of an earlier term, another leader of the same term, a leader of a later term, and a candidate that was not
-    // elected.
+    // A leader of an earlier term, another leader of the same term, a leader of a later term, and a
+    // candidate that was not elected.
     for other in [
         Vote::new_committed(term - 1, Cluster::id(leader)),
         Vote::new_committed(term, Cluster::id(follower)),

@@ -92,7 +92,8 @@ fn a_start_after_a_kill_under_load_reads_few_rows() {
         let outcomes = propose(&consensus, (0..10_000).map(key).collect());
         assert_eq!(outcomes.into_iter().find_map(Result::err), None);
     }
-    // The checkpoint is not due by time. One that was started during the load becomes durable with the last flush.
+    // The checkpoint is not due by time. One that was started during the load becomes durable with
+    // the last flush.
     eventually("all is flushed and the index is written down", || {
         let store = consensus.counters().store;
         store.rows_flushed == 60_000 && store.checkpoints > 0

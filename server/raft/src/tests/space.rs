@@ -98,8 +98,8 @@ fn one(consensus: &Consensus, record: Record) -> Outcome {
     propose(consensus, vec![record]).remove(0)
 }
 
-/// Puts until NOSPACE refuses a put. Values have the size that wastes the most space in the store. Returns the number of
-/// successful puts.
+/// Puts until NOSPACE refuses a put. Values have the size that wastes the most space in the store.
+/// Returns the number of successful puts.
 fn put_until_refused(consensus: &Consensus) -> usize {
     let value = "v".repeat(2050);
     let mut taken = 0;
@@ -116,11 +116,13 @@ fn put_until_refused(consensus: &Consensus) -> usize {
     panic!("the alarm never came");
 }
 
-/// Recovers while the alarm is raised: deletes, compacts and defragments, then disarms the alarm and puts again.
+/// Recovers while the alarm is raised: deletes, compacts and defragments, then disarms the alarm
+/// and puts again.
 fn come_back(consensus: &Consensus, reader: &Reader) {
     assert_eq!(reader.alarms(), [NO_SPACE]);
     assert_eq!(dump(reader).1.len(), 32);
-    // If the alarm is disarmed before any space was freed, it must be raised again while there is still a reserve.
+    // If the alarm is disarmed before any space was freed, it must be raised again while there is
+    // still a reserve.
     one(consensus, disarm()).unwrap();
     put_until_refused(consensus);
     assert_eq!(reader.alarms(), [NO_SPACE]);

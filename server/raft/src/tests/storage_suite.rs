@@ -34,7 +34,8 @@ pub(super) struct Guard {
     _dir: TempDir,
 }
 
-/// A log and a state machine in a new directory, without openraft's core. It flushes only on request.
+/// A log and a state machine in a new directory, without openraft's core. It flushes only on
+/// request.
 pub(super) fn alone() -> (Guard, LogStorage, Machine) {
     // The tests apply entries that are not in the log.
     alone_with(u64::MAX)

@@ -1,4 +1,5 @@
-//! Ceilings for the work of the core threads' schedulers. Each poll follows a notification or a timer.
+//! Ceilings for the work of the core threads' schedulers. Each poll follows a notification or a
+//! timer.
 
 use tokio::runtime::Builder;
 
@@ -37,7 +38,8 @@ fn a_lone_put_starts_no_task_and_stays_within_its_polls() {
     assert!((1..=MAX_POLLS).contains(&polls));
 }
 
-/// Heartbeats and pings only add to a count, so a low percentile is free of them on a busy machine too.
+/// Heartbeats and pings only add to a count, so a low percentile is free of them on a busy machine
+/// too.
 fn usual(mut counts: Vec<u64>) -> u64 {
     counts.sort_unstable();
     counts[counts.len() / 10]

@@ -1,7 +1,7 @@
 //! The stored bytes of log entries, of votes, and of the applied state that each flush saves.
 //!
-//! Used by `log_storage`, `machine` and `snapshot`. Every encoding starts with a kind or a version, and an unknown one is an
-//! error.
+//! Used by `log_storage`, `machine` and `snapshot`. Every encoding starts with a kind or a version,
+//! and an unknown one is an error.
 //!
 //! ```text
 //! log entry:  kind (1 byte)  body
@@ -31,7 +31,8 @@ const VERSION: u32 = 1;
 /// Version of a stored membership. Version 1 had only ids and is refused.
 const MEMBERSHIP_VERSION: u32 = 2;
 
-/// Bytes that this build cannot read: a later release wrote them, or they are damaged although the checksum matches.
+/// Bytes that this build cannot read: a later release wrote them, or they are damaged although the
+/// checksum matches.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DecodeError {
     #[error("a log entry of unknown kind {0:?}")]
@@ -160,8 +161,8 @@ pub(crate) fn parse_vote(stored: Bytes) -> Result<Vote, DecodeError> {
     })
 }
 
-/// The last applied log id, and the membership in force at that entry. Each flush saves it in the store, so that openraft
-/// continues from there after a restart.
+/// The last applied log id, and the membership in force at that entry. Each flush saves it in the
+/// store, so that openraft continues from there after a restart.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct AppliedState {
     pub(crate) last: Option<LogId>,
@@ -190,7 +191,8 @@ impl AppliedState {
         &self.membership
     }
 
-    /// The cluster's format is stored as the version, because every release checks that before it opens the store.
+    /// The cluster's format is stored as the version, because every release checks that before it
+    /// opens the store.
     pub(crate) fn encode(&self, format: Format) -> Bytes {
         AppliedRecord {
             version: format.number(),

@@ -1,5 +1,5 @@
-//! A member's name and peer URLs, as stored in the log with each membership. A member that has the log entry can reach all
-//! others before it applies anything.
+//! A member's name and peer URLs, as stored in the log with each membership. A member that has the
+//! log entry can reach all others before it applies anything.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,8 @@ pub(crate) type Membership = openraft::Membership<u64, MemberInfo>;
 /// The facts about a member that its membership entry stores.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct MemberInfo {
-    /// The name that was given when the member was added, or empty. The member publishes its own name later.
+    /// The name that was given when the member was added, or empty. The member publishes its own
+    /// name later.
     pub(crate) name: String,
     /// The URLs at which other members reach it.
     pub(crate) peer_urls: Vec<String>,
@@ -48,7 +49,8 @@ pub(crate) fn members_of(membership: &Membership) -> Vec<Member> {
         .collect()
 }
 
-/// Like [`members_of`], with the names and client URLs that the members published, as far as they are applied here.
+/// Like [`members_of`], with the names and client URLs that the members published, as far as they
+/// are applied here.
 pub(crate) fn published_members(membership: &Membership, reader: &Reader) -> Vec<Member> {
     let known = reader.members();
     let mut members = members_of(membership);
@@ -61,7 +63,8 @@ pub(crate) fn published_members(membership: &Membership, reader: &Reader) -> Vec
     members
 }
 
-/// Whether `members` contain a majority of each set of voters. There are two sets during a membership change.
+/// Whether `members` contain a majority of each set of voters. There are two sets during a
+/// membership change.
 pub(crate) fn is_quorum(voters: &[BTreeSet<u64>], members: &[u64]) -> bool {
     voters.iter().all(|voters| {
         let votes = voters.iter().filter(|voter| members.contains(voter));

@@ -1,4 +1,5 @@
-//! The types with which this crate uses openraft, and their stored bytes. Every other module builds on them.
+//! The types with which this crate uses openraft, and their stored bytes. Every other module builds
+//! on them.
 
 pub(crate) mod encoding;
 pub(crate) mod member_info;

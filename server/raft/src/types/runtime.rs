@@ -1,7 +1,7 @@
 //! tokio as openraft's runtime, except that very short sleeps return at once.
 //!
-//! openraft waits a microsecond between checks for finished disk writes. tokio's timer rounds that up to one or two
-//! milliseconds, which would delay every write.
+//! openraft waits a microsecond between checks for finished disk writes. tokio's timer rounds that
+//! up to one or two milliseconds, which would delay every write.
 
 use std::future::{Future, ready};
 use std::pin::Pin;

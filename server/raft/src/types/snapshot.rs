@@ -1,7 +1,9 @@
-//! openraft's snapshot: the store as of its last flush, identified by the applied state that the flush saved.
+//! openraft's snapshot: the store as of its last flush, identified by the applied state that the
+//! flush saved.
 //!
-//! The sender does not build anything: its store is the snapshot. The receiver builds a separate store (in
-//! `serving/snapshot.rs`) before openraft learns of the snapshot, and installing it only replaces the store in use.
+//! The sender does not build anything: its store is the snapshot. The receiver builds a separate
+//! store (in `serving/snapshot.rs`) before openraft learns of the snapshot, and installing it only
+//! replaces the store in use.
 
 use std::io;
 

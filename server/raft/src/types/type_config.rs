@@ -1,7 +1,7 @@
 //! The types with which this crate uses openraft, and short names for them.
 //!
-//! Leader ids are openraft's standard ones: a term has one leader, so (term, index) identifies a log entry. These types are
-//! private to the crate.
+//! Leader ids are openraft's standard ones: a term has one leader, so (term, index) identifies a
+//! log entry. These types are private to the crate.
 
 use std::fmt;
 use std::sync::Arc;
@@ -27,7 +27,8 @@ impl RaftTypeConfig for TypeConfig {
     type D = Proposal;
     type R = Vec<Outcome>;
     type NodeId = u64;
-    /// Stored with each membership entry. When the entry is applied, it becomes the member's record in the replicated state.
+    /// Stored with each membership entry. When the entry is applied, it becomes the member's record
+    /// in the replicated state.
     type Node = MemberInfo;
     type Term = u64;
     type LeaderId = LeaderId;
@@ -50,12 +51,13 @@ pub(crate) type StoredMembership = openraft::type_config::alias::StoredMembershi
 pub(crate) type SnapshotOf<D> = openraft::type_config::alias::SnapshotOf<TypeConfig, D>;
 pub(crate) type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
 
-/// Travels with an entry to the log. When the last clone is dropped, the entry is on disk or was refused, and the next entry
-/// may be proposed.
+/// Travels with an entry to the log. When the last clone is dropped, the entry is on disk or was
+/// refused, and the next entry may be proposed.
 pub(crate) type InFlightPermit = Arc<dyn Send + Sync>;
 
-/// The payload of a normal log entry: its encoded bytes (see `encoding::command`). On the member that proposed it, it also
-/// holds the permit that delays the next proposal until this one is on disk or committed.
+/// The payload of a normal log entry: its encoded bytes (see `encoding::command`). On the member
+/// that proposed it, it also holds the permit that delays the next proposal until this one is on
+/// disk or committed.
 #[derive(Clone)]
 pub(crate) struct Proposal {
     pub(crate) stored: Bytes,

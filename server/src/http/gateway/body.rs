@@ -17,9 +17,9 @@ use crate::budget::{Budget, Pool, Share, Stall};
 use crate::error::{Code, GrpcStatus};
 use crate::net::RequestBody;
 
-/// An incomplete document up to this size is parsed again after each chunk of the body. A larger one
-/// is parsed again when it has grown by a share of its size, or the body has ended. That keeps the
-/// work linear.
+/// An incomplete document up to this size is parsed again after each chunk of the body. A larger
+/// one is parsed again when it has grown by a share of its size, or the body has ended. That keeps
+/// the work linear.
 const REPARSED_BYTES: usize = 64 << 10;
 const GROWTH_SHARE: usize = 8;
 /// How long a client may pause within the body of a unary call.

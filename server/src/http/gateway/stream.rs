@@ -1,5 +1,5 @@
-//! Runs one gRPC call for an HTTP client. Requests are sent while responses arrive. In a streamed response, each
-//! message becomes one line of JSON.
+//! Runs one gRPC call for an HTTP client. Requests are sent while responses arrive. In a streamed
+//! response, each message becomes one line of JSON.
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
@@ -32,7 +32,8 @@ pub(super) struct Exchange {
 }
 
 impl Exchange {
-    /// Ends the call with an error when `limit` has passed. Services end only unary calls by themselves.
+    /// Ends the call with an error when `limit` has passed. Services end only unary calls by
+    /// themselves.
     pub(super) fn within(self, limit: Option<Duration>) -> Self {
         Self {
             deadline: limit.map(|limit| Box::pin(sleep(limit))),
@@ -48,8 +49,8 @@ impl Exchange {
         responses: Responses,
     ) -> Self {
         let sending = async move {
-            // This fails if the service has already ended the call. The status in its response tells
-            // why.
+            // This fails if the service has already ended the call. The status in its response
+            // tells why.
             if requests.send(message).await.is_ok() {
                 requests.finish();
             }

@@ -19,7 +19,8 @@ use crate::net::Received;
 const INLINE_BYTES: usize = 64 << 10;
 
 thread_local! {
-    /// A shard converts one large message at a time, because the decoded form can take twenty times its size.
+    /// A shard converts one large message at a time, because the decoded form can take twenty times
+    /// its size.
     static PERMIT: Arc<Semaphore> = Arc::new(Semaphore::new(1));
 }
 

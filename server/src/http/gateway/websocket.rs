@@ -9,7 +9,8 @@ use keystead_json::handshake::{self, VERSION};
 use crate::http::{HttpResponse, text};
 use crate::net::{HttpRequest, ResponseBody, WebSocketCall, rejection};
 
-/// Responds to a handshake. If it is valid, `post` responds to the request that the WebSocket carries.
+/// Responds to a handshake. If it is valid, `post` responds to the request that the WebSocket
+/// carries.
 pub(super) fn accept(
     mut request: HttpRequest,
     max_message_bytes: usize,

@@ -1,9 +1,9 @@
-//! Decides when a member may serve data: once it has confirmed its users, roles and revocations with a quorum since its
-//! start, and while authentication is on if `--require-auth` demands it.
+//! Decides when a member may serve data: once it has confirmed its users, roles and revocations
+//! with a quorum since its start, and while authentication is on if `--require-auth` demands it.
 //!
-//! A restarted member opens its ports at once, but authentication may have been enabled, or a permission or a certificate
-//! revoked, while it was down. etcd serves no client until it has caught up. A member that loses its quorum later keeps
-//! serving serializable reads, as in etcd.
+//! A restarted member opens its ports at once, but authentication may have been enabled, or a
+//! permission or a certificate revoked, while it was down. etcd serves no client until it has
+//! caught up. A member that loses its quorum later keeps serving serializable reads, as in etcd.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -27,7 +27,8 @@ impl LocalMember {
     /// Waits until [`LocalMember::is_auth_confirmed`].
     ///
     /// # Errors
-    /// [`Refusal::NoLeader`] after `limit`, which tells a client that nothing was applied and that it may try another member.
+    /// [`Refusal::NoLeader`] after `limit`, which tells a client that nothing was applied and that
+    /// it may try another member.
     pub(crate) async fn auth_confirmed(&self, limit: Duration) -> Result<(), Refusal> {
         let mut changes = self.auth_events.subscribe();
         let confirmed = timeout(limit, changes.wait_for(|()| self.is_auth_confirmed()));
@@ -35,7 +36,8 @@ impl LocalMember {
     }
 }
 
-/// Confirms the state without waiting for a client, and then turns authentication on whenever it is due. Never returns.
+/// Confirms the state without waiting for a client, and then turns authentication on whenever it is
+/// due. Never returns.
 pub(crate) async fn run(member: Arc<LocalMember>) {
     while member.consensus.read_barrier().await.is_err() {
         sleep(RETRY).await;

@@ -32,8 +32,8 @@ impl LocalMember {
         }
     }
 
-    /// With `--require-auth`, authentication is off only at a standby whose source has none. It then serves only the
-    /// certificate of root, the one user that its promotion creates.
+    /// With `--require-auth`, authentication is off only at a standby whose source has none. It
+    /// then serves only the certificate of root, the one user that its promotion creates.
     fn without_auth(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
         match self.config.requires_auth && metadata.common_name.as_deref() != Some(ROOT) {
             true => Err(Refusal::PermissionDenied),
@@ -44,7 +44,8 @@ impl LocalMember {
     /// Returns the user that the client's certificate names, if certificates name users.
     fn certified(&self, metadata: &Metadata) -> Caller {
         let name = metadata.common_name.as_ref();
-        // As in etcd, a certificate without a common name identifies a user without a name, who may do what every user may.
+        // As in etcd, a certificate without a common name identifies a user without a name, who may
+        // do what every user may.
         match name.filter(|_| self.config.users_from_certificates) {
             Some(name) => Caller::User {
                 name: name.clone(),
@@ -72,8 +73,8 @@ impl LocalMember {
             .unwrap_or(Err(Refusal::InvalidAuthToken))
     }
 
-    /// Finds the user of a token that is new on its connection. A call may be refused before its caller matters, and the
-    /// log must name the user even so.
+    /// Finds the user of a token that is new on its connection. A call may be refused before its
+    /// caller matters, and the log must name the user even so.
     pub(crate) fn name_user(&self, metadata: &Metadata) {
         if metadata.token.is_some() && metadata.user().is_none() {
             self.caller_now(metadata);
@@ -104,7 +105,8 @@ impl LocalMember {
     /// Identifies the caller of a method that only root may call.
     ///
     /// # Errors
-    /// Those of [`LocalMember::require_user`], [`Refusal::UserNotFound`], [`Refusal::PermissionDenied`].
+    /// Those of [`LocalMember::require_user`], [`Refusal::UserNotFound`],
+    /// [`Refusal::PermissionDenied`].
     pub(crate) async fn require_root(&self, metadata: &Metadata) -> Result<Caller, Refusal> {
         let caller = self.caller(metadata).await?;
         caller.permit(&self.reader, |auth, caller| auth.permit_admin(caller.user))?;

@@ -1,5 +1,6 @@
-//! How a member applies authentication: it identifies callers, confirms its users after a start, and enforces
-//! `--require-auth` and revocations. Tokens and passwords are in `auth/` at the root of the crate.
+//! How a member applies authentication: it identifies callers, confirms its users after a start,
+//! and enforces `--require-auth` and revocations. Tokens and passwords are in `auth/` at the root
+//! of the crate.
 
 pub(crate) mod confirmation;
 mod identify;

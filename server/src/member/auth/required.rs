@@ -1,8 +1,8 @@
-//! `--require-auth`: turns authentication on before the member serves its first client, and again after a promotion or
-//! any other event that leaves it off.
+//! `--require-auth`: turns authentication on before the member serves its first client, and again
+//! after a promotion or any other event that leaves it off.
 //!
-//! It proposes the records that an operator's commands would. Several members may do so at once, and a start may end
-//! between two records, so each of them may have been applied already.
+//! It proposes the records that an operator's commands would. Several members may do so at once,
+//! and a start may end between two records, so each of them may have been applied already.
 
 use keystead_proto::authpb::UserAddOptions;
 use keystead_proto::etcdserverpb::{
@@ -15,7 +15,8 @@ use prost::Message;
 use super::ROOT;
 use crate::member::local_member::LocalMember;
 
-/// Whether the member must turn authentication on. A standby cannot: it keeps the users of its source.
+/// Whether the member must turn authentication on. A standby cannot: it keeps the users of its
+/// source.
 pub(super) fn is_due(member: &LocalMember) -> bool {
     member.config.requires_auth && !member.reader.auth_enabled() && member.role() == Role::Primary
 }

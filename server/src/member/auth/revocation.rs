@@ -1,5 +1,6 @@
-//! Certificate revocation: enforces the revocations in the applied state, and stores those that the deletion of a user or
-//! the removal of a member implies. `keystead_tls::Revocation` defines their stored form.
+//! Certificate revocation: enforces the revocations in the applied state, and stores those that the
+//! deletion of a user or the removal of a member implies. `keystead_tls::Revocation` defines their
+//! stored form.
 
 use std::sync::Arc;
 
@@ -61,7 +62,8 @@ impl RevocationTracker {
 }
 
 impl LocalMember {
-    /// Revokes the certificates of a user who is about to be deleted, if this member trusts a CA of `keystead init`.
+    /// Revokes the certificates of a user who is about to be deleted, if this member trusts a CA of
+    /// `keystead init`.
     ///
     /// # Errors
     /// Those of a proposal. The user must not be deleted then.
@@ -79,8 +81,8 @@ impl LocalMember {
         self.store(caller, &revocation).await
     }
 
-    /// Stores a revocation that takes effect when the member `id` is removed, if the peer port trusts a CA of
-    /// `keystead init`. Returns that revocation.
+    /// Stores a revocation that takes effect when the member `id` is removed, if the peer port
+    /// trusts a CA of `keystead init`. Returns that revocation.
     ///
     /// # Errors
     /// Those of a proposal. The member must not be removed then.
@@ -111,7 +113,8 @@ impl LocalMember {
         Ok(Some(revocation))
     }
 
-    /// Deletes a revocation whose removal was refused. If this fails, the revocation stays without effect.
+    /// Deletes a revocation whose removal was refused. If this fails, the revocation stays without
+    /// effect.
     pub(crate) async fn withdraw(&self, caller: &Caller, revocation: &Revocation) {
         let request = AuthRoleRevokePermissionRequest {
             role: Revocation::ROLE.to_owned(),
@@ -156,8 +159,8 @@ fn stored(auth: &Auth) -> impl Iterator<Item = Revocation> + use<> {
     permissions.filter_map(|permission| Revocation::parse(&permission.key))
 }
 
-/// `keystead cert` stores the generation of a new holder as a revocation of its predecessors. So that certificate is
-/// covered even if this member's clock is behind.
+/// `keystead cert` stores the generation of a new holder as a revocation of its predecessors. So
+/// that certificate is covered even if this member's clock is behind.
 fn of_all_certificates(auth: &Auth, kind: CaKind, name: &str) -> Revocation {
     let earlier = stored(auth).filter(|it| it.kind == kind && it.name == name);
     Revocation {

@@ -1,6 +1,6 @@
 //! Counts the HTTP/2 frames that the limit on pings depends on, and finds the requests that h2 has
-//! refused. h2 reports neither the pings that it acknowledges nor the frames that it writes, so they are
-//! found in the bytes of the connection.
+//! refused. h2 reports neither the pings that it acknowledges nor the frames that it writes, so
+//! they are found in the bytes of the connection.
 
 use h2::Reason;
 
@@ -19,7 +19,8 @@ pub(super) struct FrameCounter {
     is_counted: fn(u8, u8) -> bool,
     /// How many bytes of the current frame or preface are still to be skipped.
     to_skip: usize,
-    /// The beginning of a frame that was cut within its head, or within the code of a RST_STREAM frame.
+    /// The beginning of a frame that was cut within its head, or within the code of a RST_STREAM
+    /// frame.
     head: Vec<u8>,
     /// The last frame was of headers that continue in the next one.
     is_in_headers: bool,
@@ -90,7 +91,8 @@ impl FrameCounter {
         }
     }
 
-    /// Notes the frame with which `bytes` begin, and returns its whole size. None if more of it must arrive first.
+    /// Notes the frame with which `bytes` begin, and returns its whole size. None if more of it
+    /// must arrive first.
     fn note(&mut self, bytes: &[u8]) -> Option<usize> {
         let head = Head::parse(bytes)?;
         if head.kind == RST_STREAM && head.length == CODE_BYTES {

@@ -29,8 +29,9 @@ impl PingLimit {
     }
 
     /// Notes a ping and returns true if the client must be disconnected. `has_calls` says whether
-    /// the client has open calls. `was_sent` says whether it was sent a frame of headers or data since
-    /// its last ping. Each such frame permits a ping, with which gRPC clients measure the bandwidth.
+    /// the client has open calls. `was_sent` says whether it was sent a frame of headers or data
+    /// since its last ping. Each such frame permits a ping, with which gRPC clients measure the
+    /// bandwidth.
     pub(in crate::net) fn is_exceeded(
         &mut self,
         now: Instant,

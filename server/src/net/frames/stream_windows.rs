@@ -1,11 +1,14 @@
-//! Gives each stream a small flow-control window at first, and the full one when the member has memory for its message.
+//! Gives each stream a small flow-control window at first, and the full one when the member has
+//! memory for its message.
 //!
-//! The member must be able to buffer whatever a client is allowed to send. But h2 gives all streams the same window. So
-//! h2 is set up with the full window, a small one is advertised to the client, and the difference follows for each
-//! stream in a WINDOW_UPDATE frame that h2 does not know of. From then on both agree. A client that ignores the small
-//! window is still held to that of its connection.
+//! The member must be able to buffer whatever a client is allowed to send. But h2 gives all streams
+//! the same window. So h2 is set up with the full window, a small one is advertised to the client,
+//! and the difference follows for each stream in a WINDOW_UPDATE frame that h2 does not know of.
+//! From then on both agree. A client that ignores the small window is still held to that of its
+//! connection.
 //!
-//! One large window would let waiting calls fill the memory, and a small one would cost large requests many round trips.
+//! One large window would let waiting calls fill the memory, and a small one would cost large
+//! requests many round trips.
 
 use std::cell::RefCell;
 use std::task::{Context, Waker};

@@ -21,7 +21,8 @@ pub struct Incoming {
     prefetched: Option<Result<Option<Bytes>, GrpcStatus>>,
     /// None for the gateway's calls, whose memory the gateway counts.
     gate: Option<Gate>,
-    /// The memory of the last message, until the call's response takes it over. None for a stream, which keeps no message.
+    /// The memory of the last message, until the call's response takes it over. None for a stream,
+    /// which keeps no message.
     memory: Option<Vec<Share>>,
     /// How much of the body was read.
     read_bytes: usize,
@@ -69,7 +70,8 @@ impl Incoming {
         self.cut_short = Code::Unknown;
     }
 
-    /// Reads the next message and keeps it for [`Incoming::message`]. Ready when that call will not wait.
+    /// Reads the next message and keeps it for [`Incoming::message`]. Ready when that call will not
+    /// wait.
     pub(in crate::net) fn poll_prefetch(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.prefetched = Some(ready!(self.poll_message(cx)));
         Poll::Ready(())

@@ -1,5 +1,5 @@
-//! gRPC on h2's streams: the headers, the framing of messages, and the status that ends a call. This module knows no
-//! services, and it never blocks.
+//! gRPC on h2's streams: the headers, the framing of messages, and the status that ends a call.
+//! This module knows no services, and it never blocks.
 
 mod incoming;
 mod outgoing;
@@ -25,8 +25,8 @@ pub use incoming::Incoming;
 pub(super) use outgoing::send_response;
 pub use outgoing::{Closed, Outgoing};
 
-/// Resets the stream of a client that has stalled. After any other code but REFUSED_STREAM, which says that the call did not
-/// run, Go's client would give up its watches.
+/// Resets the stream of a client that has stalled. After any other code but REFUSED_STREAM, which
+/// says that the call did not run, Go's client would give up its watches.
 pub(super) const STALLED: Reason = Reason::INTERNAL_ERROR;
 
 const GRPC_STATUS: HeaderName = HeaderName::from_static("grpc-status");
@@ -49,21 +49,26 @@ pub struct Metadata {
     pub is_grpc_go: bool,
     /// Whether an HTTP gateway has forwarded the request of one of its clients.
     pub through_gateway: bool,
-    /// The header `keystead-any-role: true`: the caller wants the members of this cluster even if it is not the primary.
+    /// The header `keystead-any-role: true`: the caller wants the members of this cluster even if
+    /// it is not the primary.
     pub accepts_any_role: bool,
     /// The common name in the client's verified certificate. None without a certificate, and for a
-    /// request [through a gateway](Self::through_gateway), because the certificate is the gateway's.
+    /// request [through a gateway](Self::through_gateway), because the certificate is the
+    /// gateway's.
     pub common_name: Option<Arc<str>>,
-    /// The holder of the connection's certificate, if the cluster can revoke it. It identifies no user.
+    /// The holder of the connection's certificate, if the cluster can revoke it. It identifies no
+    /// user.
     pub holder: Option<Arc<Holder>>,
-    /// The client's address, also if the member's own gateway makes the call. None for a Unix socket.
+    /// The client's address, also if the member's own gateway makes the call. None for a Unix
+    /// socket.
     pub address: Option<SocketAddr>,
     /// The connection's part in the drain. None for the member's own gateway.
     pub departure: Option<Arc<Departure>>,
 }
 
 impl Metadata {
-    /// The name of the user or in the certificate, as far as it is known. It is for the log, and proves no permission.
+    /// The name of the user or in the certificate, as far as it is known. It is for the log, and
+    /// proves no permission.
     pub(crate) fn user(&self) -> Option<&str> {
         Some(self.credential.as_ref()?.user()?)
     }
@@ -156,7 +161,8 @@ fn response_head() -> Response<()> {
     response
 }
 
-/// gRPC makes the empty message optional, but etcd sends it, and Erlang's client eetcd matches exactly this pair.
+/// gRPC makes the empty message optional, but etcd sends it, and Erlang's client eetcd matches
+/// exactly this pair.
 fn ok_trailers() -> HeaderMap {
     let mut trailers = HeaderMap::with_capacity(2);
     trailers.insert(GRPC_STATUS, HeaderValue::from_static("0"));

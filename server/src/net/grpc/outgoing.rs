@@ -27,7 +27,8 @@ pub struct Outgoing {
     stream: SendStream<Bytes>,
     /// Small messages that will share the next DATA frame.
     pushed: BytesMut,
-    /// What waits for the client's flow-control window. It waits here and not in h2, which would not show the progress.
+    /// What waits for the client's flow-control window. It waits here and not in h2, which would
+    /// not show the progress.
     unsent: VecDeque<Bytes>,
     sent_bytes: usize,
     /// The pool in which the messages count, if any.
@@ -74,8 +75,8 @@ impl Outgoing {
         &mut self.meter
     }
 
-    /// Says that the messages count in `pool`. If the client stalls while that is short, the stream is reset, and
-    /// [`Outgoing::ready`] fails.
+    /// Says that the messages count in `pool`. If the client stalls while that is short, the stream
+    /// is reset, and [`Outgoing::ready`] fails.
     pub fn holds_memory_of(&mut self, pool: &Pool) {
         self.pool = Some(pool.clone());
     }
@@ -166,8 +167,8 @@ impl Outgoing {
     /// Gives h2 what the client's window has room for. Returns true if that was everything.
     fn send_unsent(&mut self) -> bool {
         while let Some(mut bytes) = self.unsent.pop_front() {
-            // Request capacity for the whole rest. Then each response fills whole frames in its turn,
-            // instead of all responses sharing a frame byte by byte.
+            // Request capacity for the whole rest. Then each response fills whole frames in its
+            // turn, instead of all responses sharing a frame byte by byte.
             self.stream.reserve_capacity(bytes.len());
             let room = self.stream.capacity().min(bytes.len());
             if room > 0 {
@@ -228,13 +229,15 @@ impl Outgoing {
         let _gone = self.stream.send_trailers(trailers(status));
     }
 
-    /// Ends the requests of a call that this side has started. [`Outgoing::ready`] must have followed the last one.
+    /// Ends the requests of a call that this side has started. [`Outgoing::ready`] must have
+    /// followed the last one.
     pub(in crate::net) fn half_close(mut self) {
         self.flush();
         let _gone = self.stream.send_data(Bytes::new(), true);
     }
 
-    /// Queues bytes on the stream. Up to a frame goes to h2 whatever the client's window, so that it is not split.
+    /// Queues bytes on the stream. Up to a frame goes to h2 whatever the client's window, so that
+    /// it is not split.
     fn queue(&mut self, bytes: Bytes) {
         match bytes.len() {
             0 => {}

@@ -1,7 +1,8 @@
-//! The Replication service's Changes: streams the applied entries of the log to a backup or a standby.
+//! The Replication service's Changes: streams the applied entries of the log to a backup or a
+//! standby.
 //!
-//! A stream looks at the log at intervals, so applying an entry never wakes it. Blocking threads read and encode the
-//! entries. A client that does not read stops only its own stream.
+//! A stream looks at the log at intervals, so applying an entry never wakes it. Blocking threads
+//! read and encode the entries. A client that does not read stops only its own stream.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -26,9 +27,11 @@ use crate::threads::task::spawn_local;
 
 /// How long a stream that has sent everything waits for more entries. They then share one batch.
 const GATHER: Duration = Duration::from_millis(50);
-/// How often a stream confirms that its member is up to date, and says so even if nothing has changed.
+/// How often a stream confirms that its member is up to date, and says so even if nothing has
+/// changed.
 const HEARTBEAT: Duration = Duration::from_millis(500);
-/// How long a stream waits for the cluster's first timeline. A cluster that cannot write must still be backed up.
+/// How long a stream waits for the cluster's first timeline. A cluster that cannot write must still
+/// be backed up.
 const IDENTIFY_LIMIT: Duration = Duration::from_secs(2);
 /// The most bytes of log entries in a batch. A larger entry gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
@@ -97,7 +100,8 @@ async fn open(
     Ok(BatchReader { tail, cursor })
 }
 
-/// Gives a primary its first timeline. If that fails, as it does with an older member, the next stream tries again.
+/// Gives a primary its first timeline. If that fails, as it does with an older member, the next
+/// stream tries again.
 async fn identify(member: &LocalMember) {
     // A restore may have stored all but the id.
     let mut timeline = member.reader.lineage().timeline.clone().unwrap_or_default();
@@ -124,7 +128,8 @@ async fn send(
     let mut confirmed = Instant::now();
     loop {
         let head = member.consensus.head();
-        // Checked after the head is known, so that the client gets no entry after one that changed its rights or the role.
+        // Checked after the head is known, so that the client gets no entry after one that changed
+        // its rights or the role.
         member.require_root(metadata).await?;
         let empty = empty_batch(member, head);
         let last_write = last_write(member, reader.cursor.position)?;
@@ -174,8 +179,9 @@ fn require_own_log(member: &LocalMember) -> Result<RoleState, Refusal> {
     }
 }
 
-/// Checks that the cluster has been a primary from `position` on, and returns the position at which its writes end.
-/// Writes that reach the log after a demotion are refused there, so a standby must not apply them.
+/// Checks that the cluster has been a primary from `position` on, and returns the position at which
+/// its writes end. Writes that reach the log after a demotion are refused there, so a standby must
+/// not apply them.
 fn last_write(member: &LocalMember, position: u64) -> Result<u64, GrpcStatus> {
     let state = require_own_log(member)?;
     if position < state.promoted_at {
@@ -224,7 +230,8 @@ fn change(mut entry: AppliedEntry, last_write: u64) -> Change {
     }
 }
 
-/// Whether a record concerns the data, and not only the members of this cluster. A login would also reveal its token.
+/// Whether a record concerns the data, and not only the members of this cluster. A login would also
+/// reveal its token.
 fn is_passed_on(record: &Record) -> bool {
     use RecordKind::*;
     match record.kind() {
@@ -238,8 +245,8 @@ fn is_passed_on(record: &Record) -> bool {
     }
 }
 
-/// Why the log cannot continue from a cursor. The client then needs a snapshot. It tells the first two
-/// by the words "another cluster" and "was restored".
+/// Why the log cannot continue from a cursor. The client then needs a snapshot. It tells the first
+/// two by the words "another cluster" and "was restored".
 #[derive(Debug, thiserror::Error)]
 enum Gap {
     #[error("the earlier changes came from another cluster")]

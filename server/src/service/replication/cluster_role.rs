@@ -128,7 +128,8 @@ impl Replication {
     ) -> Result<PromoteResponse, GrpcStatus> {
         let role = self.current_role(metadata).await?;
         let (member, (response, responded)) = (self.member.clone(), oneshot::channel());
-        // Once the source has stopped, no cluster accepts writes. So the promotion goes on if its client leaves.
+        // Once the source has stopped, no cluster accepts writes. So the promotion goes on if its
+        // client leaves.
         spawn_local(async move {
             let promoted = promotion::promote(&member, role, request).await;
             if let Err(Err(status)) = response.send(promoted) {
@@ -188,8 +189,8 @@ impl Replication {
     }
 }
 
-/// This member may apply a demotion before the leader does, which renews leases without the log. A leader that has
-/// applied it responds to no question about leases.
+/// This member may apply a demotion before the leader does, which renews leases without the log. A
+/// leader that has applied it responds to no question about leases.
 async fn leader_stops_renewing(member: &LocalMember) {
     let max_wait = member.config.consensus.election_timeout;
     while leader_request::remaining(&member.consensus, 0, max_wait)

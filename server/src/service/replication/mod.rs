@@ -1,4 +1,5 @@
-//! The Replication service, which backups and standbys use. Every call needs the role root, as a snapshot does.
+//! The Replication service, which backups and standbys use. Every call needs the role root, as a
+//! snapshot does.
 
 pub(super) mod changes;
 mod cluster_role;

@@ -1,4 +1,5 @@
-//! A standby's side of a promotion and of its abort. `keystead_state` has the rules, and the replicator calls the source.
+//! A standby's side of a promotion and of its abort. `keystead_state` has the rules, and the
+//! replicator calls the source.
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
@@ -13,8 +14,8 @@ use crate::member::local_member::LocalMember;
 use crate::replicator::{Replicator, Switchover};
 use crate::standby::ticket;
 
-/// A promoted cluster's Raft term exceeds its source's by at least this much, because the source may still hold elections
-/// while clients reach it.
+/// A promoted cluster's Raft term exceeds its source's by at least this much, because the source
+/// may still hold elections while clients reach it.
 const TERM_MARGIN: u64 = 100_000;
 /// The most that a revision bump adds to the term: the default bump.
 const MAX_TERM_BUMP: u64 = 1_000_000_000;
@@ -77,7 +78,8 @@ async fn take_over(
     member: &LocalMember,
     replicator: &dyn Replicator,
 ) -> Result<Switchover, GrpcStatus> {
-    // The election interrupts the replication, so it comes before the wait for the standby to catch up.
+    // The election interrupts the replication, so it comes before the wait for the standby to catch
+    // up.
     pass_term(member, source_term(member)).await?;
     let new = Promotion {
         id: member.random_id(),
@@ -106,7 +108,8 @@ async fn take_over(
     Ok(switchover)
 }
 
-/// Ends a promotion whose checks have failed, unless it has begun. Another request may have begun it during the checks.
+/// Ends a promotion whose checks have failed, unless it has begun. Another request may have begun
+/// it during the checks.
 async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> GrpcStatus {
     if stage(member) == Some(Stage::Checking) {
         // If this fails too, the next promotion continues this one.
@@ -123,9 +126,11 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
 /// Promotes without the source. Returns the warnings.
 async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, Refusal> {
     let mut warnings = vec![two_primaries(member)];
-    // The source's last term may be unknown. Like its last revision, it is taken to be below the bumped revision.
+    // The source's last term may be unknown. Like its last revision, it is taken to be below the
+    // bumped revision.
     let revision = member.reader.store().current().unsigned_abs();
-    // Earlier switchovers have raised the term but not the revision, so a small bump may not pass an unknown one.
+    // Earlier switchovers have raised the term but not the revision, so a small bump may not pass
+    // an unknown one.
     let is_unknown = source_term(member) == 0 && member.role() != Role::Demoted;
     let bump = if is_unknown {
         MAX_TERM_BUMP
@@ -136,7 +141,8 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
     pass_term(member, source_term(member).max(bumped)).await?;
     let promotion = member.reader.lineage().promotion.clone();
     if let Some(aborted) = promotion.filter(|it| it.stage() == Stage::Aborted) {
-        // No member sends the abort after this step, and the source rejects those in flight after the wait.
+        // No member sends the abort after this step, and the source rejects those in flight after
+        // the wait.
         member.step(Step::ForgetPromotion(aborted.id)).await?;
         sleep(ticket::VALIDITY).await;
     }
@@ -156,8 +162,9 @@ async fn force(member: &LocalMember, bump_revision: u64) -> Result<Vec<String>, 
     Ok(warnings)
 }
 
-/// Raises the cluster's Raft term above `term`, unless that is 0. The promoted cluster keeps its source's id, and clients
-/// such as Patroni reject every response with a lower term than they have seen for that id.
+/// Raises the cluster's Raft term above `term`, unless that is 0. The promoted cluster keeps its
+/// source's id, and clients such as Patroni reject every response with a lower term than they have
+/// seen for that id.
 async fn pass_term(member: &LocalMember, term: u64) -> Result<(), Refusal> {
     if term == 0 || member.consensus.status().term >= term.saturating_add(TERM_MARGIN) {
         return Ok(());

@@ -147,7 +147,8 @@ fn refused() -> Option<Ended> {
     Some((9, LEARNER.to_owned()))
 }
 
-/// Asserts that a stream ends without another message, and with the code after which clients reopen it.
+/// Asserts that a stream ends without another message, and with the code after which clients reopen
+/// it.
 async fn assert_interrupted(mut call: Call) {
     assert_eq!(call.next_message::<()>().await, None);
     assert_eq!(call.ended.map(|(code, _)| code), Some(14));

@@ -1,5 +1,5 @@
-//! Writes and reads files in bbolt's format, in which etcd stores its data and snapshots. It knows pages and buckets, but
-//! not their contents.
+//! Writes and reads files in bbolt's format, in which etcd stores its data and snapshots. It knows
+//! pages and buckets, but not their contents.
 //!
 //! ```text
 //! page 0, 1  two metas; the one with the higher transaction id counts
@@ -10,8 +10,8 @@
 //! bucket     a value in the root bucket: root page 8 | sequence 8
 //!            root page 0: the bucket is one leaf page, which follows in the same value
 //! ```
-//! Integers are little-endian. A position counts from the start of its element. bbolt defines the format in
-//! `internal/common` (`page.go`, `meta.go`, `bucket.go`). Only the metas have checksums.
+//! Integers are little-endian. A position counts from the start of its element. bbolt defines the
+//! format in `internal/common` (`page.go`, `meta.go`, `bucket.go`). Only the metas have checksums.
 
 mod reader;
 #[cfg(test)]

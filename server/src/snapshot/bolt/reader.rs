@@ -1,5 +1,5 @@
-//! Reads a bbolt file with one page in memory at a time, and checks everything that the format allows to check. Damage is
-//! reported with its place in the file.
+//! Reads a bbolt file with one page in memory at a time, and checks everything that the format
+//! allows to check. Damage is reported with its place in the file.
 
 use std::fs::File;
 use std::io;
@@ -13,10 +13,12 @@ use crate::snapshot::progress::Progress;
 
 /// The page sizes that bbolt uses.
 const PAGE_SIZES: std::ops::RangeInclusive<u32> = 10..=16;
-/// More branch levels than any file needs. They end the search in a damaged file whose pages point at each other.
+/// More branch levels than any file needs. They end the search in a damaged file whose pages point
+/// at each other.
 const MAX_DEPTH: usize = 64;
 
-/// Why a file cannot be read as bbolt's. The texts continue a sentence that begins with the file's name.
+/// Why a file cannot be read as bbolt's. The texts continue a sentence that begins with the file's
+/// name.
 #[derive(Debug, thiserror::Error)]
 pub enum Damage {
     /// The file has no valid meta.
@@ -72,7 +74,8 @@ struct Meta {
 }
 
 impl Reader {
-    /// Opens a file, which may have more bytes after its last page. `progress` counts the pages that are read.
+    /// Opens a file, which may have more bytes after its last page. `progress` counts the pages
+    /// that are read.
     ///
     /// # Errors
     /// [`Damage::NoMeta`], [`Damage::Cut`] and [`Damage::Io`].
@@ -141,7 +144,8 @@ impl Reader {
         }
     }
 
-    /// Walks a page and the pages below it. `last` is the key before, so that every key must be greater.
+    /// Walks a page and the pages below it. `last` is the key before, so that every key must be
+    /// greater.
     fn walk_page<E: From<Damage>>(
         &self,
         id: u64,
@@ -388,7 +392,8 @@ mod tests {
     }
 
     proptest! {
-        /// Values have no checksum here, so some damage is not found. It must never cause a panic or an endless walk.
+        /// Values have no checksum here, so some damage is not found. It must never cause a panic
+        /// or an endless walk.
         #[test]
         fn damaged_pages_are_refused_or_read(flips: Vec<(prop::sample::Index, u8)>) {
             let entries = (0..500u16).map(|n| (n.to_be_bytes().to_vec(), vec![1; 50]));

@@ -6,8 +6,8 @@
 //! page 3..   for each bucket: its leaves in key order, each branch some time after its children, and last its root
 //! last       the leaf of the root bucket
 //! ```
-//! The first three pages depend on all others, so the writer returns them at its end, as a [`Head`]. Its memory does
-//! not grow with the file.
+//! The first three pages depend on all others, so the writer returns them at its end, as a
+//! [`Head`]. Its memory does not grow with the file.
 
 use std::io::{self, Write};
 
@@ -19,7 +19,8 @@ use super::{
 const PAGE_BYTES: usize = 4096;
 const FREELIST_PAGE: u64 = 2;
 const FIRST_DATA_PAGE: u64 = 3;
-/// A branch is written once this many children wait: more than one page takes, and two for the next.
+/// A branch is written once this many children wait: more than one page takes, and two for the
+/// next.
 const WAITING_CHILDREN: usize = PAGE_BYTES / ELEMENT_BYTES + 2;
 
 /// The first key of a page, and its number.
@@ -232,8 +233,8 @@ impl Leaf {
     }
 }
 
-/// Returns how many of `children` one branch page takes. It takes at least two and never leaves a single one, because
-/// bbolt panics when it deletes below a branch with one child.
+/// Returns how many of `children` one branch page takes. It takes at least two and never leaves a
+/// single one, because bbolt panics when it deletes below a branch with one child.
 fn fitting(children: &[Child]) -> usize {
     let mut bytes = PAGE_HEADER_BYTES;
     let full = children.iter().position(|(key, _)| {

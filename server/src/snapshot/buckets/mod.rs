@@ -16,7 +16,8 @@
 //! ```
 //! Only the files of backups and standbys have the last two buckets, which etcd ignores.
 //!
-//! Integers are big-endian. `term`, `confState` and `cluster` exist since etcd 3.5, `storageVersion` since 3.6.
+//! Integers are big-endian. `term`, `confState` and `cluster` exist since etcd 3.5,
+//! `storageVersion` since 3.6.
 
 mod read;
 mod write;
@@ -67,13 +68,15 @@ pub struct Facts {
     pub finished_compaction: Option<i64>,
     /// Leases, alarms, members, users and roles, in any order.
     pub tables: SnapshotTables,
-    /// The etcd version of the file, such as `3.6.0`. It sets the storage version and the cluster version.
+    /// The etcd version of the file, such as `3.6.0`. It sets the storage version and the cluster
+    /// version.
     pub version: String,
     /// Present if the data was restored from a backup.
     pub origin: Option<Origin>,
 }
 
-/// The state in a backup from which a file was written. etcd keeps this record, so the file may have later revisions.
+/// The state in a backup from which a file was written. etcd keeps this record, so the file may
+/// have later revisions.
 #[derive(Clone, PartialEq, Message)]
 pub struct Origin {
     /// The timeline from which a restored cluster descends.

@@ -1,4 +1,5 @@
-//! Reads the buckets of a snapshot or of a member's database, written by Keystead or by etcd 3.4 to 3.7.
+//! Reads the buckets of a snapshot or of a member's database, written by Keystead or by etcd 3.4 to
+//! 3.7.
 
 use std::sync::mpsc::{SyncSender, sync_channel};
 use std::{io, thread};
@@ -45,8 +46,8 @@ impl Buckets {
         self.reader.size_bytes()
     }
 
-    /// Calls `each` for the keys and values of a bucket, in key order. A missing bucket counts as empty, because older
-    /// versions of etcd have fewer.
+    /// Calls `each` for the keys and values of a bucket, in key order. A missing bucket counts as
+    /// empty, because older versions of etcd have fewer.
     ///
     /// # Errors
     /// [`FileProblem::Damage`], and the errors of `each`.
@@ -79,8 +80,8 @@ impl Buckets {
         self.names().any(|name| name == bucket::STAMPS)
     }
 
-    /// Like [`rows`](Self::rows), with the stamp of each row. Another thread reads the stamps concurrently with the
-    /// rows.
+    /// Like [`rows`](Self::rows), with the stamp of each row. Another thread reads the stamps
+    /// concurrently with the rows.
     ///
     /// # Errors
     /// Those of [`rows`](Self::rows).

@@ -1,5 +1,5 @@
-//! Writes the buckets of an etcd 3.6 snapshot file, so that `etcdutl` accepts the file and etcd starts from its restored
-//! data. All data are passed in: nothing here reads the store or a clock.
+//! Writes the buckets of an etcd 3.6 snapshot file, so that `etcdutl` accepts the file and etcd
+//! starts from its restored data. All data are passed in: nothing here reads the store or a clock.
 
 use std::io::{self, Write};
 
@@ -14,8 +14,9 @@ use serde_json::json;
 use super::{Facts, LeaseRecord, bucket, key};
 use crate::snapshot::bolt::{Head, Writer};
 
-/// Writes the file without its head, and returns that. `rows` must be in ascending order of revision. `stamped` are
-/// the same rows again if the file must have their stamps, and otherwise none.
+/// Writes the file without its head, and returns that. `rows` must be in ascending order of
+/// revision. `stamped` are the same rows again if the file must have their stamps, and otherwise
+/// none.
 ///
 /// # Errors
 /// An error of `rows` or of writing. The file is then unusable.

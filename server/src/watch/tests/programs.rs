@@ -194,8 +194,8 @@ impl Program {
         self.member.hub.drain();
     }
 
-    /// Brings the hub up to date, so that the next request gets a response at once. Returns false if
-    /// the client does not exist or its send buffer is full.
+    /// Brings the hub up to date, so that the next request gets a response at once. Returns false
+    /// if the client does not exist or its send buffer is full.
     fn wait_until_current(&mut self, client: usize) -> bool {
         if client >= self.clients.len() || !self.clients[client].stream.has_room() {
             return false;

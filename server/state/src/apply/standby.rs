@@ -16,8 +16,8 @@ use crate::standby::{cluster_role, timeline};
 use crate::{Conflict, Refusal, ResponseBudget, RoleState, lease};
 
 impl State {
-    /// Applies changes of the source. Its records have the outcomes that they had there, because they meet the same
-    /// keys, leases, alarms and permissions.
+    /// Applies changes of the source. Its records have the outcomes that they had there, because
+    /// they meet the same keys, leases, alarms and permissions.
     pub(super) fn follow(
         &mut self,
         follow: Follow,
@@ -195,7 +195,8 @@ impl State {
         Ok(())
     }
 
-    /// The promotion of format 3. It undoes a demotion, and promotes a standby that has older members.
+    /// The promotion of format 3. It undoes a demotion, and promotes a standby that has older
+    /// members.
     pub(super) fn promote(
         &mut self,
         bump: u64,
@@ -257,7 +258,8 @@ impl State {
         Ok(self.done())
     }
 
-    /// A standby forgets its timeline and its cursor, so only the comparison with a snapshot decides whether it follows.
+    /// A standby forgets its timeline and its cursor, so only the comparison with a snapshot
+    /// decides whether it follows.
     fn resume(&mut self) {
         let role = self.role_state.role;
         let lineage = self.lineage_mut();

@@ -47,7 +47,8 @@ impl CopiedAuth {
         })
     }
 
-    /// Makes these the current users and roles. Tokens stay valid for users that keep their passwords.
+    /// Makes these the current users and roles. Tokens stay valid for users that keep their
+    /// passwords.
     pub(crate) fn apply(
         self,
         writer: &mut Writer,

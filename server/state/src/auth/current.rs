@@ -38,7 +38,8 @@ impl CurrentAuth {
         self.auth.load_full()
     }
 
-    /// `auth` is stored first, so a reader that sees the new flag also sees the new users and roles.
+    /// `auth` is stored first, so a reader that sees the new flag also sees the new users and
+    /// roles.
     pub(super) fn publish(&self, auth: Arc<Auth>) {
         let enabled = auth.enabled();
         self.auth.store(auth);

@@ -19,7 +19,8 @@ pub(super) struct Grants {
 }
 
 impl Grants {
-    /// Merges the permissions of the named roles. A role that does not exist has no permissions, except root.
+    /// Merges the permissions of the named roles. A role that does not exist has no permissions,
+    /// except root.
     pub(super) fn of(names: &[String], roles: &BTreeMap<Arc<str>, Arc<Role>>) -> Self {
         let ranges = |right: Type| {
             let permissions = names
@@ -59,7 +60,8 @@ impl Grants {
     }
 }
 
-/// The range of a permission, if it includes `right`. A permission of an unknown kind includes no right.
+/// The range of a permission, if it includes `right`. A permission of an unknown kind includes no
+/// right.
 fn range(permission: &Permission, right: Type) -> Option<(Bytes, Bytes)> {
     let kind = Type::try_from(permission.perm_type).ok()?;
     let includes = kind == right || kind == Type::Readwrite;

@@ -15,7 +15,8 @@ use crate::Refusal;
 use crate::header::header;
 use crate::reply::Reply;
 
-/// A change that affects authentication tokens, for the component that stores them. It is the same on every member.
+/// A change that affects authentication tokens, for the component that stores them. It is the same
+/// on every member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AuthChange {
     /// Authentication was enabled.
@@ -26,7 +27,8 @@ pub enum AuthChange {
     TokenAssigned {
         /// The user's name.
         user: String,
-        /// The complete token: its random part, a dot, and the log position of the login in decimal.
+        /// The complete token: its random part, a dot, and the log position of the login in
+        /// decimal.
         token: String,
     },
     /// The user was deleted or has a new password, so its simple tokens are invalid.
@@ -34,7 +36,8 @@ pub enum AuthChange {
         /// The user's name.
         user: String,
     },
-    /// A standby has taken other users or roles from a snapshot of its source, so any permission may have changed.
+    /// A standby has taken other users or roles from a snapshot of its source, so any permission
+    /// may have changed.
     Replaced,
 }
 
@@ -109,8 +112,8 @@ fn disable(auth: &mut Auth, writer: &mut Writer) -> Option<AuthChange> {
     Some(AuthChange::Disabled)
 }
 
-/// Logs a user in, in the log entry at `position`. The server has compared the password before the proposal; here only
-/// the user's existence is checked again.
+/// Logs a user in, in the log entry at `position`. The server has compared the password before the
+/// proposal; here only the user's existence is checked again.
 pub(crate) fn log_in(
     writer: &mut Writer,
     current: &CurrentAuth,

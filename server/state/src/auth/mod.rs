@@ -1,8 +1,9 @@
-//! Users, roles and permissions: how the log changes them, and how requests are checked against them.
+//! Users, roles and permissions: how the log changes them, and how requests are checked against
+//! them.
 //!
-//! The applier changes them; services read [`Auth`], an immutable value. Each change creates a new value and replaces
-//! the old one. Password hashing and the mapping of tokens to users are the server's job: no password is ever in the
-//! log.
+//! The applier changes them; services read [`Auth`], an immutable value. Each change creates a new
+//! value and replaces the old one. Password hashing and the mapping of tokens to users are the
+//! server's job: no password is ever in the log.
 //!
 //! ```text
 //! manage ──► users, roles ──► tables ──► Auth ──► CurrentAuth ◄── services
@@ -31,6 +32,6 @@ pub use policy::{Auth, Caller};
 pub(crate) use request::AuthRequest;
 pub(crate) use tables::{AuthEntry, FIRST_REVISION, decode_auth_entry, encode_auth_entries};
 
-/// The user that must exist, and the role that it must have, before authentication can be enabled. The role permits
-/// everything, even if it was never created.
+/// The user that must exist, and the role that it must have, before authentication can be enabled.
+/// The role permits everything, even if it was never created.
 const ROOT: &str = "root";

@@ -1,4 +1,5 @@
-//! An immutable copy of all users, roles and permissions, with the checks that services and the applier use.
+//! An immutable copy of all users, roles and permissions, with the checks that services and the
+//! applier use.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +35,8 @@ pub(super) struct User {
 pub struct Caller<'a> {
     /// The user's name.
     pub user: &'a str,
-    /// The revision of users and roles at which the caller's token was checked; 0 if the caller is unknown.
+    /// The revision of users and roles at which the caller's token was checked; 0 if the caller is
+    /// unknown.
     pub auth_revision: u64,
 }
 
@@ -47,13 +49,14 @@ impl Caller<'_> {
 }
 
 impl Auth {
-    /// Whether authentication is enabled. [`crate::Reader::auth_enabled`] returns the same more cheaply.
+    /// Whether authentication is enabled. [`crate::Reader::auth_enabled`] returns the same more
+    /// cheaply.
     pub fn enabled(&self) -> bool {
         self.enabled
     }
 
-    /// The revision of users and roles: 1 at first, plus one for each change. Disabling authentication counts as a
-    /// change, enabling does not.
+    /// The revision of users and roles: 1 at first, plus one for each change. Disabling
+    /// authentication counts as a change, enabling does not.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -79,12 +82,13 @@ impl Auth {
         Ok(())
     }
 
-    /// Checks whether a user may read all keys of a range. The range is in etcd's convention: an empty `end` means the
-    /// key alone, `"\0"` means all keys from `key` on.
+    /// Checks whether a user may read all keys of a range. The range is in etcd's convention: an
+    /// empty `end` means the key alone, `"\0"` means all keys from `key` on.
     ///
     /// # Errors
-    /// In this order: [`Refusal::UserNameEmpty`] for a caller without a user; [`Refusal::OldAuthRevision`] when users
-    /// or roles have changed since the caller's token was checked; [`Refusal::PermissionDenied`].
+    /// In this order: [`Refusal::UserNameEmpty`] for a caller without a user;
+    /// [`Refusal::OldAuthRevision`] when users or roles have changed since the caller's token was
+    /// checked; [`Refusal::PermissionDenied`].
     pub fn permit_read(&self, caller: Caller<'_>, key: &[u8], end: &[u8]) -> Result<(), Refusal> {
         self.permit(caller, |grants| grants.read(key, end))
     }
@@ -97,8 +101,8 @@ impl Auth {
         self.permit(caller, |grants| grants.write(key, end))
     }
 
-    /// Checks whether a user has the role root. As in etcd, it does not matter whether users or roles have changed
-    /// since the caller's token was checked.
+    /// Checks whether a user has the role root. As in etcd, it does not matter whether users or
+    /// roles have changed since the caller's token was checked.
     ///
     /// # Errors
     /// [`Refusal::UserNameEmpty`], [`Refusal::UserNotFound`], [`Refusal::PermissionDenied`].
@@ -117,12 +121,12 @@ impl Auth {
         }
     }
 
-    /// The hash of a user's password, for a login. Take [`Auth::revision`] from the same value: if the revision has
-    /// changed when the login is applied, the token is useless.
+    /// The hash of a user's password, for a login. Take [`Auth::revision`] from the same value: if
+    /// the revision has changed when the login is applied, the token is useless.
     ///
     /// # Errors
-    /// In this order: [`Refusal::AuthNotEnabled`]; [`Refusal::AuthFailed`] if the user does not exist, as for a wrong
-    /// password; [`Refusal::NoPasswordUser`].
+    /// In this order: [`Refusal::AuthNotEnabled`]; [`Refusal::AuthFailed`] if the user does not
+    /// exist, as for a wrong password; [`Refusal::NoPasswordUser`].
     pub fn password_hash(&self, user: &str) -> Result<Bytes, Refusal> {
         if !self.enabled {
             return Err(Refusal::AuthNotEnabled);
@@ -181,13 +185,15 @@ impl Auth {
         })
     }
 
-    /// The number of separate ranges that a user may write. The check of a lease's keys takes a step for each at most.
+    /// The number of separate ranges that a user may write. The check of a lease's keys takes a
+    /// step for each at most.
     pub(crate) fn writable_ranges(&self, user: &str) -> u64 {
         let user = self.users.get(user);
         user.map_or(0, |user| user.grants.writable().count() as u64)
     }
 
-    /// Refuses a caller whose permissions `permits` rejects, with the errors of [`Auth::permit_read`].
+    /// Refuses a caller whose permissions `permits` rejects, with the errors of
+    /// [`Auth::permit_read`].
     pub(super) fn permit(
         &self,
         caller: Caller<'_>,

@@ -5,8 +5,8 @@ use bytes::{Bytes, BytesMut};
 /// The end of a range without upper bound.
 const OPEN: &[u8] = b"\0";
 
-/// Disjoint ranges of keys, in order. Adjacent ranges are merged, because permissions on both are a permission on their
-/// union.
+/// Disjoint ranges of keys, in order. Adjacent ranges are merged, because permissions on both are a
+/// permission on their union.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Ranges(Vec<Range>);
 
@@ -46,8 +46,9 @@ impl Ranges {
         Self(merged)
     }
 
-    /// Whether these ranges include every key of a range. A range whose end is not after its first key is empty, and
-    /// counts as that key alone. etcd also refuses some of those because of their end.
+    /// Whether these ranges include every key of a range. A range whose end is not after its first
+    /// key is empty, and counts as that key alone. etcd also refuses some of those because of their
+    /// end.
     pub(super) fn cover(&self, key: &[u8], end: &[u8]) -> bool {
         self.end_around(key)
             .is_some_and(|own| end.is_empty() || own.reaches(end))

@@ -50,11 +50,12 @@ pub(super) fn delete(
     Ok(())
 }
 
-/// Adds a permission after those with the same or a smaller key. If the role has one on the same range, only its kind
-/// changes.
+/// Adds a permission after those with the same or a smaller key. If the role has one on the same
+/// range, only its kind changes.
 ///
-/// etcd compares the range only with the first permission on the key. If that one has another range, the role gets two
-/// permissions on the same range, and a permission that should become narrower stays as it was.
+/// etcd compares the range only with the first permission on the key. If that one has another
+/// range, the role gets two permissions on the same range, and a permission that should become
+/// narrower stays as it was.
 pub(super) fn grant_permission(
     auth: &mut Auth,
     writer: &mut Writer,

@@ -1,5 +1,5 @@
-//! Reads and writes users and roles in the store. Every change of an [`Auth`] goes through here, so that it is also
-//! stored.
+//! Reads and writes users and roles in the store. Every change of an [`Auth`] goes through here, so
+//! that it is also stored.
 //!
 //! ```text
 //! table USER   key:   the user's name
@@ -98,7 +98,8 @@ impl Auth {
         self.users.remove(name);
     }
 
-    /// Adds a role, or replaces the one with the same name, and updates the permissions of its users.
+    /// Adds a role, or replaces the one with the same name, and updates the permissions of its
+    /// users.
     pub(super) fn put_role(&mut self, writer: &mut Writer, role: Role) {
         writer.set(ROLE, &role.name, Some(&role.encode_to_vec()));
         let name = text(&role.name);

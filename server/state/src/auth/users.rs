@@ -14,8 +14,8 @@ use super::ROOT;
 use super::policy::{Auth, User};
 use crate::Refusal;
 
-/// Adds a user without roles. Names that are too long for a table's key are refused. etcd has no such check, and
-/// crashes when the name exceeds its database's limit.
+/// Adds a user without roles. Names that are too long for a table's key are refused. etcd has no
+/// such check, and crashes when the name exceeds its database's limit.
 pub(super) fn add(
     auth: &mut Auth,
     writer: &mut Writer,
@@ -61,7 +61,8 @@ pub(super) fn delete(
     Ok(())
 }
 
-/// Changes a password. A user without a password stays without one, but the request still counts as a change.
+/// Changes a password. A user without a password stays without one, but the request still counts as
+/// a change.
 pub(super) fn change_password(
     auth: &mut Auth,
     writer: &mut Writer,
@@ -82,7 +83,8 @@ pub(super) fn change_password(
     Ok(())
 }
 
-/// Grants a role. The role root need not exist. Granting a role that the user has already changes nothing.
+/// Grants a role. The role root need not exist. Granting a role that the user has already changes
+/// nothing.
 pub(super) fn grant_role(
     auth: &mut Auth,
     writer: &mut Writer,
@@ -128,8 +130,8 @@ fn known<'a>(auth: &'a Auth, name: &str) -> Result<&'a User, Refusal> {
         .ok_or(Refusal::UserNotFound)
 }
 
-/// Decodes a password hash, which is base64 in requests and binary in the store. For invalid base64 the error is the
-/// same as in etcd.
+/// Decodes a password hash, which is base64 in requests and binary in the store. For invalid base64
+/// the error is the same as in etcd.
 fn decode(hashed_password: &str) -> Result<Bytes, Refusal> {
     BASE64_STANDARD
         .decode(hashed_password)

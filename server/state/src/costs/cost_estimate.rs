@@ -1,7 +1,7 @@
 //! Estimates how many keys a log entry visits, beyond one per operation.
 //!
-//! The applier uses the estimate to decide whether an entry takes long. It comes from the counts of the index and of
-//! the leases, so nothing is read or changed.
+//! The applier uses the estimate to decide whether an entry takes long. It comes from the counts of
+//! the index and of the leases, so nothing is read or changed.
 
 use bytes::Bytes;
 use keystead_mvcc::Writer;
@@ -22,7 +22,8 @@ pub(crate) struct CostEstimate<'a> {
 }
 
 impl CostEstimate<'_> {
-    /// The number of keys. A range at an old revision within a transaction cannot be counted, and gives `u64::MAX`.
+    /// The number of keys. A range at an old revision within a transaction cannot be counted, and
+    /// gives `u64::MAX`.
     pub(crate) fn keys(&self, requests: &Requests) -> u64 {
         sum(requests
             .commands

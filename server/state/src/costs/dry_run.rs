@@ -1,7 +1,8 @@
-//! Finds the size of a write's response before the write is proposed, so that it can wait for memory, or be refused
-//! while it has changed nothing.
+//! Finds the size of a write's response before the write is proposed, so that it can wait for
+//! memory, or be refused while it has changed nothing.
 //!
-//! The result is an estimate: the state may change before the write is applied, and the write's own changes are ignored.
+//! The result is an estimate: the state may change before the write is applied, and the write's own
+//! changes are ignored.
 
 use keystead_mvcc::{Read, ReadError};
 use keystead_proto::etcdserverpb::request_op::Request;
@@ -16,12 +17,14 @@ use crate::{Refusal, ResponseBudget};
 /// A write whose response has at most this many rows is not worth a second read.
 const FEW_ROWS: u64 = 8;
 
-/// Whether the response to a transaction may have more than a few rows. It looks only at the request.
+/// Whether the response to a transaction may have more than a few rows. It looks only at the
+/// request.
 pub fn is_needed(request: &TxnRequest) -> bool {
     max_rows(request) > FEW_ROWS
 }
 
-/// Reads what the response to a transaction would contain now, and counts it in `response_budget`. Writes nothing.
+/// Reads what the response to a transaction would contain now, and counts it in `response_budget`.
+/// Writes nothing.
 ///
 /// # Errors
 /// [`Refusal::ResponseTooLarge`]. Other errors are left to the write itself.

@@ -1,8 +1,10 @@
-//! Estimates how much space a request needs, as etcd does: from the request's size, not from the file's.
+//! Estimates how much space a request needs, as etcd does: from the request's size, not from the
+//! file's.
 //!
-//! Data files differ between members, so applying a request must not depend on their size. Instead, the service that
-//! receives a request calls [`Reader::over_quota`](crate::Reader::over_quota). If there is no space, it proposes the
-//! alarm NOSPACE. That alarm is replicated, and it makes every member refuse writes.
+//! Data files differ between members, so applying a request must not depend on their size. Instead,
+//! the service that receives a request calls [`Reader::over_quota`](crate::Reader::over_quota). If
+//! there is no space, it proposes the alarm NOSPACE. That alarm is replicated, and it makes every
+//! member refuse writes.
 
 use keystead_proto::etcdserverpb::{PutRequest, RequestOp, TxnRequest, request_op::Request};
 
@@ -20,7 +22,8 @@ pub const LEASE_COST: u64 = 64;
 pub struct Limits {
     /// etcd's `quota-backend-bytes`: 0 for [`DEFAULT_BYTES`], below 0 for no limit.
     pub quota_bytes: i64,
-    /// The memory for the responses of one log entry; `None` for no limit. It may differ between members.
+    /// The memory for the responses of one log entry; `None` for no limit. It may differ between
+    /// members.
     pub response_bytes: Option<usize>,
 }
 
@@ -41,8 +44,8 @@ pub fn put_cost(put: &PutRequest) -> u64 {
 
 /// The cost of the more expensive branch of a transaction; 0 when neither puts anything.
 ///
-/// Nested transactions are included. etcd does not count them, so there a nested put succeeds in spite of a raised
-/// NOSPACE.
+/// Nested transactions are included. etcd does not count them, so there a nested put succeeds in
+/// spite of a raised NOSPACE.
 pub fn txn_cost(txn: &TxnRequest) -> u64 {
     let branch = |ops: &[RequestOp]| ops.iter().map(op_cost).sum::<u64>();
     branch(&txn.success).max(branch(&txn.failure))

@@ -9,7 +9,8 @@ use crate::kv::range::damaged;
 use crate::stamp;
 use crate::{Format, Reader, Refusal};
 
-/// The most changes in one response. Each response visits all keys of its range, so a long listing needs large pages.
+/// The most changes in one response. Each response visits all keys of its range, so a long listing
+/// needs large pages.
 const PAGE_CHANGES: usize = 10_000;
 /// A response ends with the change that reaches this size.
 const PAGE_BYTES: usize = 1 << 20;

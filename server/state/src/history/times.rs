@@ -1,6 +1,8 @@
-//! Finds the revision that the store had at a time, by a binary search over the stamps of its revisions.
+//! Finds the revision that the store had at a time, by a binary search over the stamps of its
+//! revisions.
 //!
-//! Times follow the leader's clock. If that was set back, a time has several revisions, and the search finds one of them.
+//! Times follow the leader's clock. If that was set back, a time has several revisions, and the
+//! search finds one of them.
 
 use std::ops::Range;
 use std::time::Duration;

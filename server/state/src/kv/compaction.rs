@@ -9,8 +9,9 @@ use crate::Refusal;
 use crate::error::ApplyError;
 use crate::header::header;
 
-/// Makes all revisions before `request.revision` unreadable. The store's current revision is allowed. A revision that
-/// is compacted already is refused, so the second of two equal requests fails.
+/// Makes all revisions before `request.revision` unreadable. The store's current revision is
+/// allowed. A revision that is compacted already is refused, so the second of two equal requests
+/// fails.
 pub(crate) fn compact(
     writer: &mut Writer,
     request: &CompactionRequest,

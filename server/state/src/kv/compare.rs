@@ -10,9 +10,9 @@ use super::range::{key_value, latest};
 
 /// Whether every key of the compare's range satisfies it.
 ///
-/// Three rules are etcd's. If the range is empty, a compare of numbers sees zeros, and a compare of values fails, even
-/// "not equal". If the given number belongs to another target, it counts as 0. An unknown comparison result always
-/// holds.
+/// Three rules are etcd's. If the range is empty, a compare of numbers sees zeros, and a compare of
+/// values fails, even "not equal". If the given number belongs to another target, it counts as 0.
+/// An unknown comparison result always holds.
 pub(crate) fn holds(read: &impl Read, compare: &Compare) -> Result<bool, ReadError> {
     if compare.target == CompareTarget::Value as i32 {
         return values_hold(read, compare);

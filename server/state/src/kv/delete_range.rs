@@ -8,8 +8,8 @@ use crate::ResponseBudget;
 use crate::header::header;
 use crate::lease::LeaseTable;
 
-/// Deletes the keys of a range, in order. Only reading the previous values can fail, and that happens before the first
-/// write.
+/// Deletes the keys of a range, in order. Only reading the previous values can fail, and that
+/// happens before the first write.
 pub(crate) fn delete_range(
     txn: &mut Txn<'_>,
     lease_table: &LeaseTable,

@@ -1,4 +1,5 @@
-//! Transactions: compares, then one of two lists of operations, which may contain nested transactions.
+//! Transactions: compares, then one of two lists of operations, which may contain nested
+//! transactions.
 //!
 //! ```text
 //! choose    evaluates all compares, also of nested transactions, on the state before the transaction
@@ -21,20 +22,21 @@ use crate::header::header;
 use crate::lease::LeaseTable;
 use crate::{Refusal, ResponseBudget};
 
-/// Whether a transaction only reads, so that it need not go through the log. A transaction with a nested one never
-/// counts as read-only.
+/// Whether a transaction only reads, so that it need not go through the log. A transaction with a
+/// nested one never counts as read-only.
 pub fn is_read_only(request: &TxnRequest) -> bool {
     ranges(request).all(|range| range.is_some())
 }
 
-/// Whether a member may serve a read-only transaction from its own state, which may be behind the leader. As in etcd,
-/// this is so when every operation is a serializable range, and also when there is no operation.
+/// Whether a member may serve a read-only transaction from its own state, which may be behind the
+/// leader. As in etcd, this is so when every operation is a serializable range, and also when there
+/// is no operation.
 pub fn is_serializable(request: &TxnRequest) -> bool {
     ranges(request).all(|range| range.is_some_and(|range| range.serializable))
 }
 
-/// Runs a read-only transaction without the log. Pass a [`View`](keystead_mvcc::View), so that everything is read at
-/// one revision.
+/// Runs a read-only transaction without the log. Pass a [`View`](keystead_mvcc::View), so that
+/// everything is read at one revision.
 ///
 /// # Errors
 /// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when a requested revision cannot be read;
@@ -82,7 +84,8 @@ pub(crate) fn txn(
     Ok(response)
 }
 
-/// For each transaction that runs, nested ones included, whether its compares succeeded. In the order of execution.
+/// For each transaction that runs, nested ones included, whether its compares succeeded. In the
+/// order of execution.
 struct Path<'a>(std::slice::Iter<'a, bool>);
 
 impl Path<'_> {
@@ -176,8 +179,9 @@ fn execute_range(
     })
 }
 
-/// Checks the revision of a range within a transaction. As in etcd, a negative revision counts as compacted here, not
-/// as the latest, and the revision that the transaction itself will make is in the future.
+/// Checks the revision of a range within a transaction. As in etcd, a negative revision counts as
+/// compacted here, not as the latest, and the revision that the transaction itself will make is in
+/// the future.
 fn verify_revision(read: &impl Read, request: &RangeRequest) -> Result<(), Refusal> {
     match request.revision {
         0 => Ok(()),

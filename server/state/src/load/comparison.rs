@@ -5,8 +5,9 @@
 //! ───────────────────┼───────────────────────────────┼──────────────────► revisions
 //!   the same keys    │        the same rows          │   rows to copy
 //! ```
-//! If the snapshot is compacted beyond the store's revision, it lacks revisions that the store needs. The store's keys
-//! that the snapshot no longer mentions were deleted in those revisions, unless the source was restored there.
+//! If the snapshot is compacted beyond the store's revision, it lacks revisions that the store
+//! needs. The store's keys that the snapshot no longer mentions were deleted in those revisions,
+//! unless the source was restored there.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -36,12 +37,14 @@ pub struct Comparison {
     last: i64,
     /// The snapshot's rows that are the store's versions at the horizon, in order.
     shared: Vec<Revision>,
-    /// The keys whose last row so far is not the store's version. A later row below the horizon must replace it.
+    /// The keys whose last row so far is not the store's version. A later row below the horizon
+    /// must replace it.
     differing: BTreeMap<Vec<u8>, i64>,
     /// The store's next rows above the horizon, and the revision that follows them.
     unread: VecDeque<Row>,
     next: i64,
-    /// The store's keys that the snapshot does not have. `None` until all rows up to the store's revision were seen.
+    /// The store's keys that the snapshot does not have. `None` until all rows up to the store's
+    /// revision were seen.
     deleted_keys: Option<BTreeSet<Vec<u8>>>,
     /// Whether a restore has bumped the source's revision beyond the store's. Its row is empty.
     is_restored: bool,
@@ -116,7 +119,8 @@ impl Comparison {
         } else {
             return Err(LoadError::Contradicts(self.horizon));
         };
-        // The store may have the only copy of these keys. An interrupted first load ends before any earlier restore.
+        // The store may have the only copy of these keys. An interrupted first load ends before any
+        // earlier restore.
         if self.is_restored && !deleted_keys.is_empty() && self.reader.role() != Role::Loading {
             return Err(LoadError::Contradicts(self.revision));
         }
@@ -128,8 +132,8 @@ impl Comparison {
         ))
     }
 
-    /// The row of a forced promotion records the revision before its bump. If the store has later revisions but not
-    /// that row, it has writes that the source never had.
+    /// The row of a forced promotion records the revision before its bump. If the store has later
+    /// revisions but not that row, it has writes that the source never had.
     fn compare_bump(&self, row: SourceRow<'_>, kv: &KeyValueRef<'_>) -> Result<(), LoadError> {
         if !(1..self.revision).contains(&kv.mod_revision) {
             return Ok(());

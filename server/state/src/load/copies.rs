@@ -1,6 +1,7 @@
 //! Cuts the difference between a store and a snapshot into copies of limited size.
 //!
-//! Users and roles come first, so that they protect the new rows. Leases come before their keys and end after them.
+//! Users and roles come first, so that they protect the new rows. Leases come before their keys and
+//! end after them.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -20,15 +21,15 @@ const ROW_OVERHEAD_BYTES: usize = 16;
 /// The maximum number of leases in one copy, which then has about `COPY_BYTES`.
 const COPY_LEASES: usize = 32 << 10;
 
-/// The second pass over a snapshot's rows. Apply [`first`](Self::first), all that [`row`](Self::row) returns, and
-/// [`last`](Self::last), in this order.
+/// The second pass over a snapshot's rows. Apply [`first`](Self::first), all that
+/// [`row`](Self::row) returns, and [`last`](Self::last), in this order.
 pub struct Copies {
     first: Vec<CopyRecord>,
     /// The store's revision before the load.
     revision: i64,
     compacted: i64,
-    /// Keys whose tombstones the source has compacted away. They are deleted in the first missing revision, which the last
-    /// copy compacts.
+    /// Keys whose tombstones the source has compacted away. They are deleted in the first missing
+    /// revision, which the last copy compacts.
     deleted_keys: BTreeSet<Vec<u8>>,
     ended_leases: Vec<i64>,
     rows: Vec<CopiedRow>,
@@ -88,8 +89,8 @@ impl Copies {
         }
     }
 
-    /// Whether the snapshot lacks revisions that the store does not have. The store must then not be read from the first
-    /// copy until the last.
+    /// Whether the snapshot lacks revisions that the store does not have. The store must then not
+    /// be read from the first copy until the last.
     pub fn skips_revisions(&self) -> bool {
         self.compacted > self.revision
     }
@@ -124,7 +125,8 @@ impl Copies {
     /// The copy that completes the store.
     pub fn last(mut self) -> CopyRecord {
         self.push_tombstones();
-        // Older releases of etcd remove a tombstone at the compacted revision, even if it is the last row.
+        // Older releases of etcd remove a tombstone at the compacted revision, even if it is the
+        // last row.
         if self.newest < self.compacted {
             self.push(CopiedRow {
                 main: self.compacted,
@@ -140,8 +142,9 @@ impl Copies {
         }
     }
 
-    /// The tombstones follow the rows that the snapshot still has of that revision. They never fill a copy: a store that
-    /// ended with them would seem to have writes of its own if the next row is that of a revision bump.
+    /// The tombstones follow the rows that the snapshot still has of that revision. They never fill
+    /// a copy: a store that ended with them would seem to have writes of its own if the next row is
+    /// that of a revision bump.
     fn push_tombstones(&mut self) {
         while let Some(key) = self.deleted_keys.pop_first() {
             let tombstone = KeyValueRef {

@@ -1,16 +1,18 @@
-//! A *load* brings a standby's store to the state of a snapshot of its source, with `Copy` records. It is the same
-//! operation for the initial copy, after a gap and for failback.
+//! A *load* brings a standby's store to the state of a snapshot of its source, with `Copy` records.
+//! It is the same operation for the initial copy, after a gap and for failback.
 //!
-//! 1. [`Comparison`] reads the file, and rejects a conflict with the store where their histories overlap. It also finds
-//!    the keys whose tombstones the source has compacted.
-//! 2. [`Copies`] reads it again, and yields users and leases, the rows above the store's revision, and the compaction.
+//! 1. [`Comparison`] reads the file, and rejects a conflict with the store where their histories
+//!    overlap. It also finds the keys whose tombstones the source has compacted.
+//! 2. [`Copies`] reads it again, and yields users and leases, the rows above the store's revision,
+//!    and the compaction.
 //!
-//! The store must not change between the two. Until the last record, the cursor belongs to no source, so after a crash
-//! the next load can continue with any file.
+//! The store must not change between the two. Until the last record, the cursor belongs to no
+//! source, so after a crash the next load can continue with any file.
 //!
-//! While revisions are missing, the role is `LOADING`. Watch streams are closed in that role, and also when a load changes
-//! users or roles. Only the last record compacts, so the last consistent revision (`Lineage::whole_revision`) stays
-//! readable, and a forced promotion can return to it (`standby/rollback.rs`).
+//! While revisions are missing, the role is `LOADING`. Watch streams are closed in that role, and
+//! also when a load changes users or roles. Only the last record compacts, so the last consistent
+//! revision (`Lineage::whole_revision`) stays readable, and a forced promotion can return to it
+//! (`standby/rollback.rs`).
 
 mod comparison;
 mod copies;

@@ -7,8 +7,9 @@ use prost::Message;
 use super::request::{self, Inspect};
 use crate::error::Fatal;
 
-/// Checks that this release can apply `record`, and removes the fields of its request that this release does not know. A later
-/// release might obey them, and its state would differ from that of the other members.
+/// Checks that this release can apply `record`, and removes the fields of its request that this
+/// release does not know. A later release might obey them, and its state would differ from that of
+/// the other members.
 ///
 /// # Errors
 /// The error with which the record would stop every member that applies it.

@@ -1,5 +1,5 @@
-//! Requests as text for the log, in etcd's form: fields by name, values by their size alone, for they may be secrets.
-//! The text is cut where it gets long.
+//! Requests as text for the log, in etcd's form: fields by name, values by their size alone, for
+//! they may be secrets. The text is cut where it gets long.
 
 use std::fmt::Write as _;
 

@@ -29,13 +29,15 @@ pub struct RoleState {
     pub role: Role,
     /// The end of the last `Follow`. A promotion keeps it, and a demotion removes it.
     pub cursor: Option<Cursor>,
-    /// The source's cluster id, which replaces the cluster's own for clients. 0 if it never had a source.
+    /// The source's cluster id, which replaces the cluster's own for clients. 0 if it never had a
+    /// source.
     pub cluster_id: u64,
     /// The log position after the last promotion; 0 if there was none.
     pub promoted_at: u64,
     /// The revision before the last promotion.
     pub source_revision: i64,
-    /// The log position after the demotion, while the cluster is demoted. Writes in later entries were refused.
+    /// The log position after the demotion, while the cluster is demoted. Writes in later entries
+    /// were refused.
     pub demoted_at: Option<u64>,
 }
 
@@ -80,8 +82,9 @@ impl RoleState {
 
 /// Moves the revision ahead and compacts all earlier ones. Returns the new revision.
 ///
-/// The new revision's row has no key, and no compaction removes it. Its `mod_revision` is the revision before the bump,
-/// from which [`crate::load`] tells that a cluster with later revisions has another history.
+/// The new revision's row has no key, and no compaction removes it. Its `mod_revision` is the
+/// revision before the bump, from which [`crate::load`] tells that a cluster with later revisions
+/// has another history.
 pub(crate) fn bump(writer: &mut Writer, revisions: u64) -> Result<i64, Refusal> {
     let before = writer.revision();
     let after = bumped(before, revisions)?;

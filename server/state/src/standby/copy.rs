@@ -1,7 +1,8 @@
-//! The record COPY: rows, leases, users and roles as they were read from a source, in place of the requests that made
-//! them.
+//! The record COPY: rows, leases, users and roles as they were read from a source, in place of the
+//! requests that made them.
 //!
-//! A copy is checked when it is decoded, so one that no store could hold is refused before it enters the log.
+//! A copy is checked when it is decoded, so one that no store could hold is refused before it
+//! enters the log.
 
 use keystead_mvcc::{KeyValueRef, Revision, Stamp, Writer};
 use keystead_proto::etcdserverpb::AlarmMember;
@@ -13,8 +14,8 @@ use crate::auth::CopiedAuth;
 use crate::lease::{self, LeaseTable};
 use crate::{LeaseChange, Refusal};
 
-/// The time to live of a lease that had ended at the source before its keys were copied. Such a lease exists only while
-/// it has keys, so that no key names an unknown lease.
+/// The time to live of a lease that had ended at the source before its keys were copied. Such a
+/// lease exists only while it has keys, so that no key names an unknown lease.
 const ENDED_TTL_SECS: i64 = 0;
 
 /// The index keeps the highest bit of a sub revision for itself.
@@ -84,8 +85,8 @@ impl Copied {
         }
     }
 
-    /// Writes the leases and the rows. A row without a stamp gets the writer's. The caller must have checked
-    /// [`revision_after`](Self::revision_after).
+    /// Writes the leases and the rows. A row without a stamp gets the writer's. The caller must
+    /// have checked [`revision_after`](Self::revision_after).
     pub(crate) fn write(
         &self,
         writer: &mut Writer,
@@ -118,7 +119,8 @@ impl Copied {
         }
     }
 
-    /// Compacts as far as the source has. Returns the revision, unless the store has passed it or not reached it.
+    /// Compacts as far as the source has. Returns the revision, unless the store has passed it or
+    /// not reached it.
     pub(crate) fn compact(&self, writer: &mut Writer) -> Option<i64> {
         let revision = self.message.compacted;
         (revision > 0 && writer.compact(revision).is_ok()).then_some(revision)

@@ -1,5 +1,5 @@
-//! Stores the cluster's `Lineage`: its timeline, the switchover that it takes part in, and what protects a standby's
-//! data.
+//! Stores the cluster's `Lineage`: its timeline, the switchover that it takes part in, and what
+//! protects a standby's data.
 //!
 //! ```text
 //! table LINEAGE   key:   "state"; absent until one of these is needed

@@ -1,7 +1,8 @@
-//! Undoes a part of a load, for a standby that is promoted by force while it catches up by a snapshot.
+//! Undoes a part of a load, for a standby that is promoted by force while it catches up by a
+//! snapshot.
 //!
-//! A load compacts only in its last copy, so the store still has the keys of the last consistent revision. Rows are
-//! never removed; the old versions are written again in one new revision.
+//! A load compacts only in its last copy, so the store still has the keys of the last consistent
+//! revision. Rows are never removed; the old versions are written again in one new revision.
 
 use std::collections::BTreeMap;
 
@@ -18,8 +19,9 @@ use crate::lease::LeaseTable;
 /// Both ends of the range of all keys.
 const EVERY_KEY: &[u8] = b"\0";
 
-/// Gives every key the value, version, lease and create revision that it had at `consistent_revision`. The caller must then compact,
-/// because the revisions in between are incomplete.
+/// Gives every key the value, version, lease and create revision that it had at
+/// `consistent_revision`. The caller must then compact, because the revisions in between are
+/// incomplete.
 pub(crate) fn roll_back(
     store: &Store,
     writer: &mut Writer,
@@ -58,7 +60,8 @@ pub(crate) fn roll_back(
     Ok(())
 }
 
-/// The keys that have changed since `consistent_revision`, each with its version then. `None` if it did not exist.
+/// The keys that have changed since `consistent_revision`, each with its version then. `None` if it
+/// did not exist.
 fn touched_keys(
     store: &Store,
     writer: &mut Writer,

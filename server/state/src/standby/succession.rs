@@ -1,4 +1,5 @@
-//! The rules of a switchover, which ensure that at most one of a source and its standbys accepts writes.
+//! The rules of a switchover, which ensure that at most one of a source and its standbys accepts
+//! writes.
 //!
 //! ```text
 //! standby   CHECKING ─► BEGUN ────────────────────────────► primary
@@ -7,8 +8,9 @@
 //!                         ▼        │                │
 //! standby              ABORTED ────┴────────────────┴─► source ABORTED: primary again
 //! ```
-//! Each side changes its stage through its own log. The source may continue by itself until it has committed, and the
-//! standby accepts writes only after that. The standby releases the source only after it has stored ABORTED.
+//! Each side changes its stage through its own log. The source may continue by itself until it has
+//! committed, and the standby accepts writes only after that. The standby releases the source only
+//! after it has stored ABORTED.
 
 use keystead_proto::internal::{Lineage, Promotion, Role, Stage};
 
@@ -23,7 +25,8 @@ pub(crate) enum Writes {
     Continue,
 }
 
-/// Moves a standby's own promotion to the stage of `next`. A standby has one promotion, which a repeated command continues.
+/// Moves a standby's own promotion to the stage of `next`. A standby has one promotion, which a
+/// repeated command continues.
 pub(crate) fn at_standby(
     lineage: &mut Lineage,
     role: Role,
@@ -87,7 +90,8 @@ pub(crate) fn at_source(
     Ok(writes)
 }
 
-/// Refuses to undo a demotion once the successor may have accepted writes, because revisions would be used twice.
+/// Refuses to undo a demotion once the successor may have accepted writes, because revisions would
+/// be used twice.
 pub(crate) fn may_undo(lineage: &Lineage) -> Result<(), Conflict> {
     match &lineage.successor {
         Some(it) if matches!(it.stage(), Stage::Committed | Stage::Forced) => {
@@ -121,7 +125,8 @@ mod tests {
     struct World {
         roles: [Role; 3],
         lineages: [Lineage; 3],
-        /// The standby and the stage of each request that was sent to the source, and of those that it has accepted.
+        /// The standby and the stage of each request that was sent to the source, and of those that
+        /// it has accepted.
         sent: BTreeSet<(usize, Stage)>,
         accepted: BTreeSet<(usize, Stage)>,
     }

@@ -1,5 +1,5 @@
-//! Timelines determine whether two clusters have the same revisions. The cluster id cannot: unrelated clusters may
-//! share it, and a restore keeps it.
+//! Timelines determine whether two clusters have the same revisions. The cluster id cannot:
+//! unrelated clusters may share it, and a restore keeps it.
 //!
 //! ```text
 //! a  1 ──────── 50 ──── 57        the old primary
@@ -12,7 +12,8 @@ use std::iter;
 
 use keystead_proto::internal::{Ancestor, Timeline};
 
-/// How many ancestors a timeline remembers. A standby that has missed more promotions counts as unrelated.
+/// How many ancestors a timeline remembers. A standby that has missed more promotions counts as
+/// unrelated.
 const MAX_ANCESTORS: usize = 64;
 
 /// The member id in the alarm CORRUPT with which every promotion stops an etcd.
@@ -28,7 +29,8 @@ pub fn is_fence(member_id: u64) -> bool {
     member_id >> 32 == FENCE >> 32
 }
 
-/// The last revision that two timelines have in common: `i64::MAX` if they are the same, `None` if they are unrelated.
+/// The last revision that two timelines have in common: `i64::MAX` if they are the same, `None` if
+/// they are unrelated.
 pub fn shared_revision(a: &Timeline, b: &Timeline) -> Option<i64> {
     path(a).find_map(|own| {
         let other = path(b).find(|other| other.id == own.id)?;
@@ -56,7 +58,8 @@ pub(crate) fn branch(parent: Option<&Timeline>, id: u64, revision: i64) -> Timel
     let earlier = parent.iter().flat_map(|parent| &parent.ancestors);
     let ids = iter::once((parent.map_or(0, |parent| parent.id), revision))
         .chain(earlier.map(|it| (it.id, it.last_revision)));
-    // A standby may be promoted before it has reached the revision at which its source's timeline began.
+    // A standby may be promoted before it has reached the revision at which its source's timeline
+    // began.
     let ancestors = ids.take(MAX_ANCESTORS).map(|(id, last)| Ancestor {
         id,
         last_revision: last.min(revision),

@@ -137,8 +137,9 @@ pub fn by_member(record: Record) -> Record {
     }
 }
 
-/// A state with authentication enabled and the users root, "ann" and "bob". Ann and Bob have the role "team". It can
-/// read and write the keys from a to c, only read those from c to e, and only write those from x on.
+/// A state with authentication enabled and the users root, "ann" and "bob". Ann and Bob have the
+/// role "team". It can read and write the keys from a to c, only read those from c to e, and only
+/// write those from x on.
 pub fn machine_with_auth() -> Machine {
     let mut machine = Machine::new();
     let records = [

@@ -29,8 +29,8 @@ fn apply(machine: &mut Machine, program: &Program) -> Vec<String> {
     applied.collect()
 }
 
-/// A random record that changes users, roles or keys, requested by a random user with a random revision of users and
-/// roles.
+/// A random record that changes users, roles or keys, requested by a random user with a random
+/// revision of users and roles.
 pub fn an_authorized_record() -> impl Strategy<Value = Record> {
     let name = || prop::sample::select(vec!["root", "u", "v"]);
     let key = || prop::sample::select(vec!["a", "b", "c"]);

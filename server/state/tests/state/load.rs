@@ -1,4 +1,5 @@
-//! Loads of snapshots: a standby reaches the state of its source across compactions and interruptions, or refuses.
+//! Loads of snapshots: a standby reaches the state of its source across compactions and
+//! interruptions, or refuses.
 
 use bytes::Bytes;
 use keystead_mvcc::{Options, Read};

@@ -1,4 +1,5 @@
-//! A state on a store in a temporary directory. Tests apply records to it, one log entry after another.
+//! A state on a store in a temporary directory. Tests apply records to it, one log entry after
+//! another.
 
 use bytes::Bytes;
 use keystead_mvcc::{Flusher, Options, Store};
@@ -114,7 +115,8 @@ impl Machine {
         self.entry(&[record]).outcomes.remove(0)
     }
 
-    /// Applies records one by one and compares each response, in the notation of [`show`], with the expected one.
+    /// Applies records one by one and compares each response, in the notation of [`show`], with the
+    /// expected one.
     #[track_caller]
     pub fn script<const N: usize>(&mut self, steps: [(Record, &str); N]) {
         for (at, (record, expected)) in steps.into_iter().enumerate() {

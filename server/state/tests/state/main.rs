@@ -1,5 +1,5 @@
-//! Tests the responses of the replicated state: scripts of records with expected responses, and random programs that run on
-//! a model too.
+//! Tests the responses of the replicated state: scripts of records with expected responses, and
+//! random programs that run on a model too.
 
 mod alarm;
 mod auth;

@@ -184,7 +184,8 @@ fn unknown_fields_are_removed_at_every_depth_and_other_payloads_are_not_copied()
     }
 }
 
-/// A failure means that a kind of record was added: give it a new format in `Format::needed_to_apply`.
+/// A failure means that a kind of record was added: give it a new format in
+/// `Format::needed_to_apply`.
 #[test]
 fn the_first_format_gains_no_kind_of_record() {
     let kinds = (1..256).filter(|kind| RecordKind::try_from(*kind).is_ok());

@@ -1,6 +1,7 @@
 //! A simple model of the replicated state: one map of keys for each revision, all in memory.
 //!
-//! It returns the same replies as the state machine, and is independent of how the store keeps its rows.
+//! It returns the same replies as the state machine, and is independent of how the store keeps its
+//! rows.
 
 use std::collections::BTreeMap;
 

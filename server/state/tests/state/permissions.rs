@@ -260,8 +260,8 @@ fn within(probe: &[u8], key: &[u8], end: &[u8]) -> bool {
     }
 }
 
-/// The model: a range is permitted if each of its keys is in some permission. Permissions change only at their bounds,
-/// so it is enough to test each bound and the key directly after it.
+/// The model: a range is permitted if each of its keys is in some permission. Permissions change
+/// only at their bounds, so it is enough to test each bound and the key directly after it.
 fn permitted(permissions: &[Permission], right: Type, key: &str, end: &str) -> bool {
     let bounds = permissions
         .iter()
@@ -290,7 +290,8 @@ fn permitted(permissions: &[Permission], right: Type, key: &str, end: &str) -> b
 proptest! {
     #![proptest_config(ProptestConfig { cases: 96, ..ProptestConfig::default() })]
 
-    /// etcd checks the keys one by one. Every member must reach its response, because the applier acts on it.
+    /// etcd checks the keys one by one. Every member must reach its response, because the applier
+    /// acts on it.
     #[test]
     fn a_lease_is_permitted_if_and_only_if_each_of_its_keys_is(
         permissions in vec(a_permission(), 0..6),
@@ -347,8 +348,8 @@ proptest! {
         let machine = machine.restart();
         let auth = machine.reader.auth();
         let caller = Caller { user: "u", auth_revision: auth.revision() };
-        // Granting the same range to the same role again replaces the permission, so the effective permissions are read
-        // back.
+        // Granting the same range to the same role again replaces the permission, so the effective
+        // permissions are read back.
         let mut granted = Vec::new();
         for at in 0..roles.len() {
             granted.extend(auth.permissions_of("u", &format!("role{at}")).expect("its own"));

@@ -8,7 +8,8 @@ use keystead_state::{Refusal, ResponseBudget};
 use crate::machine::Machine;
 use crate::records::*;
 
-/// Three keys. a: version 3, value "z", created first. b: version 1, value "y". c: version 2, value "x", written last.
+/// Three keys. a: version 3, value "z", created first. b: version 1, value "y". c: version 2, value
+/// "x", written last.
 fn three_keys() -> Machine {
     let mut machine = Machine::new();
     machine.script([

@@ -92,7 +92,8 @@ pub fn a_source_record() -> impl Strategy<Value = Record> {
     ]
 }
 
-/// Everything that clients can read: the keys at each revision, the events, leases, users and roles.
+/// Everything that clients can read: the keys at each revision, the events, leases, users and
+/// roles.
 pub fn contents(machine: &Machine) -> Vec<String> {
     let (reader, store) = (&machine.reader, machine.reader.store());
     let (compacted, current) = (store.compacted().max(1), store.current());

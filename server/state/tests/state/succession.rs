@@ -1,4 +1,5 @@
-//! Format 4: switchovers, timelines, holds, and what a forced promotion does to leases and to an unfinished load.
+//! Format 4: switchovers, timelines, holds, and what a forced promotion does to leases and to an
+//! unfinished load.
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;

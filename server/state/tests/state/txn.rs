@@ -114,7 +114,8 @@ fn compares_choose_the_branch() {
         (compare("x", "\0", NotEqual, Value(bytes(""))), false),
         (compare("b", "a", Greater, Version(0)), false),
         (compare("c", "a", Equal, Value(bytes("m"))), false),
-        // A missing value, or one for another target, counts as 0 or empty. An unknown comparison result holds.
+        // A missing value, or one for another target, counts as 0 or empty. An unknown comparison
+        // result holds.
         (
             Compare {
                 target_union: None,

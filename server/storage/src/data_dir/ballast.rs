@@ -1,8 +1,9 @@
 //! The ballast: a file that reserves disk space for the time when the disk is full.
 //!
-//! On a full disk, the deletions and compactions that would free space fail, and so does the log's next segment. Then the
-//! flusher removes the ballast, and creates it again once there is enough space. A start that finds the disk full removes it
-//! too. The file grows with the log and is extended in place, so that no space that it reserved is free meanwhile.
+//! On a full disk, the deletions and compactions that would free space fail, and so does the log's
+//! next segment. Then the flusher removes the ballast, and creates it again once there is enough
+//! space. A start that finds the disk full removes it too. The file grows with the log and is
+//! extended in place, so that no space that it reserved is free meanwhile.
 
 use std::fs;
 use std::io;
@@ -36,9 +37,9 @@ impl Ballast {
         fs::remove_file(&self.path).is_ok()
     }
 
-    /// Creates or extends the ballast if it is smaller than `size_bytes`, unless less than twice this would then be free or
-    /// reserved: the ballast itself must never fill the disk. Returns whether that much space is reserved, or free if the file
-    /// system cannot reserve space.
+    /// Creates or extends the ballast if it is smaller than `size_bytes`, unless less than twice
+    /// this would then be free or reserved: the ballast itself must never fill the disk. Returns
+    /// whether that much space is reserved, or free if the file system cannot reserve space.
     pub fn reserve(&mut self, size_bytes: u64) -> bool {
         let reserved = self.size_bytes();
         if reserved >= size_bytes {
@@ -61,7 +62,8 @@ impl Ballast {
         fs::metadata(&self.path).map_or(0, |file| file.len())
     }
 
-    /// Extends the file. After an error it has its old size. Returns false if the file system cannot reserve space.
+    /// Extends the file. After an error it has its old size. Returns false if the file system
+    /// cannot reserve space.
     fn extend(&self, from: u64, to: u64) -> bool {
         let extended = private::options().open(&self.path).and_then(|file| {
             // A part may have been reserved.

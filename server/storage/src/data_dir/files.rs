@@ -13,7 +13,8 @@ use super::error::DataDirError;
 use super::names::LOCK;
 use crate::private;
 
-/// Creates a directory and its missing parents, and syncs their parents, so that the directory survives a power cut.
+/// Creates a directory and its missing parents, and syncs their parents, so that the directory
+/// survives a power cut.
 pub fn make(path: &Path) -> io::Result<()> {
     if make_level_by_level(path)? {
         overwrite_in_place(path);
@@ -21,8 +22,9 @@ pub fn make(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns whether `path` was missing. Each level is synced before the next one is created. So an interrupted call leaves
-/// only the deepest directory without its sync, and the next call makes up for that.
+/// Returns whether `path` was missing. Each level is synced before the next one is created. So an
+/// interrupted call leaves only the deepest directory without its sync, and the next call makes up
+/// for that.
 fn make_level_by_level(path: &Path) -> io::Result<bool> {
     let parent = match path.parent() {
         None => return Ok(false),

@@ -1,6 +1,7 @@
 //! The file `INCARNATION`: the identity of the replicated log that the member's data come from.
 //!
-//! The ids in `FORMAT` are derived from flags, so two clusters that were bootstrapped from the same flags share them.
+//! The ids in `FORMAT` are derived from flags, so two clusters that were bootstrapped from the same
+//! flags share them.
 
 use std::path::Path;
 use std::{fs, io};
@@ -9,15 +10,16 @@ use super::error::DataDirError;
 use super::files;
 use super::names::{INCARNATION, INCARNATION_DRAFT, MEMBER};
 
-/// Identifies one life of a cluster, from its bootstrap, restore or forced recovery on. The default is that of a member
-/// that does not know it yet: it has just been added, or an earlier release wrote its data.
+/// Identifies one life of a cluster, from its bootstrap, restore or forced recovery on. The default
+/// is that of a member that does not know it yet: it has just been added, or an earlier release
+/// wrote its data.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Incarnation {
-    /// What the first members began with: [`Self::EMPTY`], a digest of restored data, the id of the incarnation that
-    /// was recovered, or else a random number.
+    /// What the first members began with: [`Self::EMPTY`], a digest of restored data, the id of the
+    /// incarnation that was recovered, or else a random number.
     pub origin: u64,
-    /// The random number that the first leader chose, or 0 until then. The incarnation never changes once it has one,
-    /// except by a forced recovery.
+    /// The random number that the first leader chose, or 0 until then. The incarnation never
+    /// changes once it has one, except by a forced recovery.
     pub id: u64,
 }
 

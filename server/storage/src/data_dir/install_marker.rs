@@ -1,7 +1,8 @@
 //! A marker file for the installation of another member's store, or of one restored from a file.
 //!
-//! The store is replaced before the log is purged up to it, and between these steps the two do not match. If a start finds
-//! the marker, it completes the purge. Without the marker, the same mismatch is reported as damage.
+//! The store is replaced before the log is purged up to it, and between these steps the two do not
+//! match. If a start finds the marker, it completes the purge. Without the marker, the same
+//! mismatch is reported as damage.
 
 use std::fs;
 use std::io::{self, Write as _};
@@ -28,7 +29,8 @@ impl InstallMarker {
         }
     }
 
-    /// Writes the marker for a store that contains the log up to `position`. It is durable on return. Blocks on the disk.
+    /// Writes the marker for a store that contains the log up to `position`. It is durable on
+    /// return. Blocks on the disk.
     pub fn announce(&self, position: Position) -> io::Result<()> {
         let mut file = private::create(&self.path())?;
         writeln!(file, "{position}")?;
@@ -44,7 +46,8 @@ impl InstallMarker {
         text.strip_suffix('\n')?.parse().ok()
     }
 
-    /// Whether the log was purged far enough to remove the marker. Returns true once per installation.
+    /// Whether the log was purged far enough to remove the marker. Returns true once per
+    /// installation.
     pub fn is_passed(&self, position: Position) -> bool {
         let announced = self.position.load(Ordering::Acquire);
         announced != 0

@@ -14,7 +14,8 @@ use crate::private;
 pub enum Marker {
     /// The directory was restored, and no member has started on it yet.
     Restored,
-    /// The member was recovered, or was started with `--force-new-cluster`. That flag has no further effect.
+    /// The member was recovered, or was started with `--force-new-cluster`. That flag has no
+    /// further effect.
     Forced,
     /// The member served another history than the cluster that lists it. It must not serve again.
     Diverged,

@@ -37,7 +37,8 @@ pub(super) const STEPS: [Step; 7] = [
     Step::Complete,
 ];
 
-/// Migrates `dir`, or completes its migration. `wal_dir` is the log's own directory, which must keep its path.
+/// Migrates `dir`, or completes its migration. `wal_dir` is the log's own directory, which must
+/// keep its path.
 pub(super) fn run(dir: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
     // A running member of an earlier release holds this lock.
     let _lock = files::lock(dir, dir)?;
@@ -55,7 +56,8 @@ pub(super) fn run(dir: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError
     files::remove(&dir.join(LOCK)).map_err(fail)
 }
 
-/// Whether `member/` exists, and a file cannot be renamed into it. Two mounts of one device count too, so it tries.
+/// Whether `member/` exists, and a file cannot be renamed into it. Two mounts of one device count
+/// too, so it tries.
 fn is_elsewhere(dir: &Path) -> bool {
     let (from, to) = (dir.join(DRAFT), dir.join(MEMBER).join(DRAFT));
     let moved = fs::write(&from, "").and_then(|()| fs::rename(&from, &to));
@@ -90,7 +92,8 @@ impl Step {
     }
 }
 
-/// Moves `name` into `member/`. What cannot move gets a link there: a mount point, a link, and the directory of `--wal-dir`.
+/// Moves `name` into `member/`. What cannot move gets a link there: a mount point, a link, and the
+/// directory of `--wal-dir`.
 fn move_down(dir: &Path, name: &str, wal_dir: Option<&Path>) -> io::Result<()> {
     let (from, to) = (dir.join(name), dir.join(MEMBER).join(name));
     if !exists(&from)? || to.is_symlink() {

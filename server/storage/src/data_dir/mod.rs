@@ -1,5 +1,5 @@
-//! The member's data directory. Everything that the member stores is in the subdirectory `member/`, because etcd's
-//! runbooks test, remove and replace that directory.
+//! The member's data directory. Everything that the member stores is in the subdirectory `member/`,
+//! because etcd's runbooks test, remove and replace that directory.
 //!
 //! ```text
 //! <dir>/member/     0700
@@ -17,7 +17,8 @@
 //!   store/          the multi-version store
 //! ```
 //!
-//! The directory is opened before any file in it. The data in a directory that is refused are never changed.
+//! The directory is opened before any file in it. The data in a directory that is refused are never
+//! changed.
 
 mod ballast;
 mod error;
@@ -67,7 +68,8 @@ pub struct DataDir {
 }
 
 impl DataDir {
-    /// The ids of the member that owns `path`; `None` if the directory is missing or has no member's data.
+    /// The ids of the member that owns `path`; `None` if the directory is missing or has no
+    /// member's data.
     ///
     /// As in etcd, a member that restarts takes its ids from here and not from its flags.
     ///
@@ -77,8 +79,9 @@ impl DataDir {
         Layout::of(path).map(Layout::identity)
     }
 
-    /// Prepares `path` for a start: moves the files of an earlier release into `member/`, and removes those of etcd once a
-    /// restored store has replaced them. `wal_dir` is the log's own directory, if it has one.
+    /// Prepares `path` for a start: moves the files of an earlier release into `member/`, and
+    /// removes those of etcd once a restored store has replaced them. `wal_dir` is the log's own
+    /// directory, if it has one.
     ///
     /// # Errors
     /// See [`DataDirError`]. The next call continues.
@@ -90,8 +93,8 @@ impl DataDir {
         }
     }
 
-    /// Opens `path` for the member `identity`, and creates what is missing (mode 0700). The files of an earlier release stay
-    /// where they are.
+    /// Opens `path` for the member `identity`, and creates what is missing (mode 0700). The files
+    /// of an earlier release stay where they are.
     ///
     /// # Errors
     /// See [`DataDirError`].

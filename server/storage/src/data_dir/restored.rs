@@ -1,4 +1,5 @@
-//! Creates the data of a member from a restored store, as if the new cluster had just replicated that store.
+//! Creates the data of a member from a restored store, as if the new cluster had just replicated
+//! that store.
 //!
 //! ```text
 //! begin    LOCK, RESTORING/          the caller builds the store in RESTORING
@@ -7,10 +8,12 @@
 //!          RESTORED                  and refuses a log from before the restore
 //!          RESTORING/ -> store/      one rename completes the directory
 //! ```
-//! Before the rename no member starts on the directory, and a new restore may replace what is there.
+//! Before the rename no member starts on the directory, and a new restore may replace what is
+//! there.
 //!
-//! A conversion is a restore alongside the files that etcdutl wrote. The marker `CONVERTING` exists from the start of
-//! the conversion until these files are gone. While etcd's database exists, the next start converts it again.
+//! A conversion is a restore alongside the files that etcdutl wrote. The marker `CONVERTING` exists
+//! from the start of the conversion until these files are gone. While etcd's database exists, the
+//! next start converts it again.
 
 use std::fs::{self, File};
 use std::io;
@@ -31,7 +34,8 @@ use super::names::{
 use super::{etcd_files, format_file};
 use crate::private;
 
-/// A data directory that is being restored. It is locked until this value is dropped, which removes an incomplete restore.
+/// A data directory that is being restored. It is locked until this value is dropped, which removes
+/// an incomplete restore.
 pub struct RestoredDir {
     path: PathBuf,
     identity: Identity,
@@ -49,8 +53,8 @@ enum Origin {
 }
 
 impl RestoredDir {
-    /// Begins to restore the member `identity` into `path`, which must be missing, empty or the rest of an interrupted
-    /// restore.
+    /// Begins to restore the member `identity` into `path`, which must be missing, empty or the
+    /// rest of an interrupted restore.
     ///
     /// # Errors
     /// [`DataDirError::NotEmpty`], [`DataDirError::InUse`] and [`DataDirError::Io`].
@@ -69,7 +73,8 @@ impl RestoredDir {
         Self::prepare(path, identity, origin, lock)
     }
 
-    /// Begins to convert the files of etcd in `path`, which has no other data. They stay until the restore is complete.
+    /// Begins to convert the files of etcd in `path`, which has no other data. They stay until the
+    /// restore is complete.
     ///
     /// # Errors
     /// [`DataDirError::InUse`] and [`DataDirError::Io`].
@@ -112,7 +117,8 @@ impl RestoredDir {
         self.member().join(RESTORING)
     }
 
-    /// Completes the directory. The store in it must be durable and contain the log up to `position`.
+    /// Completes the directory. The store in it must be durable and contain the log up to
+    /// `position`.
     ///
     /// # Errors
     /// [`DataDirError::Io`]. The directory is then complete, or a new restore may replace it.
@@ -127,7 +133,8 @@ impl RestoredDir {
             fs::rename(self.store(), member.join(STORE))
         };
         complete().map_err(&fail)?;
-        // From here on a member may start on the directory. A removal that failed halfway would leave it a part of the data.
+        // From here on a member may start on the directory. A removal that failed halfway would
+        // leave it a part of the data.
         self.is_complete = true;
         sync_dir(&member).map_err(&fail)?;
         match self.origin {
@@ -140,7 +147,8 @@ impl RestoredDir {
         self.path.join(MEMBER)
     }
 
-    /// Removes what a restore has written. `RESTORING` goes last, because it keeps members from starting on the rest.
+    /// Removes what a restore has written. `RESTORING` goes last, because it keeps members from
+    /// starting on the rest.
     fn discard(&self) -> io::Result<()> {
         let names = [
             FORMAT,
@@ -177,7 +185,8 @@ impl Drop for RestoredDir {
 
 /// Prepares the first start after a restore. Does nothing in other directories.
 ///
-/// All restored stores begin at the same position, so the log of an earlier restore would fit, and be applied.
+/// All restored stores begin at the same position, so the log of an earlier restore would fit, and
+/// be applied.
 pub(super) fn before_first_start(path: &Path, wal_dir: Option<&Path>) -> Result<(), DataDirError> {
     let member = path.join(MEMBER);
     let fail = DataDirError::io(path, "complete the restore");

@@ -1,5 +1,5 @@
-//! Makes a data directory empty for a new member without deleting the data of the removed one, which may be the only copy
-//! of some writes.
+//! Makes a data directory empty for a new member without deleting the data of the removed one,
+//! which may be the only copy of some writes.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -11,8 +11,8 @@ use super::files;
 use super::identity::Identity;
 use super::names::{MEMBER, SET_ASIDE};
 
-/// Renames `member/` in `data_dir`, whose owner is `removed`. A log in `wal_dir` moves to a subdirectory there. Returns the
-/// new directory.
+/// Renames `member/` in `data_dir`, whose owner is `removed`. A log in `wal_dir` moves to a
+/// subdirectory there. Returns the new directory.
 ///
 /// # Errors
 /// [`DataDirError::InUse`] and [`DataDirError::Io`]. The next call continues.

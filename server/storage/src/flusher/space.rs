@@ -18,8 +18,8 @@ pub(super) struct Space {
     writes_fail: bool,
     /// Whether space ran out and the reserves are not restored yet.
     scarce: bool,
-    /// The member stays full while less than this is free, because everything that waits for a flush
-    /// may need it.
+    /// The member stays full while less than this is free, because everything that waits for a
+    /// flush may need it.
     min_free_bytes: u64,
 }
 

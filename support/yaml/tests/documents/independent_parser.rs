@@ -1,4 +1,5 @@
-//! Generated documents with anchors, aliases and merge keys mean the same here as to an independent parser.
+//! Generated documents with anchors, aliases and merge keys mean the same here as to an independent
+//! parser.
 
 use proptest::collection::{btree_map, vec};
 use proptest::prelude::*;

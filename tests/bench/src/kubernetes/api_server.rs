@@ -1,5 +1,5 @@
-//! The requests of a Kubernetes API server. Like the real one, it has a connection for each kind of object, and makes every write a
-//! transaction that compares the mod revision.
+//! The requests of a Kubernetes API server. Like the real one, it has a connection for each kind of
+//! object, and makes every write a transaction that compares the mod revision.
 
 use std::convert::Infallible;
 use std::rc::Rc;
@@ -56,7 +56,8 @@ impl ApiServer {
         })
     }
 
-    /// Writes a new version of an object. If `is_stale`, the first attempt conflicts, as after a read from a cache that was behind.
+    /// Writes a new version of an object. If `is_stale`, the first attempt conflicts, as after a
+    /// read from a cache that was behind.
     pub async fn update(&self, kind: Kind, number: usize, is_stale: bool) -> Result<()> {
         if is_stale {
             self.objects.revision(kind, number).set(-1);
@@ -146,7 +147,8 @@ impl ApiServer {
         Ok(watch::receive(stream, self.objects.clone()))
     }
 
-    /// Repeats a write until the object is unchanged. Each conflict returns the object, and so the revision for the next attempt.
+    /// Repeats a write until the object is unchanged. Each conflict returns the object, and so the
+    /// revision for the next attempt.
     async fn write(&self, kind: Kind, number: usize, write: impl Fn() -> Operation) -> Result<()> {
         let known = self.objects.revision(kind, number);
         loop {

@@ -1,8 +1,8 @@
 //! The load of a Kubernetes cluster, at a fixed rate so that every server does the same work.
 //!
-//! A run lists all objects and creates the missing ones. Then it measures: API servers watch every kind, and update, replace and read
-//! objects. In each interval one of them lists the pods and one compacts. The number of objects stays the same, so runs can follow
-//! each other on one store.
+//! A run lists all objects and creates the missing ones. Then it measures: API servers watch every
+//! kind, and update, replace and read objects. In each interval one of them lists the pods and one
+//! compacts. The number of objects stays the same, so runs can follow each other on one store.
 
 mod api_server;
 mod conditional;
@@ -29,7 +29,8 @@ use crate::values::Content;
 use crate::wire::Server;
 
 const API_SERVERS: usize = 3;
-/// The calls in progress, as Kubernetes limits them by default. Further ones start late, and the wait counts as latency.
+/// The calls in progress, as Kubernetes limits them by default. Further ones start late, and the
+/// wait counts as latency.
 const CALLS_IN_FLIGHT: usize = 600;
 /// The concurrent writes while the objects are created.
 const CREATORS: usize = 32;
@@ -59,7 +60,8 @@ pub struct Plan {
 /// Runs the plan. Returns the latencies of each kind of call, and what the processes `pids` used.
 ///
 /// # Errors
-/// A call of the preparation, a list, a compaction or a watch fails. Other failed calls are counted.
+/// A call of the preparation, a list, a compaction or a watch fails. Other failed calls are
+/// counted.
 pub async fn run(plan: &Plan, servers: &[Server], pids: &[u32]) -> Result<Value> {
     ensure!(
         plan.pods > 0 && plan.nodes > 0 && plan.rate > 0 && plan.interval_secs > 0,
@@ -109,7 +111,8 @@ pub async fn run(plan: &Plan, servers: &[Server], pids: &[u32]) -> Result<Value>
     }))
 }
 
-/// Creates the objects in a random order, because a real cluster does not write them in the order of their keys.
+/// Creates the objects in a random order, because a real cluster does not write them in the order
+/// of their keys.
 async fn create_missing(api_server: &ApiServer, kind: Kind) -> Result<()> {
     api_server.list(kind).await?;
     let mut missing = api_server.objects.missing(kind);

@@ -15,7 +15,8 @@ const EVENT_BYTES: usize = 700;
 /// Every key ends with the object's number in this many digits.
 const DIGITS: usize = 20;
 
-/// A kind of object. `Lease` is the object with which a node reports that it lives, not a lease of etcd.
+/// A kind of object. `Lease` is the object with which a node reports that it lives, not a lease of
+/// etcd.
 #[derive(Clone, Copy)]
 pub enum Kind {
     Pod,
@@ -42,7 +43,8 @@ impl Kind {
 
 /// The state that the API servers share.
 pub struct Objects {
-    /// For each kind, the last known mod revision of each object; 0 if it does not exist. Events are never updated, so they have none.
+    /// For each kind, the last known mod revision of each object; 0 if it does not exist. Events
+    /// are never updated, so they have none.
     revisions: [Vec<Cell<i64>>; 3],
     values: Values,
     /// The newest revision in any response.

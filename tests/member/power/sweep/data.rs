@@ -19,7 +19,8 @@ const WRITE_LIMIT: Duration = Duration::from_secs(1);
 #[derive(Clone, Default)]
 pub struct Data {
     keys: BTreeMap<Bytes, (Bytes, i64)>,
-    /// How many writes were tried. Each has its own key, so one without a response changes no other.
+    /// How many writes were tried. Each has its own key, so one without a response changes no
+    /// other.
     tried: u64,
 }
 

@@ -1,6 +1,6 @@
-//! Lets the n-th file operation of a procedure fail: of a start, a migration, a checkpoint, a defragmentation, the installation
-//! of a snapshot and a restore. The member may end with an error, but its next start must have all acknowledged data. The long
-//! run tries every n.
+//! Lets the n-th file operation of a procedure fail: of a start, a migration, a checkpoint, a
+//! defragmentation, the installation of a snapshot and a restore. The member may end with an error,
+//! but its next start must have all acknowledged data. The long run tries every n.
 
 mod data;
 mod trial;
@@ -147,7 +147,8 @@ async fn a_failed_installation_of_a_snapshot_loses_no_data() {
         assert!(installed(follower) > before, "it needed no snapshot");
     })
     .await;
-    // At the revision of a compaction, the members that ran it respond with the hash from before it.
+    // At the revision of a compaction, the members that ran it respond with the hash from before
+    // it.
     disarm(&cluster.channel(FOLLOWER)).await;
     let write = async || put("last", "").send(cluster.channel(FOLLOWER)).await.ok();
     eventually("a write", write).await;
@@ -220,7 +221,8 @@ async fn sweep_running(
     .await;
 }
 
-/// A new disk with a copy of the data directory `origin`, and a member for it that is not started yet.
+/// A new disk with a copy of the data directory `origin`, and a member for it that is not started
+/// yet.
 fn on_copy(origin: &Path, arguments: &[&str]) -> (LossyDirectory, Server) {
     let directory = LossyDirectory::mount().expect("it worked before");
     copy_durably(origin, &directory.data());
@@ -228,7 +230,8 @@ fn on_copy(origin: &Path, arguments: &[&str]) -> (LossyDirectory, Server) {
     (directory, server)
 }
 
-/// A running member with a checkpoint, keys that only its store has, and keys that only its log has.
+/// A running member with a checkpoint, keys that only its store has, and keys that only its log
+/// has.
 async fn filled() -> (Server, Data) {
     let server = Server::start(Kind::Keystead, &LIMITS, &[]).await;
     let mut server = server.expect("only etcd may be missing");

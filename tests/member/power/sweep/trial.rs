@@ -1,4 +1,5 @@
-//! Runs a procedure once without a fault to count its file operations, and then once for each operation that must fail.
+//! Runs a procedure once without a fault to count its file operations, and then once for each
+//! operation that must fail.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::data::Data;
 use crate::power::disk::LossyDirectory;
 use crate::power::faults::disarm;
 
-/// The error, whether all later operations fail too, and whether the power is cut before the next start.
+/// The error, whether all later operations fail too, and whether the power is cut before the next
+/// start.
 const FAILURES: [(Errno, bool, bool); 4] = [
     (Errno::ENOSPC, false, false),
     (Errno::EIO, false, true),
@@ -70,7 +72,8 @@ pub async fn sweep(mut procedure: impl AsyncFnMut(&mut Trial)) {
 }
 
 impl Trial {
-    /// Runs the part of the procedure in which the fault happens. Without a fault, `work` must return true for success.
+    /// Runs the part of the procedure in which the fault happens. Without a fault, `work` must
+    /// return true for success.
     pub async fn run(&mut self, disk: &LossyFs, work: impl Future<Output = bool>) -> bool {
         disk.count_all_operations();
         let first = disk.operations();
@@ -101,7 +104,8 @@ impl Trial {
         }
     }
 
-    /// Lets a member that has survived take more writes, and kills it. Its next start must have all data.
+    /// Lets a member that has survived take more writes, and kills it. Its next start must have all
+    /// data.
     pub async fn recover(
         &self,
         server: &mut Server,

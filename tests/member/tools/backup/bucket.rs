@@ -1,5 +1,6 @@
-//! A bucket in memory whose link and rules a test can change. It speaks the XML API that S3 and Google Cloud Storage
-//! share, and runs on threads of its own because tests block on their commands.
+//! A bucket in memory whose link and rules a test can change. It speaks the XML API that S3 and
+//! Google Cloud Storage share, and runs on threads of its own because tests block on their
+//! commands.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead, BufReader, Read, Write};
@@ -26,9 +27,11 @@ pub(super) struct State {
     pub objects: BTreeMap<String, Vec<u8>>,
     /// The pause after each chunk of a body.
     pub pause: Duration,
-    /// The next request with this method for a part of a snapshot is carried out, and gets no response.
+    /// The next request with this method for a part of a snapshot is carried out, and gets no
+    /// response.
     pub stalls: Option<&'static str>,
-    /// No object is replaced or deleted, and each write must have the condition that the object is new.
+    /// No object is replaced or deleted, and each write must have the condition that the object is
+    /// new.
     pub is_locked: bool,
     /// Writes fail until an object of a snapshot is deleted.
     pub is_full: bool,

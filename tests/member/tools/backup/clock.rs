@@ -1,4 +1,5 @@
-//! The recorder's wall clock jumps. That changes neither the order of the chains, nor the lag, nor what is kept.
+//! The recorder's wall clock jumps. That changes neither the order of the chains, nor the lag, nor
+//! what is kept.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -46,7 +47,8 @@ async fn a_clock_that_was_a_month_ahead_removes_nothing_and_hides_no_lag() {
         return;
     };
     let mut source = Server::keystead().await;
-    // The retention works when a recorder starts, and would find a later snapshot that is a month old.
+    // The retention works when a recorder starts, and would find a later snapshot that is a month
+    // old.
     let recorder = destination
         .recording(&source, &["--snapshot-interval=300ms"])
         .await;

@@ -1,5 +1,5 @@
-//! Backups in Azure and in Google Cloud Storage. The long run installs Azurite; `KEYSTEAD_AZURITE` names its program
-//! `azurite-blob` for any run.
+//! Backups in Azure and in Google Cloud Storage. The long run installs Azurite; `KEYSTEAD_AZURITE`
+//! names its program `azurite-blob` for any run.
 
 use std::env;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,5 @@
-//! Every kind of missing or damaged object is named, and everything that does not depend on it can still be restored.
+//! Every kind of missing or damaged object is named, and everything that does not depend on it can
+//! still be restored.
 
 use std::fs;
 use std::path::{Path, PathBuf};

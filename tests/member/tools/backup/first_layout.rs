@@ -1,7 +1,9 @@
-//! A backup that commit c6b9220 has recorded, with the data directory of its source. The file is never made again.
+//! A backup that commit c6b9220 has recorded, with the data directory of its source. The file is
+//! never made again.
 //!
-//! Its first chain has the keys `a`, `old1` and `old2`. The source was then restored to revision 2, and got `b`, `c` and
-//! `d`. The second chain's recorder was killed before a head named the last chunk.
+//! Its first chain has the keys `a`, `old1` and `old2`. The source was then restored to revision 2,
+//! and got `b`, `c` and `d`. The second chain's recorder was killed before a head named the last
+//! chunk.
 
 use std::process::Command;
 

@@ -1,4 +1,5 @@
-//! Buckets behind slow, silent and untrusted links, and buckets that are locked, full or throttling.
+//! Buckets behind slow, silent and untrusted links, and buckets that are locked, full or
+//! throttling.
 
 use std::time::Duration;
 

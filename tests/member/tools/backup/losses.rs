@@ -1,4 +1,5 @@
-//! The lag tells what can be restored: a running recorder notices what vanishes, and cleans up after killed ones.
+//! The lag tells what can be restored: a running recorder notices what vanishes, and cleans up
+//! after killed ones.
 
 use std::fs::{self, File};
 use std::time::{Duration, SystemTime};

@@ -1,4 +1,5 @@
-//! Random programs of keys, transactions, leases, users and compactions, while the source and the recorder are killed.
+//! Random programs of keys, transactions, leases, users and compactions, while the source and the
+//! recorder are killed.
 
 use std::collections::BTreeMap;
 use std::slice;
@@ -71,7 +72,8 @@ async fn a_restore_to_any_revision_has_what_the_source_had() {
     }
 }
 
-/// An etcd's leases and compactions have no exact destination among its revisions, so only the last state has them for certain.
+/// An etcd's leases and compactions have no exact destination among its revisions, so only the last
+/// state has them for certain.
 #[tokio::test]
 #[ignore = "needs etcd"]
 async fn an_etcd_is_restored_to_any_revision_and_its_gaps_are_reported() {

@@ -1,4 +1,5 @@
-//! Recorders that run twice, lose their leader or their storage, are stopped, and remove what is old.
+//! Recorders that run twice, lose their leader or their storage, are stopped, and remove what is
+//! old.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -82,7 +83,8 @@ async fn changes_are_queued_and_the_lag_grows_during_a_storage_outage() {
         .mode();
     assert_eq!(mode & 0o777, 0o700);
     let stored = recorder.stores(&source, "a").await;
-    // A write that has begun would create the directory again, but not in the destination of a file.
+    // A write that has begun would create the directory again, but not in the destination of a
+    // file.
     let away = destination.dir.path().join("away");
     fs::rename(&destination.url, &away).expect("moved");
     while fs::write(&destination.url, "").is_err() {

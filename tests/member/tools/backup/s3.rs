@@ -1,4 +1,5 @@
-//! A backup in a real S3 server, SeaweedFS. The long run installs it; `KEYSTEAD_WEED` names the program for any run.
+//! A backup in a real S3 server, SeaweedFS. The long run installs it; `KEYSTEAD_WEED` names the
+//! program for any run.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -86,7 +86,8 @@ impl Consumer {
         }
     }
 
-    /// Applies batches until one is complete and `done` holds, or until an error that does not pass by itself.
+    /// Applies batches until one is complete and `done` holds, or until an error that does not pass
+    /// by itself.
     pub(super) async fn until(&mut self, done: impl Fn(&Self) -> bool) -> Result<(), FeedError> {
         let following = async {
             loop {
@@ -146,7 +147,8 @@ impl Consumer {
     }
 }
 
-/// A client of these servers. While authentication is on, it logs in as `user`, whose password is `pw`.
+/// A client of these servers. While authentication is on, it logs in as `user`, whose password is
+/// `pw`.
 pub(super) fn client<'a>(servers: impl IntoIterator<Item = &'a Server>, user: &str) -> Client {
     let endpoints = servers.into_iter().map(|it| it.address().to_string());
     let mut options = ConnectOptions::new(endpoints);

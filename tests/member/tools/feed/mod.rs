@@ -1,4 +1,5 @@
-//! The feeds of Keystead and of etcd: every change once and in order, or else the demand for a snapshot.
+//! The feeds of Keystead and of etcd: every change once and in order, or else the demand for a
+//! snapshot.
 
 mod consumer;
 mod history;
@@ -34,7 +35,8 @@ async fn a_consumer_of_a_random_program_ends_equal_to_its_source() {
     }
 }
 
-/// The consumer's calls are cancelled all the time, it restarts now and then, and its client has a namespace.
+/// The consumer's calls are cancelled all the time, it restarts now and then, and its client has a
+/// namespace.
 async fn follow_program(mut s: Session, seed: u64) {
     let writer = client([&*s.server()], "root");
     let mut consumer = Consumer::of(writer.namespace("b")).await;
@@ -91,7 +93,8 @@ async fn a_feed_continues_while_leaders_die_and_members_are_cut_off() {
         consumer.reach(write(&writer, "without", "").await).await;
         cluster.member(leader).restart().await;
 
-        // This member still responds, and has no news. Its feed must fail, and one with more endpoints must leave it.
+        // This member still responds, and has no news. Its feed must fail, and one with more
+        // endpoints must leave it.
         let source = Source::new(client([&cluster.members()[leader]], "root"));
         let mut lone = source.follow(consumer.cursor).await;
         eventually("a batch", async || lone.next().await.ok()).await;

@@ -1,4 +1,5 @@
-//! What etcd's clients compare or remember stays valid through a promotion: the Raft term, and the member list.
+//! What etcd's clients compare or remember stays valid through a promotion: the Raft term, and the
+//! member list.
 
 use std::process::Command;
 

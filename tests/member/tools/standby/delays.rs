@@ -1,4 +1,5 @@
-//! A request of a promotion that the network has delayed does not change the source after that promotion has ended.
+//! A request of a promotion that the network has delayed does not change the source after that
+//! promotion has ended.
 
 use keystead_proto::internal::{Promotion, Role, Stage};
 use keystead_proto::replication::replication_client::ReplicationClient;
@@ -10,7 +11,8 @@ use super::site::{Site, put};
 /// Whether these bytes begin with the request.
 type Request = fn(&[u8]) -> bool;
 
-// The requests of a promotion as gRPC messages. An alarm's member id is a claim, or else "keystead", which begins so.
+// The requests of a promotion as gRPC messages. An alarm's member id is a claim, or else
+// "keystead", which begins so.
 const FENCE: &[u8] = b"\xe4\xc2\x95\xa3";
 const RAISE_CLAIM: Request = |it| {
     it.strip_prefix(b"\0\x0e\x08\x01\x10")

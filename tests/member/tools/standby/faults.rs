@@ -1,5 +1,5 @@
-//! Random programs, while members of the source and of the standby are killed. The promoted standby must have all that
-//! the source had. `KEYSTEAD_PROGRAMS` sets how many programs run.
+//! Random programs, while members of the source and of the standby are killed. The promoted standby
+//! must have all that the source had. `KEYSTEAD_PROGRAMS` sets how many programs run.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! A real kube-apiserver moves from etcd to a standby without a restart, while its clients create and watch objects.
-//! It also starts on a member whose memory is too small for its first list.
+//! A real kube-apiserver moves from etcd to a standby without a restart, while its clients create
+//! and watch objects. It also starts on a member whose memory is too small for its first list.
 
 use std::path::Path;
 use std::process::Stdio;

@@ -1,4 +1,5 @@
-//! Sources that a standby must not follow, and flags that are wrong. The standby keeps its data and says what to do.
+//! Sources that a standby must not follow, and flags that are wrong. The standby keeps its data and
+//! says what to do.
 
 use std::process::Command;
 

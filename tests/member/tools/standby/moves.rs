@@ -1,5 +1,5 @@
-//! A standby takes over from a cluster with users and TLS while clients write, watch and hold locks. With `--nocapture`,
-//! the tests print how long the writes paused.
+//! A standby takes over from a cluster with users and TLS while clients write, watch and hold
+//! locks. With `--nocapture`, the tests print how long the writes paused.
 
 use std::time::Instant;
 

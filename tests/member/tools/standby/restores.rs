@@ -36,7 +36,8 @@ async fn a_standby_keeps_the_writes_that_its_restored_source_has_lost() {
 
         standby.kill();
         source.restore(&file, &[]).await;
-        // The restored source has the same cluster id, and passes the standby's revision with other writes.
+        // The restored source has the same cluster id, and passes the standby's revision with other
+        // writes.
         for _ in 0..3 {
             put(&client, "other", "new").await;
         }

@@ -1,5 +1,5 @@
-//! Every state in which a standby cannot take over, or a primary cannot observe its former source, is a problem in
-//! `standby status`, in the metrics and in `status`.
+//! Every state in which a standby cannot take over, or a primary cannot observe its former source,
+//! is a problem in `standby status`, in the metrics and in `status`.
 
 use keystead_tests::{eventually, http};
 

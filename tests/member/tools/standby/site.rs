@@ -1,4 +1,5 @@
-//! A cluster as the operator of a standby sees it: its members, and the commands `keystead standby`.
+//! A cluster as the operator of a standby sees it: its members, and the commands
+//! `keystead standby`.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -37,7 +38,8 @@ pub struct Contents {
 }
 
 impl Site {
-    /// Prepares a cluster without starting it. Returns `None` if it is etcd and etcd is not installed.
+    /// Prepares a cluster without starting it. Returns `None` if it is etcd and etcd is not
+    /// installed.
     pub async fn prepare(kind: Kind, members: usize, arguments: &[&str]) -> Option<Site> {
         let arguments = [arguments, &["--bcrypt-cost=4"]].concat();
         Some(Site {

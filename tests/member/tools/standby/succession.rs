@@ -91,7 +91,8 @@ async fn interrupt_a_promotion(kind: Kind, end: impl AsyncFn(&Site, &Site)) {
     let (client, standby) = (source.client(), source.standby(1).await);
     standby.reached(put(&client, "k", "v").await).await;
     set_alarm(&standby, AlarmAction::Activate).await;
-    // The promotion waits for this lease of etcd, or for the demotion of Keystead, only after it has stopped the source.
+    // The promotion waits for this lease of etcd, or for the demotion of Keystead, only after it
+    // has stopped the source.
     if kind == Kind::Etcd {
         client
             .grant(Duration::from_secs(600))

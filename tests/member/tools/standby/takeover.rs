@@ -1,4 +1,5 @@
-//! What clients see after a promotion: a forced one, the way back, and leases that are still renewed at etcd.
+//! What clients see after a promotion: a forced one, the way back, and leases that are still
+//! renewed at etcd.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! The Rust client and Go's clientv3 (tests/oracle/concurrency/move.go) during a move. Each holds a lock, waits for the
-//! other's, writes new keys under its lock, and watches the keys of both.
+//! The Rust client and Go's clientv3 (tests/oracle/concurrency/move.go) during a move. Each holds a
+//! lock, waits for the other's, writes new keys under its lock, and watches the keys of both.
 
 use std::collections::BTreeSet;
 use std::process::Stdio;
@@ -29,7 +29,8 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Starts the clients and waits until each has one lock and waits for the other. `None` if Go is not installed.
+    /// Starts the clients and waits until each has one lock and waits for the other. `None` if Go
+    /// is not installed.
     pub async fn start(endpoints: &str, access: &Access) -> Option<Workload> {
         let program = oracle("concurrency")?;
         let client = client(endpoints, access);
@@ -65,7 +66,8 @@ impl Workload {
         }
     }
 
-    /// Stops the clients. Checks that they lost no write, event or lock, and that the locks can still change hands.
+    /// Stops the clients. Checks that they lost no write, event or lock, and that the locks can
+    /// still change hands.
     pub async fn stop_and_check(mut self) {
         self.stop.send(()).ok();
         let (guard, acknowledged) = self.writer.await.expect("the writer kept its lock");

@@ -20,7 +20,8 @@ const CHUNKS: usize = 64;
 const CHUNK_BYTES: usize = 64 << 10;
 /// Connections take turns on a throttled link with this many bytes.
 const PACKET_BYTES: usize = 1500;
-/// A throttled link may be this far ahead of its rate, because timers are too coarse for single packets.
+/// A throttled link may be this far ahead of its rate, because timers are too coarse for single
+/// packets.
 const THROTTLE_SLACK: Duration = Duration::from_millis(5);
 
 /// A port that forwards connections until it is dropped.
@@ -118,7 +119,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Forwards one direction until it ends or breaks. The end of the stream is an empty chunk, delayed like the others.
+    /// Forwards one direction until it ends or breaks. The end of the stream is an empty chunk,
+    /// delayed like the others.
     async fn forward(
         &self,
         direction: Direction,
@@ -174,7 +176,8 @@ impl Connection {
                 rationed += chunk.len() as u64;
             }
             if self.deliver(direction, &chunk, &mut to).await.is_err() {
-                // The receiver has exited. Let the other direction deliver the bytes that were held back from it.
+                // The receiver has exited. Let the other direction deliver the bytes that were held
+                // back from it.
                 tokio::task::yield_now().await;
                 break;
             }
@@ -215,7 +218,8 @@ impl Connection {
         to.write_all(chunk).await
     }
 
-    /// Waits while a chunk is held back, and returns the link that it then meets. `None` if the connection must break.
+    /// Waits while a chunk is held back, and returns the link that it then meets. `None` if the
+    /// connection must break.
     async fn admit(&self, direction: Direction, sent: Instant) -> Option<Link> {
         let mut state = self.route.state.subscribe();
         let mut is_lost = false;

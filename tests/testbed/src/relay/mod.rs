@@ -1,4 +1,5 @@
-//! A TCP relay that injects faults, so that a client sees a failing network while its server keeps running.
+//! A TCP relay that injects faults, so that a client sees a failing network while its server keeps
+//! running.
 
 pub(crate) mod forwarding;
 pub(crate) mod route;
@@ -49,8 +50,8 @@ impl Relay {
             .change(|state| (state.requests, state.responses) = (requests, responses));
     }
 
-    /// Holds back both directions, whatever their links are, or stops doing so. A trapped connection stays held back, so
-    /// later requests overtake it.
+    /// Holds back both directions, whatever their links are, or stops doing so. A trapped
+    /// connection stays held back, so later requests overtake it.
     pub fn stall(&self, is_stalled: bool) {
         self.route.change(|state| state.is_stalled = is_stalled);
     }
@@ -60,7 +61,8 @@ impl Relay {
         self.route.change(|state| state.breaks += 1);
     }
 
-    /// Closes all open connections, and forwards new ones to `target`, like a load balancer in front of two clusters.
+    /// Closes all open connections, and forwards new ones to `target`, like a load balancer in
+    /// front of two clusters.
     pub fn retarget(&self, target: SocketAddr) {
         self.route.change(|state| {
             state.targets = vec![target];
@@ -68,14 +70,16 @@ impl Relay {
         });
     }
 
-    /// Forwards each new connection to a random one of `targets`, like a Kubernetes Service. Open connections stay.
+    /// Forwards each new connection to a random one of `targets`, like a Kubernetes Service. Open
+    /// connections stay.
     pub fn balance(&self, targets: Vec<SocketAddr>) {
         assert!(!targets.is_empty(), "a relay needs a target");
         self.route.change(|state| state.targets = targets);
     }
 
-    /// Sets a trap for the next request that `begins` recognises. It is called at each offset of the data that one read
-    /// from the client returns, so a request that is split between two reads is missed.
+    /// Sets a trap for the next request that `begins` recognises. It is called at each offset of
+    /// the data that one read from the client returns, so a request that is split between two reads
+    /// is missed.
     pub fn arm(&self, trap: Trap, begins: impl Fn(&[u8]) -> bool + Send + Sync + 'static) {
         self.route.change(|state| {
             state.trap = Some((trap, Box::new(begins)));
@@ -88,8 +92,8 @@ impl Relay {
         self.route.state.borrow().has_sprung
     }
 
-    /// Refuses all connections, and sends the last intercepted request. The server handles it while the returned
-    /// connection is open.
+    /// Refuses all connections, and sends the last intercepted request. The server handles it while
+    /// the returned connection is open.
     pub async fn deliver(&self) -> TcpStream {
         self.set(Link::Refuse);
         let mut intercepted = None;
@@ -100,7 +104,8 @@ impl Relay {
         server
     }
 
-    /// Opens both directions, ends a stall, disarms the trap and releases the connections that traps hold back.
+    /// Opens both directions, ends a stall, disarms the trap and releases the connections that
+    /// traps hold back.
     pub fn heal(&self) {
         self.route.heal();
     }

@@ -1,4 +1,5 @@
-//! The faults that apply to a group of connections: all those of a relay, or those that one member opens to another.
+//! The faults that apply to a group of connections: all those of a relay, or those that one member
+//! opens to another.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -19,15 +20,17 @@ pub enum Link {
     Open,
     /// Delivers them after this delay.
     Slow(Duration),
-    /// Delivers this many bytes per second. The connections that one side has dialed share them evenly.
+    /// Delivers this many bytes per second. The connections that one side has dialed share them
+    /// evenly.
     Throttle(u32),
-    /// Delivers them when the link is open again, like a network that drops packets. New connections are accepted but
-    /// stay silent.
+    /// Delivers them when the link is open again, like a network that drops packets. New
+    /// connections are accepted but stay silent.
     Hold,
-    /// Drops them. The connections break when the link is open again; before that, neither side notices the loss.
+    /// Drops them. The connections break when the link is open again; before that, neither side
+    /// notices the loss.
     Swallow,
-    /// Drops them and the end of the stream. A connection stays silent even when the link is open again, until its next
-    /// bytes break it.
+    /// Drops them and the end of the stream. A connection stays silent even when the link is open
+    /// again, until its next bytes break it.
     Discard,
     /// Delivers this many bytes of each connection, then breaks it.
     Ration(u64),
@@ -39,12 +42,15 @@ pub enum Link {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Eq)]
 #[serde(rename_all = "snake_case")]
 pub enum Trap {
-    /// Stalls the relay, and holds the request back until the relay is healed. The server's connection then stays open
-    /// even if the client has given up, because a server drops the requests of a closed connection.
+    /// Stalls the relay, and holds the request back until the relay is healed. The server's
+    /// connection then stays open even if the client has given up, because a server drops the
+    /// requests of a closed connection.
     Request,
-    /// Forwards the request, stalls the relay, and holds that connection back until the relay is healed.
+    /// Forwards the request, stalls the relay, and holds that connection back until the relay is
+    /// healed.
     Response,
-    /// Refuses all connections, and keeps the request for [`Relay::deliver`](crate::Relay::deliver).
+    /// Refuses all connections, and keeps the request for
+    /// [`Relay::deliver`](crate::Relay::deliver).
     Intercept,
 }
 
@@ -54,7 +60,8 @@ pub(crate) type Matcher = Box<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub(crate) struct Route {
     pub state: watch::Sender<State>,
     pub carried_bytes: AtomicU64,
-    /// For requests and for responses: when a throttled link will have delivered the bytes that it has accepted.
+    /// For requests and for responses: when a throttled link will have delivered the bytes that it
+    /// has accepted.
     pub busy_until: Mutex<[Instant; 2]>,
 }
 

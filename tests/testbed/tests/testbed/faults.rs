@@ -12,7 +12,8 @@ use tokio::time::{Instant, timeout};
 /// Long enough to conclude that bytes which have not arrived are held back.
 const MOMENT: Duration = Duration::from_millis(100);
 
-/// A network in which this process is member 0 and a listener is member 1, with an open connection between them.
+/// A network in which this process is member 0 and a listener is member 1, with an open connection
+/// between them.
 async fn connected() -> (Network, SocketAddr, TcpListener, TcpStream, TcpStream) {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
     let target = listener.local_addr().expect("it is bound");

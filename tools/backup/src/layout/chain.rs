@@ -64,7 +64,8 @@ impl Chain {
     /// objects do not look like missing ones. See also [`Chain::list`].
     ///
     /// # Errors
-    /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects that this release overlooks.
+    /// [`Error::Storage`], and [`Problem::Newer`] for the head: the chain may then have objects
+    /// that this release overlooks.
     pub(super) async fn list_once(storage: &Storage, dir: ChainDir) -> Result<Chain, Error> {
         let mut chain = Chain::of_heads(storage, dir).await?;
         chain.add_chunks(storage, None).await?;
@@ -73,8 +74,8 @@ impl Chain {
         Ok(chain)
     }
 
-    /// The timeline from which a cluster descends that is restored from this chain. For a source without timelines, such
-    /// as etcd, it identifies the chain itself.
+    /// The timeline from which a cluster descends that is restored from this chain. For a source
+    /// without timelines, such as etcd, it identifies the chain itself.
     pub(crate) fn timeline(&self) -> Timeline {
         let recorded = self.label.timeline.clone().filter(|it| it.id != 0);
         recorded.unwrap_or_else(|| Timeline {
@@ -165,7 +166,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Each snapshot has a copy of the label, so that the loss of a head does not change the order of the chains.
+    /// Each snapshot has a copy of the label, so that the loss of a head does not change the order
+    /// of the chains.
     async fn recover_label(&mut self, storage: &Storage) -> Result<(), Error> {
         let markers = self.snapshots.iter().rev().filter_map(|it| {
             let role = Role::Stored(it.stored_at()?);
@@ -183,7 +185,8 @@ impl Chain {
         Ok(())
     }
 
-    /// Sorts chains in the order in which they began. Chains of format 1 have no counter, so they sort by time.
+    /// Sorts chains in the order in which they began. Chains of format 1 have no counter, so they
+    /// sort by time.
     pub(crate) fn rank(&self) -> (u64, Time, ChainId) {
         match self.label.generation {
             0 => (0, self.last_time(), self.dir.chain),
@@ -242,7 +245,8 @@ impl Chain {
             || self.snapshots.iter().any(|it| !it.is_unfinished())
     }
 
-    /// Whether no head was written yet. The first one follows the parts of the first snapshot, and precedes its marker.
+    /// Whether no head was written yet. The first one follows the parts of the first snapshot, and
+    /// precedes its marker.
     pub(crate) fn awaits_first_head(&self) -> bool {
         let is_unmarked = |it: &StoredSnapshot| it.stored_at().is_none() && !it.has(Role::Oldest);
         self.heads.is_empty() && matches!(&self.snapshots[..], [first] if is_unmarked(first))

@@ -1,5 +1,6 @@
-//! The framing of every object: `KSBACKUP`, the format version, the content, and a CRC-32C of the object name and all
-//! preceding bytes. Because the checksum covers the name, one object cannot be mistaken for another.
+//! The framing of every object: `KSBACKUP`, the format version, the content, and a CRC-32C of the
+//! object name and all preceding bytes. Because the checksum covers the name, one object cannot be
+//! mistaken for another.
 
 use bytes::Bytes;
 

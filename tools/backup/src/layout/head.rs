@@ -11,7 +11,8 @@ use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// How often the heads are listed. A backup agent removes its last head as soon as it has written the next one.
+/// How often the heads are listed. A backup agent removes its last head as soon as it has written
+/// the next one.
 const LISTINGS: usize = 3;
 
 /// The end of a chain.
@@ -45,7 +46,8 @@ pub(crate) struct Label {
     /// Higher than the generation of every chain that existed when this one began.
     #[prost(uint64, tag = "1")]
     pub generation: u64,
-    /// The next chain inherits this number, or gets another if its source was found to have another history.
+    /// The next chain inherits this number, or gets another if its source was found to have another
+    /// history.
     #[prost(fixed64, tag = "2")]
     pub history: u64,
     /// Absent if the source has none.

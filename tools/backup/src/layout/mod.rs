@@ -1,5 +1,5 @@
-//! The layout of a backup: object names, object contents, and what can be derived from a listing. Objects are never
-//! overwritten.
+//! The layout of a backup: object names, object contents, and what can be derived from a listing.
+//! Objects are never overwritten.
 //!
 //! ```text
 //! CLUSTER/CHAIN/heads/RUN_TIME                      how far the chain reaches, and its label

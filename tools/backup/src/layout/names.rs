@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use crate::time::{RunTime, Time};
 
-/// Identifies an unbroken sequence of changes in a backup. It is random, and prints as eight hexadecimal digits.
+/// Identifies an unbroken sequence of changes in a backup. It is random, and prints as eight
+/// hexadecimal digits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChainId(pub(crate) u32);
 
@@ -80,8 +81,8 @@ pub(crate) struct Mark {
     /// Whether the position is a revision, as for etcd, and not a log index.
     pub by_revision: bool,
     pub position: u64,
-    /// The newest revision that is known to be before this position. While the backup agent catches up, there may be
-    /// later ones.
+    /// The newest revision that is known to be before this position. While the backup agent catches
+    /// up, there may be later ones.
     pub revision: i64,
     /// All changes before this position were made at or before this time.
     pub time: Time,
@@ -91,8 +92,8 @@ pub(crate) struct Mark {
 pub(crate) type Order = (u64, Time);
 
 impl Mark {
-    /// Leases and compactions change no revision, so the time orders the marks at the same one. Within a chain
-    /// it is a counter that never goes back, whatever the clock does.
+    /// Leases and compactions change no revision, so the time orders the marks at the same one.
+    /// Within a chain it is a counter that never goes back, whatever the clock does.
     pub(crate) fn order(&self) -> Order {
         match self.by_revision {
             true => (self.position, self.time),
@@ -125,7 +126,8 @@ impl fmt::Display for Mark {
     }
 }
 
-/// The changes between two marks. The name begins with the end, so that a listing can skip to the chunks after a mark.
+/// The changes between two marks. The name begins with the end, so that a listing can skip to the
+/// chunks after a mark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Chunk {
     pub after: Mark,
@@ -154,7 +156,8 @@ impl fmt::Display for Chunk {
 /// A snapshot file, which is stored in parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Snapshot {
-    /// The snapshot's position. The time is from before the request, so the file may have slightly later changes.
+    /// The snapshot's position. The time is from before the request, so the file may have slightly
+    /// later changes.
     pub mark: Mark,
     /// A time at which the file had arrived.
     pub received: Time,
@@ -166,7 +169,8 @@ pub(crate) struct Snapshot {
 pub(crate) enum Role {
     /// A part of the file, counted from 1.
     Part(u32),
-    /// Distinguishes a missing part from an interrupted upload, and records when the upload finished.
+    /// Distinguishes a missing part from an interrupted upload, and records when the upload
+    /// finished.
     Stored(RunTime),
     /// Distinguishes objects that the retention policy removed from objects that were lost.
     Oldest,

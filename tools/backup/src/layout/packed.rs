@@ -1,5 +1,5 @@
-//! The objects with a source's data: chunks, and the parts of snapshots. They are compressed, and then encrypted if the
-//! backup agent has recipients. Format 1 stores their content unmodified.
+//! The objects with a source's data: chunks, and the parts of snapshots. They are compressed, and
+//! then encrypted if the backup agent has recipients. Format 1 stores their content unmodified.
 
 use std::io::{Read, Write};
 

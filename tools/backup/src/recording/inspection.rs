@@ -1,8 +1,8 @@
-//! Periodically checks that everything the backup agent has stored can still be restored. The reported lag is valid
-//! only while that holds.
+//! Periodically checks that everything the backup agent has stored can still be restored. The
+//! reported lag is valid only while that holds.
 //!
-//! The check lists object names and reads no data, so it detects only missing objects. Corruption is detected by
-//! `verify` and when the retention policy is applied.
+//! The check lists object names and reads no data, so it detects only missing objects. Corruption
+//! is detected by `verify` and when the retention policy is applied.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -16,7 +16,8 @@ use crate::layout::{Chain, ChainDir, Head, dirs};
 use crate::storage::Storage;
 use crate::time::Time;
 
-/// The least pause between two inspections. Each costs a bucket four requests, and one for each thousand chunks.
+/// The least pause between two inspections. Each costs a bucket four requests, and one for each
+/// thousand chunks.
 const PAUSE_OF_DIRECTORY: Duration = Duration::from_secs(2);
 const PAUSE_OF_BUCKET: Duration = Duration::from_secs(10);
 /// The pause is this many times as long as the inspection has taken, up to the longest one.
@@ -25,7 +26,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 /// Added to the pause while the agent saves requests and the backup is restorable.
 const IDLE_PAUSE: Duration = Duration::from_secs(170);
 
-/// Inspects the chain periodically. Returns once a restore would no longer use it, so that the agent starts over.
+/// Inspects the chain periodically. Returns once a restore would no longer use it, so that the
+/// agent starts over.
 pub(super) async fn watch(backup: &Backup, queue: &Queue) {
     tokio::select! {
         () = queue.wait_until(|state| state.has_snapshot) => {}
@@ -55,7 +57,8 @@ pub(super) async fn watch(backup: &Backup, queue: &Queue) {
     }
 }
 
-/// Until a chain with a snapshot is recorded, the lag counts from the end of an earlier one, which may be lost meanwhile.
+/// Until a chain with a snapshot is recorded, the lag counts from the end of an earlier one, which
+/// may be lost meanwhile.
 pub(super) async fn watch_earlier(backup: &Backup) -> Infallible {
     loop {
         let began = Instant::now();
@@ -73,7 +76,8 @@ async fn inspect_earlier(backup: &Backup) -> Result<(), Error> {
     };
     let chains = begun_chains(storage).await?;
     let newest = chains.iter().max_by_key(|it| it.rank());
-    // A restore takes the newest chain. If that is another backup agent's, it may have another history.
+    // A restore takes the newest chain. If that is another backup agent's, it may have another
+    // history.
     if newest.is_some_and(|it| it.dir != dir) {
         metrics.is_withheld.set(true);
     } else if is_restorable(confirmed_coverage(storage, dir, head).await?) {
@@ -101,8 +105,8 @@ fn pause(backup: &Backup, last_inspection: Duration) -> Duration {
     (last_inspection * PAUSE_FACTOR).clamp(shortest, LONGEST_PAUSE)
 }
 
-/// `None` if the chain has no snapshot left, or if another backup agent has begun a later one. `older` has the chains
-/// that are known to be earlier.
+/// `None` if the chain has no snapshot left, or if another backup agent has begun a later one.
+/// `older` has the chains that are known to be earlier.
 async fn inspect(
     backup: &Backup,
     queue: &Queue,
@@ -126,7 +130,8 @@ async fn inspect(
         if failpoint!(TrustVanishedBackup) {
             return Ok(known);
         }
-        // The lag becomes infinite before the loss is counted, so that no scrape shows the loss beside a healthy lag.
+        // The lag becomes infinite before the loss is counted, so that no scrape shows the loss
+        // beside a healthy lag.
         backup.metrics.set_unrestorable();
         report_loss(backup, own);
     }
@@ -142,7 +147,8 @@ pub(super) fn is_restorable(coverage: Option<Coverage>) -> bool {
     coverage.is_some_and(|it| it.snapshot.is_some())
 }
 
-/// Confirms a loss with a second listing, because another agent may have removed expired objects during the first.
+/// Confirms a loss with a second listing, because another agent may have removed expired objects
+/// during the first.
 async fn confirmed_coverage(
     storage: &Storage,
     dir: ChainDir,

@@ -11,7 +11,8 @@ use crate::error::Error;
 use crate::layout::{ChainDir, Head};
 use crate::time::Time;
 
-/// The lag that a ready agent may have beyond its write interval. The alerting rules have the same threshold.
+/// The lag that a ready agent may have beyond its write interval. The alerting rules have the same
+/// threshold.
 const MAX_READY_LAG: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -23,7 +24,8 @@ pub(super) struct Metrics {
     storage_errors: Counter,
     /// The newest state that was found to be restorable.
     promised: Cell<Option<(ChainDir, Head)>>,
-    /// Whether that state currently cannot be restored. This may be temporary, as with an unmounted volume.
+    /// Whether that state currently cannot be restored. This may be temporary, as with an unmounted
+    /// volume.
     pub is_withheld: Cell<bool>,
     /// When the newest snapshot was taken, since 1970.
     snapshot: Cell<Duration>,

@@ -7,8 +7,8 @@
 //!          inspection, retention              what a restore would find, and what it no longer needs
 //! metrics                                     updated concurrently
 //! ```
-//! All of them are futures of the caller's task. Once a chain has begun, only an object of a newer release stops the
-//! backup: every other failure is logged and retried.
+//! All of them are futures of the caller's task. Once a chain has begun, only an object of a newer
+//! release stops the backup: every other failure is logged and retried.
 
 mod http;
 mod inspection;
@@ -46,13 +46,16 @@ use start::{Origin, Start};
 
 /// The pause before failed work is tried again. The storage and the feed also retry by themselves.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
-/// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30 seconds.
+/// How long a stopped backup tries to store its last changes. Kubernetes kills a pod after 30
+/// seconds.
 const STOP_TIMEOUT: Duration = Duration::from_secs(25);
 /// How long a stopping agent reads the source's last changes.
 const FINAL_READ_TIMEOUT: Duration = Duration::from_secs(10);
-/// The same before the agent switches to another primary or chain. It is short, because a former primary may be down.
+/// The same before the agent switches to another primary or chain. It is short, because a former
+/// primary may be down.
 const FINAL_READ_TIMEOUT_ON_SWITCH: Duration = Duration::from_secs(2);
-/// The times of a chain never go back. If the clock is further behind them, a new chain begins with the right ones.
+/// The times of a chain never go back. If the clock is further behind them, a new chain begins with
+/// the right ones.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(10);
 /// A source without a change for this long is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(30);
@@ -61,7 +64,8 @@ const IDLE_AFTER: Duration = Duration::from_secs(30);
 #[derive(Clone)]
 #[non_exhaustive]
 pub struct Options {
-    /// How far back every state can be restored. Only time during which a backup agent is running counts.
+    /// How far back every state can be restored. Only time during which a backup agent is running
+    /// counts.
     pub retention: Duration,
     /// The time between snapshots. A restore replays at most the changes of this time.
     pub snapshot_interval: Duration,
@@ -93,12 +97,13 @@ struct Backup {
     is_stopping: watch::Sender<bool>,
 }
 
-/// Backs up the primary among the client's endpoints until `stop` completes, and then stores the last changes.
+/// Backs up the primary among the client's endpoints until `stop` completes, and then stores the
+/// last changes.
 ///
 /// # Errors
-/// [`Error::Listen`]; at the start, a refusal by the cluster or the storage, [`Error::OtherCluster`],
-/// [`Error::OtherRecorder`] and [`Error::Encrypted`]; after `stop`, [`Error::Unfinished`]. Whatever was stored before can
-/// be restored.
+/// [`Error::Listen`]; at the start, a refusal by the cluster or the storage,
+/// [`Error::OtherCluster`], [`Error::OtherRecorder`] and [`Error::Encrypted`]; after `stop`,
+/// [`Error::Unfinished`]. Whatever was stored before can be restored.
 pub async fn run(
     client: Client,
     storage: Storage,
@@ -160,7 +165,8 @@ impl Backup {
         }
     }
 
-    /// Returns when the feed has ended and all that it gave is stored, or when the chain is given up.
+    /// Returns when the feed has ended and all that it gave is stored, or when the chain is given
+    /// up.
     async fn record_chain(&self, start: Start) {
         let (place, source) = (start.place, &start.primary.source);
         let queue = Queue::new(place.dir, place.label, place.head, start.run_time);
@@ -202,7 +208,8 @@ impl Backup {
         }
     }
 
-    /// Waits for a shutdown, a backward clock jump or a change of the primary. Returns the timeout for the final read.
+    /// Waits for a shutdown, a backward clock jump or a change of the primary. Returns the timeout
+    /// for the final read.
     async fn interruption(
         &self,
         queue: &Queue,

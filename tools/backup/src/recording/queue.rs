@@ -1,5 +1,5 @@
-//! The changes of a chain that were read and are not stored yet. The `recorder` module adds them, and the uploader
-//! removes them.
+//! The changes of a chain that were read and are not stored yet. The `recorder` module adds them,
+//! and the uploader removes them.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -13,8 +13,8 @@ use tokio::time::Instant;
 use crate::layout::{ChainDir, Chunk, Entry, Head, Label};
 use crate::time::{RunTime, Time};
 
-/// The backup agent stops reading at this size, and the source's log or history must keep the rest. It covers a storage
-/// outage of about five minutes at 1,000 small writes a second.
+/// The backup agent stops reading at this size, and the source's log or history must keep the rest.
+/// It covers a storage outage of about five minutes at 1,000 small writes a second.
 const QUEUE_BYTES: usize = 64 << 20;
 /// The size at which a chunk is full.
 pub(super) const CHUNK_BYTES: usize = 8 << 20;
@@ -61,7 +61,8 @@ pub(super) struct End {
 pub(super) struct Coverage {
     /// A position from which it reaches to the end.
     pub from: u64,
-    /// When its last snapshot was received and stored. Without one, the newest state cannot be restored.
+    /// When its last snapshot was received and stored. Without one, the newest state cannot be
+    /// restored.
     pub snapshot: Option<(Time, Option<RunTime>)>,
 }
 
@@ -83,7 +84,8 @@ impl UploadState {
         self.entries.back().map_or(self.stored, |(_, end)| *end)
     }
 
-    /// The oldest entries, as many as make a chunk, and the end after them. `None` if there are none.
+    /// The oldest entries, as many as make a chunk, and the end after them. `None` if there are
+    /// none.
     pub(super) fn next_chunk(&self) -> Option<(Chunk, Head, Vec<Bytes>)> {
         let (mut content, mut bytes, mut last) = (Vec::new(), 0, None);
         for (entry, end) in &self.entries {
@@ -144,7 +146,8 @@ impl Queue {
         drop(self.state.subscribe().wait_for(condition).await);
     }
 
-    /// Adds a batch that has just arrived. One without changes only tells that the chain is still current.
+    /// Adds a batch that has just arrived. One without changes only tells that the chain is still
+    /// current.
     pub(super) fn push(&self, batch: Batch) {
         self.state.send_modify(|state| {
             let before = state.received();
@@ -209,13 +212,15 @@ impl Queue {
     }
 }
 
-/// The end of a chain after a batch that arrived at `now`. Times never go back, even if the clock does.
+/// The end of a chain after a batch that arrived at `now`. Times never go back, even if the clock
+/// does.
 pub(super) fn advanced(mut head: Head, batch: &Batch, now: Time) -> Head {
     let now = now.max(head.time());
     head.cursor = keystead_feed::end(batch);
     let position = head.cursor.position;
     if !batch.changes.is_empty() {
-        // Only the time orders two marks at the same position. A mark that is behind the source is later than `current`.
+        // Only the time orders two marks at the same position. A mark that is behind the source is
+        // later than `current`.
         let is_tie = position == head.mark.position && now == head.mark.time;
         let is_behind = position < batch.source_position && now == head.current;
         head.mark.time = Time(now.0 + i64::from(is_tie || is_behind));
@@ -232,8 +237,8 @@ pub(super) fn advanced(mut head: Head, batch: &Batch, now: Time) -> Head {
     head
 }
 
-/// Refuses a batch whose revision cannot follow the chain's. Every restored cluster begins its log with the same entries,
-/// so their digests alone do not tell two restores apart.
+/// Refuses a batch whose revision cannot follow the chain's. Every restored cluster begins its log
+/// with the same entries, so their digests alone do not tell two restores apart.
 pub(super) fn checked(head: &Head, batch: Batch) -> Result<Batch, FeedError> {
     let was_current = head.current >= head.mark.time;
     let is_current = keystead_feed::end(&batch).position == batch.source_position;

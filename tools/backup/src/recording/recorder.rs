@@ -1,4 +1,5 @@
-//! Reads the change feed into the queue, until the caller stops it or the source cannot continue the chain.
+//! Reads the change feed into the queue, until the caller stops it or the source cannot continue
+//! the chain.
 
 use std::mem;
 use std::time::Duration;
@@ -10,7 +11,8 @@ use tokio::time::{Instant, timeout};
 use super::Backup;
 use super::queue::{Queue, UploadState, checked};
 
-/// A feed that was not read for this long is reopened. Its buffered batches would make the backup's lag look too small.
+/// A feed that was not read for this long is reopened. Its buffered batches would make the backup's
+/// lag look too small.
 const STALE_AFTER: Duration = Duration::from_secs(2);
 /// Enough to pass two members that are down, without delaying the stop for long if all are.
 const CATCH_UP_RETRIES: usize = 2;
@@ -48,7 +50,8 @@ struct Recorder<'a> {
 
 impl Recorder<'_> {
     async fn follow(&mut self, opened: Instant) {
-        // A feed of etcd's history polls the source only while it is read, so a slow start does not make it stale.
+        // A feed of etcd's history polls the source only while it is read, so a slow start does not
+        // make it stale.
         let is_history = self
             .queue
             .read(UploadState::received)
@@ -96,7 +99,8 @@ impl Recorder<'_> {
         }
     }
 
-    /// Replaces the feed, and returns the new one's first batch. The old one keeps the source's log until then.
+    /// Replaces the feed, and returns the new one's first batch. The old one keeps the source's log
+    /// until then.
     async fn reopen(&mut self) -> Result<Batch, FeedError> {
         let cursor = self.queue.read(UploadState::received).head.cursor;
         let mut feed = self.source.follow(cursor).await;

@@ -1,6 +1,6 @@
-//! Removes the objects that no restore within the retention period needs. The decision depends only on the storage
-//! contents and treats all chains alike, so any number of backup agents may do this concurrently. Ages are [run
-//! times](RunTime).
+//! Removes the objects that no restore within the retention period needs. The decision depends only
+//! on the storage contents and treats all chains alike, so any number of backup agents may do this
+//! concurrently. Ages are [run times](RunTime).
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -17,9 +17,9 @@ use crate::time::{RunTime, Time};
 /// The bounds of the time between two passes, which is a quarter of the retention.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);
 const INTERVAL_MAX: Duration = Duration::from_secs(3600);
-/// Another backup agent may still be uploading an unfinished snapshot that is younger than this. It has no run time
-/// yet, so this is by the wall clock. If that is wrong, the other backup agent misses the parts and takes a new
-/// snapshot.
+/// Another backup agent may still be uploading an unfinished snapshot that is younger than this. It
+/// has no run time yet, so this is by the wall clock. If that is wrong, the other backup agent
+/// misses the parts and takes a new snapshot.
 const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
@@ -72,7 +72,8 @@ impl Pass<'_> {
         snapshot.is_complete() && snapshot.stored_at().is_some_and(|it| self.is_expired(it))
     }
 
-    /// The newest snapshot from before the retention period. It is verified before earlier ones are deleted.
+    /// The newest snapshot from before the retention period. It is verified before earlier ones are
+    /// deleted.
     async fn base<'a>(&self, chain: &'a Chain) -> Result<Option<&'a StoredSnapshot>, Error> {
         for (index, snapshot) in chain.kept_snapshots().iter().enumerate().rev() {
             if self.is_base(snapshot) && (index == 0 || self.is_intact(chain, snapshot).await?) {
@@ -101,7 +102,8 @@ impl Pass<'_> {
     }
 
     async fn trim(&self, chain: &Chain) -> Result<(), Error> {
-        // An unfinished snapshot that precedes a finished one cannot be this agent's current upload.
+        // An unfinished snapshot that precedes a finished one cannot be this agent's current
+        // upload.
         let overtaken = chain
             .snapshots
             .iter()
@@ -136,7 +138,8 @@ async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) ->
     tracing::info!(chain = %chain.dir.chain, revision, "removing the objects older than a snapshot");
     let marker = chain.dir.snapshot(&base.name, Role::Oldest);
     let mark = || layout::write_marker(&backup.storage, &marker, &chain.label);
-    // A full disk has room for the marker only afterwards. Until then, readers report what is removed as missing.
+    // A full disk has room for the marker only afterwards. Until then, readers report what is
+    // removed as missing.
     let is_marked = mark().await.is_ok();
     backup.storage.delete(names).await?;
     if !is_marked {

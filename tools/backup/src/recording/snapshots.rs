@@ -1,5 +1,5 @@
-//! Stores a chain's snapshots: its first one, one at each interval, and one after chunks have gone missing. The changes are
-//! recorded meanwhile.
+//! Stores a chain's snapshots: its first one, one at each interval, and one after chunks have gone
+//! missing. The changes are recorded meanwhile.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -24,7 +24,8 @@ use crate::time::Time;
 /// The size of a part before it is compressed. A part is held in memory, and repeated as a whole.
 const PART_BYTES: u64 = 8 << 20;
 const PARTS_AT_ONCE: usize = 3;
-/// The least time between two attempts, unless the interval is shorter. Each one costs the source a pass over its data.
+/// The least time between two attempts, unless the interval is shorter. Each one costs the source a
+/// pass over its data.
 pub(super) const ATTEMPT_INTERVAL: Duration = Duration::from_secs(60);
 const FILE_NAME: &str = "snapshot";
 
@@ -119,7 +120,8 @@ pub(super) async fn keep(
     }
 }
 
-/// Waits until the last snapshot is old, or until a restore has none that leads to the newest state.
+/// Waits until the last snapshot is old, or until a restore has none that leads to the newest
+/// state.
 async fn until_due(backup: &Backup, queue: &Queue) -> Coverage {
     // The jitter usually keeps two agents from both taking a snapshot.
     let interval = backup.options.snapshot_interval;
@@ -161,7 +163,8 @@ async fn add(
         tracing::warn!("skipped a snapshot from a member that is out of sync with the chain");
         return Ok(());
     }
-    // The snapshot is of this history only if the source still continues the chain after it was taken.
+    // The snapshot is of this history only if the source still continues the chain after it was
+    // taken.
     let is_confirmed = |UploadState { stored, .. }: &UploadState| {
         stored.confirmed > Some(arrived) && stored.head.mark.position >= cursor.position
     };

@@ -1,4 +1,5 @@
-//! Finds where to record: after the end of the newest chain if the primary can continue there, or else in a new chain.
+//! Finds where to record: after the end of the newest chain if the primary can continue there, or
+//! else in a new chain.
 
 use keystead_client::{Client, Kind};
 use keystead_feed::{
@@ -48,8 +49,8 @@ pub(super) enum Origin {
     New(SnapshotFile),
 }
 
-/// Tries until it succeeds. When the backup agent has just started, a refusal is an error in its configuration and is
-/// returned.
+/// Tries until it succeeds. When the backup agent has just started, a refusal is an error in its
+/// configuration and is returned.
 pub(super) async fn find(backup: &Backup, client: &Client, is_first: bool) -> Result<Start, Error> {
     loop {
         let error = match try_to_find(backup, client, is_first).await {
@@ -164,8 +165,8 @@ async fn follow(
 ) -> Result<Option<StartingPoint>, Error> {
     let (dir, has_same_recipients) = (chain.dir, has_same_recipients(backup, chain));
     let gap = match resume(primary, chain, head).await {
-        // A backup agent that has just started first reads what it has missed, and then ends a chain whose times are in
-        // the future.
+        // A backup agent that has just started first reads what it has missed, and then ends a
+        // chain whose times are in the future.
         Ok(place)
             if has_same_recipients
                 && chain.has_snapshot()
@@ -200,7 +201,8 @@ async fn resume(
     chain: &Chain,
     head: Option<Head>,
 ) -> Result<StartingPoint, FeedError> {
-    // Without a digest, a restored source that has passed the position would be taken for the original.
+    // Without a digest, a restored source that has passed the position would be taken for the
+    // original.
     let head = head.filter(|it| it.cursor.digest != 0);
     let head = head.ok_or_else(|| GapReason::Log("its end is not known".to_owned()))?;
     if head.cursor.by_revision != primary.is_etcd() || chain.dir.cluster != primary.cluster_id() {
@@ -276,7 +278,8 @@ async fn begin(
     }))
 }
 
-/// Whether another backup agent still works on the chain. One that is just leaving it writes one more head.
+/// Whether another backup agent still works on the chain. One that is just leaving it writes one
+/// more head.
 pub(super) async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Result<bool, Error> {
     let last_head = async || {
         let (heads, last) = layout::read_heads(storage, dir).await?;
@@ -297,7 +300,8 @@ pub(super) async fn has_running_agent(storage: &Storage, dir: ChainDir) -> Resul
     Ok(advances == 2)
 }
 
-/// A killed backup agent has written some chunks after its last head. `None` if the chain has no intact head.
+/// A killed backup agent has written some chunks after its last head. `None` if the chain has no
+/// intact head.
 async fn end_of(storage: &Storage, chain: &Chain) -> Result<Option<Head>, Error> {
     let (dir, Ok(head)) = (chain.dir, chain.head.clone()) else {
         return Ok(None);

@@ -1,7 +1,7 @@
 //! Stores the queue's changes as chunks, and keeps the chain's head current.
 //!
-//! An idle source produces no chunks. The head then records until when the last chunk reflects the source's state. The
-//! head is written after the chunks, so it also reveals a missing last chunk.
+//! An idle source produces no chunks. The head then records until when the last chunk reflects the
+//! source's state. The head is written after the chunks, so it also reveals a missing last chunk.
 
 use std::time::Duration;
 

@@ -1,5 +1,5 @@
-//! Reads a backup: `target` chooses a span, `replayer` replays it, and `restore` and `verify` are the two commands.
-//! `state` serves `keystead undo`.
+//! Reads a backup: `target` chooses a span, `replayer` replays it, and `restore` and `verify` are
+//! the two commands. `state` serves `keystead undo`.
 
 mod replayer;
 mod restore;

@@ -1,6 +1,7 @@
-//! Loads a snapshot of a chain and applies the chunks after it. It checks every object, and compares the revision with the
-//! source's wherever a batch includes it. A chunk that cannot be used is replaced by one from another backup agent, if
-//! there is one. So is a chunk that a running agent has merged since the listing.
+//! Loads a snapshot of a chain and applies the chunks after it. It checks every object, and
+//! compares the revision with the source's wherever a batch includes it. A chunk that cannot be
+//! used is replaced by one from another backup agent, if there is one. So is a chunk that a running
+//! agent has merged since the listing.
 
 use std::collections::{HashMap, HashSet};
 use std::io::Write;
@@ -18,8 +19,8 @@ use crate::listing::Point;
 use crate::storage::Storage;
 use crate::time::Time;
 
-/// How many objects are read ahead. Most chunks are small, so the storage's latency limits a replay. Each object has about
-/// 8 MiB at most.
+/// How many objects are read ahead. Most chunks are small, so the storage's latency limits a
+/// replay. Each object has about 8 MiB at most.
 pub(super) const READS_AT_ONCE: usize = 16;
 
 /// What a command has found while it read one chain.
@@ -186,8 +187,9 @@ impl<'a> Reading<'a> {
         Ok(continuing.max_by_key(|it| it.end.order()))
     }
 
-    /// The usable chunks that continue after a mark without a hole. It stays with one backup agent for as long as it
-    /// can, because a backup agent reports an etcd's leases only when they differ from its own last report.
+    /// The usable chunks that continue after a mark without a hole. It stays with one backup agent
+    /// for as long as it can, because a backup agent reports an etcd's leases only when they differ
+    /// from its own last report.
     fn path(&self, mut mark: Mark) -> Vec<Chunk> {
         let is_usable = |chunk: &&Chunk| !self.unusable.contains(chunk);
         let later = |mark: &Mark| self.chain.chunks_after(mark).iter().filter(is_usable);

@@ -39,25 +39,28 @@ pub struct Restored {
     pub revision: i64,
     /// The number of its keys.
     pub keys: u64,
-    /// The latest time, up to the requested one, at which the source is known to have had this state. Changes made
-    /// while no backup agent was running carry the time at which they were read, so this may be long before the
-    /// requested time.
+    /// The latest time, up to the requested one, at which the source is known to have had this
+    /// state. Changes made while no backup agent was running carry the time at which they were
+    /// read, so this may be long before the requested time.
     pub time: Time,
     /// The chain that had it.
     pub chain: ChainId,
-    /// Whether the chain has no later revision, so that a running backup agent may still add to this one.
+    /// Whether the chain has no later revision, so that a running backup agent may still add to
+    /// this one.
     pub is_last: bool,
-    /// If the newest state was wanted, the last span with a higher revision, as after a point-in-time recovery.
+    /// If the newest state was wanted, the last span with a higher revision, as after a
+    /// point-in-time recovery.
     pub higher: Option<Span>,
-    /// What is missing or damaged in the chain, as far as the restore has seen. None of it was needed for the keys.
+    /// What is missing or damaged in the chain, as far as the restore has seen. None of it was
+    /// needed for the keys.
     pub problems: Vec<Problem>,
 }
 
 /// Replays a backup up to a state, and writes that as a snapshot file.
 ///
 /// # Errors
-/// [`Error::Unavailable`] lists the missing or damaged chunks, and the nearest state that can be restored. After every
-/// error there is no file.
+/// [`Error::Unavailable`] lists the missing or damaged chunks, and the nearest state that can be
+/// restored. After every error there is no file.
 pub async fn restore(storage: &Storage, request: Request) -> Result<Restored, Error> {
     let storage = storage.clone();
     on_thread(move || async move { write_file(&storage, &request).await }).await

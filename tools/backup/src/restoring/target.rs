@@ -65,7 +65,8 @@ impl Target {
             Target::Time(time) => (span.first.time..=span.last.time).contains(&time),
         });
         self.refuse_two_histories(&all)?;
-        // A span that goes on after the revision has its last state for certain. Among equals, the last one wins.
+        // A span that goes on after the revision has its last state for certain. Among equals, the
+        // last one wins.
         let extends_past_target =
             |span: &Span| matches!(self, Target::Revision(it) if span.last.revision > it);
         let best = all
@@ -74,7 +75,8 @@ impl Target {
         best.ok_or_else(|| self.unavailable(self.alternatives(chains, &spans)))
     }
 
-    /// After the source has lost its data, the newest state is empty or nearly so, and is rarely the wanted one.
+    /// After the source has lost its data, the newest state is empty or nearly so, and is rarely
+    /// the wanted one.
     fn refuse_replaced_source(self, choices: &[Choice]) -> Result<(), Error> {
         // The last span of each history, newest first.
         let mut ends: Vec<&Choice> = Vec::new();
@@ -123,7 +125,8 @@ impl Target {
             let is_other = old.span.cluster_id != new.span.cluster_id;
             return old.span.chain != new.span.chain && (is_restored || is_other);
         }
-        // A time is never ambiguous between timelines: it refers to the later one, which was the primary.
+        // A time is never ambiguous between timelines: it refers to the later one, which was the
+        // primary.
         let has_branched =
             went_back && was.timeline != is.timeline && matches!(self, Target::Revision(_));
         was.history != is.history || has_branched

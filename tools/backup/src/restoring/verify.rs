@@ -1,5 +1,5 @@
-//! Verifies a backup: `keystead backup verify`. It reads every object, replays every span, and compares the result with
-//! each later snapshot, which the source produced independently.
+//! Verifies a backup: `keystead backup verify`. It reads every object, replays every span, and
+//! compares the result with each later snapshot, which the source produced independently.
 
 use std::path::{Path, PathBuf};
 
@@ -23,10 +23,12 @@ pub struct Verified {
     pub chunks: usize,
 }
 
-/// Reads and replays a whole backup. `scratch` is a private directory with free space for three times the data size.
+/// Reads and replays a whole backup. `scratch` is a private directory with free space for three
+/// times the data size.
 ///
 /// # Errors
-/// [`Error::Empty`], [`Error::NoIdentity`], [`Error::Storage`] and [`Error::Temporary`]. Problems of the backup are in the result.
+/// [`Error::Empty`], [`Error::NoIdentity`], [`Error::Storage`] and [`Error::Temporary`]. Problems
+/// of the backup are in the result.
 pub async fn verify(
     storage: &Storage,
     identities: Identities,
@@ -139,7 +141,8 @@ async fn read_the_rest(reading: &mut Reading<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// A running backup agent may have removed an object since it was listed. A new listing shows what is really missing.
+/// A running backup agent may have removed an object since it was listed. A new listing shows what
+/// is really missing.
 async fn forget_what_has_expired(reading: &mut Reading<'_>) -> Result<(), Error> {
     let listed = reading.problems.len();
     reading

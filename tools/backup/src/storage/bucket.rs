@@ -29,7 +29,8 @@ const RETRIES: usize = 3;
 /// The client repeats no request that has lasted longer. A slow transfer must not use that up.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 
-/// The servers' codes for errors that only another configuration ends. The client has no variants for them in listings.
+/// The servers' codes for errors that only another configuration ends. The client has no variants
+/// for them in listings.
 const REFUSALS: [&str; 9] = [
     "NoSuchBucket",
     "AccessDenied",
@@ -136,7 +137,8 @@ fn google(bucket: &str, instance_credentials: bool) -> Result<GoogleCloudStorage
     let builder = GoogleCloudStorageBuilder::new().with_http_connector(Connector::default());
     let builder = settings.apply(builder, GoogleCloudStorageBuilder::with_config);
     let built = builder.with_bucket_name(bucket).with_retry(retry()).build();
-    // The JSON parser quotes a string that stands in the place of an object, and that string is the key.
+    // The JSON parser quotes a string that stands in the place of an object, and that string is the
+    // key.
     built.map_err(
         |error| match error.to_string().contains("invalid type: string") {
             true => Error::Setting {
@@ -158,8 +160,8 @@ fn retry() -> RetryConfig {
     }
 }
 
-/// The environment variables with a prefix. Empty ones are ignored, as by AWS's tools. So are line ends after a value,
-/// which `echo KEY | base64` puts into a Kubernetes Secret.
+/// The environment variables with a prefix. Empty ones are ignored, as by AWS's tools. So are line
+/// ends after a value, which `echo KEY | base64` puts into a Kubernetes Secret.
 pub(super) fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> {
     env::vars_os().filter_map(move |(name, value)| {
         let (name, value) = (
@@ -170,7 +172,8 @@ pub(super) fn variables(prefix: &str) -> impl Iterator<Item = (String, String)> 
     })
 }
 
-/// Checks the value that `variable` provides for the setting `name`. The client panics if it cannot put it into a header.
+/// Checks the value that `variable` provides for the setting `name`. The client panics if it cannot
+/// put it into a header.
 fn check_characters(variable: &str, name: &str, value: &str) -> Result<(), Error> {
     let found = if value.contains(char::is_control) && !MULTILINE.iter().any(|it| name.contains(it))
     {
@@ -186,7 +189,8 @@ fn check_characters(variable: &str, name: &str, value: &str) -> Result<(), Error
     })
 }
 
-/// The variables that a client knows. `NAME_FILE` specifies a file with the value of `NAME`, and takes precedence.
+/// The variables that a client knows. `NAME_FILE` specifies a file with the value of `NAME`, and
+/// takes precedence.
 struct Settings<Key>(Vec<Setting<Key>>);
 
 struct Setting<Key> {
@@ -236,7 +240,8 @@ impl<Key: FromStr + PartialEq> Settings<Key> {
         sets.iter().any(is_complete)
     }
 
-    /// Allows plain HTTP if the first of `keys` that is set asks for it. An invalid URL would make the client panic.
+    /// Allows plain HTTP if the first of `keys` that is set asks for it. An invalid URL would make
+    /// the client panic.
     fn check_endpoint(
         &mut self,
         keys: &[Key],

@@ -1,4 +1,5 @@
-//! Storage in a local directory: the file system operations that the object store library does not provide.
+//! Storage in a local directory: the file system operations that the object store library does not
+//! provide.
 
 use std::fs::{self, DirBuilder, DirEntry};
 use std::io;
@@ -15,7 +16,8 @@ use tokio::task::spawn_blocking;
 use super::bucket::SCHEMES;
 use crate::error::Error;
 
-/// A draft that has not changed for this long is abandoned. If its writer still runs, it fails and writes again.
+/// A draft that has not changed for this long is abandoned. If its writer still runs, it fails and
+/// writes again.
 const DRAFT_GRACE: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
@@ -54,15 +56,16 @@ impl Directory {
         ))
     }
 
-    /// Creates the top directory of an object. The directory itself may be an unmounted disk, so it is not created
-    /// again.
+    /// Creates the top directory of an object. The directory itself may be an unmounted disk, so it
+    /// is not created again.
     pub(super) async fn prepare(&self, name: &str) -> Result<(), Error> {
         let top = self.0.join(name.split('/').next().unwrap_or_default());
         self.work(move |dir| dir.metadata().and_then(|_| create_private(&top)))
             .await
     }
 
-    /// The object store's listing fails on other people's files, if they have unusual names or are links that form a loop.
+    /// The object store's listing fails on other people's files, if they have unusual names or are
+    /// links that form a loop.
     pub(super) async fn dirs(&self, dir: &str) -> Result<Vec<String>, Error> {
         let dir = self.0.join(dir);
         self.work(move |root| {
@@ -139,7 +142,8 @@ fn is_abandoned(path: &Path) -> bool {
     age().is_some_and(|age| age > DRAFT_GRACE)
 }
 
-/// Creates a directory and its missing parents, durably and with mode 0700. An existing one keeps its mode.
+/// Creates a directory and its missing parents, durably and with mode 0700. An existing one keeps
+/// its mode.
 fn create_private(dir: &Path) -> io::Result<()> {
     let Some(parent) = dir.parent().filter(|_| !dir.exists()) else {
         return Ok(());

@@ -1,4 +1,5 @@
-//! The location of a backup: a directory or a prefix in a bucket. It stores named bytes, and knows nothing about them.
+//! The location of a backup: a directory or a prefix in a bucket. It stores named bytes, and knows
+//! nothing about them.
 
 mod bucket;
 mod directory;
@@ -26,8 +27,8 @@ pub struct Storage {
     url: String,
     objects: Objects,
     directory: Option<Directory>,
-    /// Whether the bucket's policy allows only writes with the condition that the object is new. Other buckets get no
-    /// condition, because some servers do not implement it.
+    /// Whether the bucket's policy allows only writes with the condition that the object is new.
+    /// Other buckets get no condition, because some servers do not implement it.
     needs_condition: Arc<AtomicBool>,
 }
 
@@ -38,13 +39,14 @@ enum Objects {
 }
 
 impl Storage {
-    /// Opens a path, `file:///PATH`, `s3://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or `gs://BUCKET/PREFIX`, without
-    /// sending a request. A bucket's settings come from the environment variables `AWS_*`, `AZURE_*` or `GOOGLE_*`.
-    /// Only `instance_credentials` allows asking the cloud's metadata service for credentials.
+    /// Opens a path, `file:///PATH`, `s3://BUCKET/PREFIX`, `az://CONTAINER/PREFIX` or
+    /// `gs://BUCKET/PREFIX`, without sending a request. A bucket's settings come from the
+    /// environment variables `AWS_*`, `AZURE_*` or `GOOGLE_*`. Only `instance_credentials` allows
+    /// asking the cloud's metadata service for credentials.
     ///
     /// # Errors
-    /// [`Error::Url`], [`Error::Directory`], [`Error::Setting`], [`Error::NoCredentials`], and [`Error::Storage`] for
-    /// any other invalid environment variable.
+    /// [`Error::Url`], [`Error::Directory`], [`Error::Setting`], [`Error::NoCredentials`], and
+    /// [`Error::Storage`] for any other invalid environment variable.
     pub fn open(url: &str, instance_credentials: bool) -> Result<Storage, Error> {
         let directory = Directory::named_by(url)?;
         let objects = match &directory {
@@ -93,8 +95,8 @@ impl Storage {
 
     /// Stores an object. It is durable on return, and appears whole or not at all.
     ///
-    /// A name is never used for two contents. So if a bucket refuses to replace an object, as after an attempt whose response
-    /// was lost, that object counts.
+    /// A name is never used for two contents. So if a bucket refuses to replace an object, as after
+    /// an attempt whose response was lost, that object counts.
     pub(crate) async fn put(&self, name: &str, bytes: Bytes) -> Result<(), Error> {
         use object_store::Error::{AlreadyExists, PermissionDenied, Precondition};
         let name = ObjectPath::from(name);
@@ -149,8 +151,8 @@ impl Storage {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Calls `each` with the last part of the name and the size of the objects in `dir`. It may leave out those whose
-    /// names sort before `after`.
+    /// Calls `each` with the last part of the name and the size of the objects in `dir`. It may
+    /// leave out those whose names sort before `after`.
     pub(crate) async fn list(
         &self,
         dir: &str,

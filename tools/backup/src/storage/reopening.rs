@@ -1,4 +1,5 @@
-//! Opens a bucket again when a file with its credentials has changed, as secret managers rotate them.
+//! Opens a bucket again when a file with its credentials has changed, as secret managers rotate
+//! them.
 
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -38,7 +39,8 @@ impl ReopeningBucket {
         })
     }
 
-    /// The client for the next request. While the files cannot be used, it keeps their previous contents.
+    /// The client for the next request. While the files cannot be used, it keeps their previous
+    /// contents.
     pub(super) fn objects(&self) -> Arc<dyn ObjectStore> {
         let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
         let versions = versions(&self.files);

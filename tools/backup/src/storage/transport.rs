@@ -1,5 +1,6 @@
-//! The HTTP client of a bucket. It applies an idle timeout instead of a total timeout, so a slow link does not cause
-//! failures, and its errors include their causes. The object store's own client does neither.
+//! The HTTP client of a bucket. It applies an idle timeout instead of a total timeout, so a slow
+//! link does not cause failures, and its errors include their causes. The object store's own client
+//! does neither.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -28,8 +29,9 @@ type Cause = Box<dyn std::error::Error + Send + Sync>;
 const SESSION_TOKEN: &str = "x-amz-security-token";
 /// An upload makes progress whenever the connection takes this much.
 const CHUNK_BYTES: usize = 32 << 10;
-/// The buffers of the kernel and of a proxy hide the progress of this much of an upload. So an upload may be silent for
-/// longer: for the time that these bytes take at [`BUFFERED_BYTES_PER_SEC`].
+/// The buffers of the kernel and of a proxy hide the progress of this much of an upload. So an
+/// upload may be silent for longer: for the time that these bytes take at
+/// [`BUFFERED_BYTES_PER_SEC`].
 const BUFFERED_BYTES: usize = 8 << 20;
 /// The slowest rate at which those buffers are expected to drain.
 const BUFFERED_BYTES_PER_SEC: usize = 64 << 10;
@@ -153,7 +155,8 @@ impl HttpService for Transport {
 
 impl Transport {
     async fn attempt(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
-        // The object store repeats this kind after every method. All of a backup's requests are safe to repeat.
+        // The object store repeats this kind after every method. All of a backup's requests are
+        // safe to repeat.
         let failed =
             |error: Cause| HttpError::new_boxed(HttpErrorKind::Request, causes(&*error).into());
         let token = request.headers().get(SESSION_TOKEN).cloned();
@@ -198,8 +201,8 @@ impl Transport {
         {
             bytes.extend(frame?.into_data().ok());
         }
-        // For a wrong signature, S3 quotes the request with its token, as text and then in hexadecimal. The object store's
-        // error quotes S3.
+        // For a wrong signature, S3 quotes the request with its token, as text and then in
+        // hexadecimal. The object store's error quotes S3.
         if let Some(token) = token.filter(|_| !head.status.is_success()) {
             let text = without_token(&bytes, &token);
             let kept = text.split("<CanonicalRequestBytes>").next();
@@ -213,8 +216,8 @@ impl Transport {
     }
 }
 
-/// A server may trim or escape the spaces, quotes and byte order mark of a damaged token, so each part between them is
-/// removed by itself.
+/// A server may trim or escape the spaces, quotes and byte order mark of a damaged token, so each
+/// part between them is removed by itself.
 fn without_token(body: &[u8], token: &HeaderValue) -> String {
     let token = String::from_utf8_lossy(token.as_bytes());
     let parts = token.split(|it: char| !it.is_ascii_graphic() || "\"'&<>".contains(it));

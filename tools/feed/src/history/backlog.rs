@@ -1,7 +1,7 @@
 //! How far a watch of etcd may be behind.
 //!
-//! etcd serves such a watch in rounds. Each round reads all later revisions under the lock that writes need, and sends a
-//! thousand of them. A snapshot holds no such lock.
+//! etcd serves such a watch in rounds. Each round reads all later revisions under the lock that
+//! writes need, and sends a thousand of them. A snapshot holds no such lock.
 
 use crate::error::GapReason;
 
@@ -21,7 +21,8 @@ impl Default for Backlog {
 }
 
 impl Backlog {
-    /// Allows any backlog right after a snapshot, because another snapshot would leave a similar one.
+    /// Allows any backlog right after a snapshot, because another snapshot would leave a similar
+    /// one.
     pub(super) fn after_snapshot() -> Self {
         Self { allowed: i64::MAX }
     }

@@ -1,4 +1,5 @@
-//! The digest in the cursor of a history. It lets a consumer that was stopped notice a restored source or changed users.
+//! The digest in the cursor of a history. It lets a consumer that was stopped notice a restored
+//! source or changed users.
 //!
 //! ```text
 //! 31 bits  the revision of users and roles

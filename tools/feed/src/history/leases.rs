@@ -1,8 +1,9 @@
-//! The leases that the consumer has, and the changes that keep them in sync with the source. It does no I/O.
+//! The leases that the consumer has, and the changes that keep them in sync with the source. It
+//! does no I/O.
 //!
-//! A lease is sent before the first row that references it, and its revocation after the deletions of its keys. A lease
-//! that expired or was revoked before its TTL was read is not sent; the consumer keeps such a lease only as long as it
-//! has keys.
+//! A lease is sent before the first row that references it, and its revocation after the deletions
+//! of its keys. A lease that expired or was revoked before its TTL was read is not sent; the
+//! consumer keeps such a lease only as long as it has keys.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::ops::Bound::{Excluded, Unbounded};
@@ -15,7 +16,8 @@ use super::revisions::Revision;
 #[derive(Default)]
 pub(super) struct Leases {
     known: BTreeMap<i64, Lease>,
-    /// Whether the consumer has no others. Without a snapshot, that holds only after the first listing.
+    /// Whether the consumer has no others. Without a snapshot, that holds only after the first
+    /// listing.
     is_complete: bool,
     /// The last lease whose TTL was read again.
     rechecked: i64,
@@ -50,8 +52,8 @@ impl Leases {
         self.known.len()
     }
 
-    /// The leases whose TTL the next listing need not read. It leaves out `rechecks` of them in turn, because a client may
-    /// revoke a lease and grant its id again between two listings.
+    /// The leases whose TTL the next listing need not read. It leaves out `rechecks` of them in
+    /// turn, because a client may revoke a lease and grant its id again between two listings.
     pub(super) fn trusted(&mut self, rechecks: usize) -> HashSet<i64> {
         let later = self.known.range((Excluded(self.rechecked), Unbounded));
         let mut in_turn = later.chain(self.known.range(..=self.rechecked));
@@ -83,7 +85,8 @@ impl Leases {
         self.known.entry(id).or_default().last_row = revision;
     }
 
-    /// Adds to `copy` what a listing has found. The consumer must get all revisions from before the listing first.
+    /// Adds to `copy` what a listing has found. The consumer must get all revisions from before the
+    /// listing first.
     pub(super) fn reconcile(&mut self, listing: &Listing, copy: &mut Copy) {
         self.learn(&listing.read, copy);
         self.known.retain(|id, lease| {

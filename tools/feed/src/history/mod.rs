@@ -1,7 +1,8 @@
 //! The feed of an etcd cluster: one watch of all keys, and a poll each second for the rest.
 //!
-//! A poll ends by reading the source's revision. Its result is delivered only after that revision, so the revocation of
-//! a lease follows the deletions of its keys, and a compaction follows the revisions that it removes.
+//! A poll ends by reading the source's revision. Its result is delivered only after that revision,
+//! so the revocation of a lease follows the deletions of its keys, and a compaction follows the
+//! revisions that it removes.
 
 mod backlog;
 mod digest;
@@ -33,7 +34,8 @@ use session::{Polling, Session};
 const BATCH_DELAY: Duration = Duration::from_millis(50);
 /// The most bytes of rows in a batch. A larger revision gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
-/// Each lease adds this much to the pause between two listings, because it costs etcd a few microseconds in each one.
+/// Each lease adds this much to the pause between two listings, because it costs etcd a few
+/// microseconds in each one.
 const LISTING_PAUSE_PER_LEASE: Duration = Duration::from_micros(200);
 /// How many known TTLs a poll reads again.
 const RECHECKS: usize = 8;
@@ -175,9 +177,9 @@ impl History {
         }
     }
 
-    /// Checks whether a compaction is the real cause of a watch's error. etcd before 3.5.16 drops the deletions at the
-    /// compacted revision, so the rows of the cursor's revision may differ or never come, although the source was not
-    /// restored.
+    /// Checks whether a compaction is the real cause of a watch's error. etcd before 3.5.16 drops
+    /// the deletions at the compacted revision, so the rows of the cursor's revision may differ or
+    /// never come, although the source was not restored.
     async fn explain(&mut self, session: Session, error: FeedError) -> FeedError {
         let revision = self.cursor.position as i64;
         let is_suspect = match &error {

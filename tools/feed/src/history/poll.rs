@@ -1,5 +1,5 @@
-//! Asks the source for what a watch does not carry: its leases, its compaction and the revision of its users. etcd
-//! serves all of these calls even while an alarm is raised.
+//! Asks the source for what a watch does not carry: its leases, its compaction and the revision of
+//! its users. etcd serves all of these calls even while an alarm is raised.
 
 use std::collections::HashSet;
 
@@ -28,7 +28,8 @@ const CONCURRENT_READS: usize = 32;
 pub(super) struct Poll {
     pub(super) relay: Relay,
     pub(super) cursor: Cursor,
-    /// A revision that the member is known to have applied. If `None`, the poll first makes sure that it is up to date.
+    /// A revision that the member is known to have applied. If `None`, the poll first makes sure
+    /// that it is up to date.
     pub(super) applied: Option<i64>,
     /// The compaction that was delivered.
     pub(super) compacted: i64,
@@ -87,7 +88,8 @@ pub(crate) async fn cluster_id(relay: &Relay) -> Result<u64, Error> {
     Ok(header.unwrap_or_default().cluster_id)
 }
 
-/// This call passes through the log. So only a member that has a quorum and is up to date responds to it.
+/// This call passes through the log. So only a member that has a quorum and is up to date responds
+/// to it.
 async fn auth_status(relay: &Relay) -> Result<AuthStatusResponse, Error> {
     read(relay, "/etcdserverpb.Auth/AuthStatus", AuthStatusRequest {}).await
 }
@@ -117,8 +119,8 @@ async fn ttl(relay: Relay, id: i64) -> Result<Option<CopiedLease>, Error> {
 
 /// The revision at which the source is compacted, if that is above `known`.
 ///
-/// etcd reports that revision only when it rejects a watch. An accepted watch would read the whole history, so a cheap
-/// read first checks that there was a compaction.
+/// etcd reports that revision only when it rejects a watch. An accepted watch would read the whole
+/// history, so a cheap read first checks that there was a compaction.
 pub(super) async fn compaction(relay: &Relay, known: i64) -> Result<Option<i64>, Error> {
     let probe = RangeRequest {
         key: "\0".into(),

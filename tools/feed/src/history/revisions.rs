@@ -1,7 +1,9 @@
-//! Turns the events of a watch of all keys into whole, consecutive revisions of rows. It does no I/O.
+//! Turns the events of a watch of all keys into whole, consecutive revisions of rows. It does no
+//! I/O.
 //!
-//! The watch begins at the cursor's own revision, not after it. Its events show whether the source still has the same
-//! history. It also keeps the first new revision above any compaction, where etcd before 3.5.16 drops deletions.
+//! The watch begins at the cursor's own revision, not after it. Its events show whether the source
+//! still has the same history. It also keeps the first new revision above any compaction, where
+//! etcd before 3.5.16 drops deletions.
 
 use std::collections::VecDeque;
 
@@ -77,7 +79,8 @@ impl Revisions {
         self.queued_bytes
     }
 
-    /// Removes the oldest revisions: as many as fit in `max_bytes`, but at least one if there is any.
+    /// Removes the oldest revisions: as many as fit in `max_bytes`, but at least one if there is
+    /// any.
     pub(super) fn take(&mut self, max_bytes: usize) -> Vec<Revision> {
         let (mut taken, mut taken_bytes) = (Vec::new(), 0);
         while let Some(next) = self.queue.front()

@@ -1,5 +1,5 @@
-//! The watch and the polls of a history on one member. Any error closes the session, and the next one resumes at the
-//! cursor.
+//! The watch and the polls of a history on one member. Any error closes the session, and the next
+//! one resumes at the cursor.
 
 use std::future::pending;
 use std::time::Duration;
@@ -26,7 +26,8 @@ pub(super) struct Session {
     pub(super) watch: RelayedWatch,
     pub(super) revisions: Revisions,
     pub(super) polling: Polling,
-    /// The revision at the end of the last poll; `None` if the next poll must not rely on an earlier one.
+    /// The revision at the end of the last poll; `None` if the next poll must not rely on an
+    /// earlier one.
     pub(super) confirmed: Option<i64>,
     /// The source's newest known revision.
     pub(super) head: i64,
@@ -51,7 +52,8 @@ impl Session {
         let head = poll::confirm(relay, cursor).await?;
         let revision = cursor.position as i64;
         backlog.admit(head - revision)?;
-        // Fragments are not requested, because etcd needs quadratic time to cut a response with many events.
+        // Fragments are not requested, because etcd needs quadratic time to cut a response with
+        // many events.
         watch.send(&poll::create(WatchCreateRequest {
             key: "\0".into(),
             range_end: "\0".into(),
@@ -76,7 +78,8 @@ impl Session {
         self.polling = Polling::Running(Task::spawn(poll.run()));
     }
 
-    /// Waits for the next response of the watch or for the end of the poll. Nothing is lost when the future is dropped.
+    /// Waits for the next response of the watch or for the end of the poll. Nothing is lost when
+    /// the future is dropped.
     pub(super) async fn receive(&mut self) -> Result<(), FeedError> {
         let polled = async {
             match &mut self.polling {
@@ -137,7 +140,8 @@ impl Session {
         matches!(&self.polling, Polling::Done(polled, _) if self.revisions.has_received(polled.revision))
     }
 
-    /// Takes the result of the poll if the revisions up to `delivered` include all that it has seen.
+    /// Takes the result of the poll if the revisions up to `delivered` include all that it has
+    /// seen.
     pub(super) fn take_poll(&mut self, delivered: i64) -> Option<Polled> {
         let next = Polling::Due(self.polled_at + POLL_INTERVAL);
         let has_poll = self.has_poll();

@@ -73,7 +73,8 @@ impl Keys {
         Ok(())
     }
 
-    /// A file without keys is usually the output of a failed command, and `--prune` would act on it.
+    /// A file without keys is usually the output of a failed command, and `--prune` would act on
+    /// it.
     pub(super) fn finish(self, origin: Origin) -> Result<(File, Vec<String>), Error> {
         if self.entries.is_empty() {
             return Err(Error::Unusable("the file has no keys to import".to_owned()));

@@ -1,5 +1,5 @@
-//! DNS. `udp` and `tcp` carry the messages. `responder` applies the rules of the protocol to a request, and asks `zone`
-//! for the records. `response` makes the result fit its transport.
+//! DNS. `udp` and `tcp` carry the messages. `responder` applies the rules of the protocol to a
+//! request, and asks `zone` for the records. `response` makes the result fit its transport.
 
 mod responder;
 mod response;

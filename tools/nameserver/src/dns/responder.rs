@@ -1,5 +1,5 @@
-//! Turns a request into a response: refuses anything but a standard query, handles EDNS, marks stale responses, and
-//! updates the metrics.
+//! Turns a request into a response: refuses anything but a standard query, handles EDNS, marks
+//! stale responses, and updates the metrics.
 
 use std::sync::Arc;
 

@@ -10,8 +10,8 @@ use hickory_server::zone_handler::{MessageResponse, MessageResponseBuilder};
 
 use super::zone::{Answer, RECORD_HEADER_BYTES};
 
-/// The largest UDP response, if the client offers that much room. It is the most that HAProxy accepts, which does not
-/// ask again over TCP.
+/// The largest UDP response, if the client offers that much room. It is the most that HAProxy
+/// accepts, which does not ask again over TCP.
 const MAX_UDP_BYTES: u16 = 8192;
 /// An A record with a compressed name.
 const SMALLEST_RECORD_BYTES: usize = 2 + RECORD_HEADER_BYTES + 4;
@@ -49,8 +49,9 @@ pub(super) fn record_limit(request: &Request) -> usize {
     too_many
 }
 
-/// The room for aliases and addresses. An ordinary query gets a part of a large service, because many resolvers drop a
-/// truncated response. A client gets all addresses if it uses TCP, or offers a larger UDP size than forwarders do.
+/// The room for aliases and addresses. An ordinary query gets a part of a large service, because
+/// many resolvers drop a truncated response. A client gets all addresses if it uses TCP, or offers
+/// a larger UDP size than forwarders do.
 pub(super) fn address_room_bytes(request: &Request) -> usize {
     if limit_bytes(request) > FORWARDER_BYTES {
         return usize::MAX;
@@ -96,8 +97,8 @@ impl Response {
         self.message(request).destructive_emit(&mut encoder)
     }
 
-    /// Drops the additional records that do not fit. hickory would mark the response as truncated for them, and send
-    /// clients to TCP although they have the whole answer (RFC 2181, section 9).
+    /// Drops the additional records that do not fit. hickory would mark the response as truncated
+    /// for them, and send clients to TCP although they have the whole answer (RFC 2181, section 9).
     pub(super) fn fit_additionals(&mut self, request: &Request) {
         if self.answer.additionals.is_empty() || self.surely_fits(request) {
             return;
@@ -114,7 +115,8 @@ impl Response {
         self.answer.additionals.truncate(room);
     }
 
-    /// Whether a response with additional records fits even without compression. This saves encoding it twice.
+    /// Whether a response with additional records fits even without compression. This saves
+    /// encoding it twice.
     fn surely_fits(&self, request: &Request) -> bool {
         let records = self.answer.records.iter().chain(&self.answer.additionals);
         let records_bytes: usize = records.map(uncompressed_bytes).sum();

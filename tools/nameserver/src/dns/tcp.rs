@@ -18,7 +18,8 @@ use super::responder::Responder;
 
 /// With the connections for HTTP, this stays below the usual limit of 1,024 open files.
 const MAX_CONNECTIONS: usize = 512;
-/// The time for a client to send its next query and take the response. Forwarders reuse a connection for some seconds.
+/// The time for a client to send its next query and take the response. Forwarders reuse a
+/// connection for some seconds.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The largest query, as over UDP. A real one has a few hundred bytes.
 const MAX_QUERY_BYTES: usize = 4096;
@@ -31,7 +32,8 @@ pub(crate) async fn serve(listener: TcpListener, responder: Arc<Responder>) -> I
     .await
 }
 
-/// Answers queries in their order, until the client closes the connection, is too slow or sends something else.
+/// Answers queries in their order, until the client closes the connection, is too slow or sends
+/// something else.
 async fn converse(mut stream: TcpStream, client: SocketAddr, responder: Arc<Responder>) {
     loop {
         let exchange = timeout(EXCHANGE_TIMEOUT, exchange(&mut stream, client, &responder));

@@ -1,4 +1,5 @@
-//! DNS over UDP, with hickory's server. It reads no datagram while responses wait, so the socket's buffer is the queue.
+//! DNS over UDP, with hickory's server. It reads no datagram while responses wait, so the socket's
+//! buffer is the queue.
 
 use std::io;
 use std::net::SocketAddr;
@@ -13,7 +14,8 @@ use tokio::net::UdpSocket;
 
 use super::responder::Responder;
 
-/// Room for some thousand queries in a burst; the usual default holds 256. The system may grant less.
+/// Room for some thousand queries in a burst; the usual default holds 256. The system may grant
+/// less.
 const RECEIVE_BUFFER_BYTES: usize = 4 << 20;
 
 pub(crate) async fn bind(address: SocketAddr) -> io::Result<UdpSocket> {

@@ -17,9 +17,11 @@ use crate::registry::{Catalog, Records};
 pub(super) const RECORD_HEADER_BYTES: usize = 10;
 /// A name that the response has spelled before.
 const POINTER_BYTES: usize = 2;
-/// How many aliases inside the domain one answer follows. The client may follow further ones itself.
+/// How many aliases inside the domain one answer follows. The client may follow further ones
+/// itself.
 const MAX_ALIASES: usize = 8;
-/// The SOA record's times for secondary servers. There are none, because the zone cannot be transferred.
+/// The SOA record's times for secondary servers. There are none, because the zone cannot be
+/// transferred.
 const REFRESH_SECS: i32 = 3600;
 const RETRY_SECS: i32 = 600;
 const EXPIRE_SECS: i32 = 86_400;
@@ -50,7 +52,8 @@ pub(super) struct Question<'a> {
     pub kind: RecordType,
     /// The most records to make.
     pub limit: usize,
-    /// The room for aliases and addresses. Further addresses are left out, and the response is not truncated.
+    /// The room for aliases and addresses. Further addresses are left out, and the response is not
+    /// truncated.
     pub room_bytes: usize,
 }
 
@@ -116,7 +119,8 @@ impl Zone {
     }
 
     fn add_alias(&self, catalog: &Catalog, question: Question, target: &Name, answer: &mut Answer) {
-        // With a TTL, a cache would follow the alias for SRV queries too, and miss the service's own records.
+        // With a TTL, a cache would follow the alias for SRV queries too, and miss the service's
+        // own records.
         let alias = RData::CNAME(CNAME(target.clone()));
         let aliases = &mut answer.records;
         aliases.push(Record::from_rdata(question.name.clone(), 0, alias));
@@ -141,8 +145,8 @@ impl Zone {
         }
     }
 
-    /// The data of the name's records of the wanted type; `None` if the name does not exist. `ANY` gets one type, as
-    /// RFC 8482 allows.
+    /// The data of the name's records of the wanted type; `None` if the name does not exist. `ANY`
+    /// gets one type, as RFC 8482 allows.
     fn data(&self, catalog: &Catalog, question: Question, subject: &Subject) -> Option<Vec<RData>> {
         use RecordType::{ANY, NS as NAME_SERVER, SOA as AUTHORITY, SRV as SERVICE};
         match (subject, question.kind) {

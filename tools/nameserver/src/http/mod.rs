@@ -1,4 +1,5 @@
-//! HTTP: Prometheus's targets, the metrics, the health, and what DNS cannot serve. No request changes anything.
+//! HTTP: Prometheus's targets, the metrics, the health, and what DNS cannot serve. No request
+//! changes anything.
 
 mod targets;
 

@@ -1,5 +1,6 @@
-//! The list of targets for Prometheus's HTTP discovery. It shows one revision, and is written chunk by chunk while the
-//! client reads, so that a large registry neither fills the memory nor delays DNS.
+//! The list of targets for Prometheus's HTTP discovery. It shows one revision, and is written chunk
+//! by chunk while the client reads, so that a large registry neither fills the memory nor delays
+//! DNS.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -64,7 +65,8 @@ fn groups(service: Arc<Service>) -> impl Iterator<Item = Value> {
     (0..service.instances.len()).filter_map(move |at| group(&service.name, &service.instances[at]))
 }
 
-/// Each endpoint is a group of its own, because its labels are its own. `None` if its address has no host.
+/// Each endpoint is a group of its own, because its labels are its own. `None` if its address has
+/// no host.
 fn group(service: &str, instance: &Instance) -> Option<Value> {
     let location = instance.location.as_ref().ok()?;
     let health = if instance.is_healthy {
@@ -77,7 +79,8 @@ fn group(service: &str, instance: &Instance) -> Option<Value> {
     labels.insert("__meta_keystead_address".into(), (*instance.address).into());
     labels.insert("__meta_keystead_health".into(), health.into());
     if !instance.tags.is_empty() {
-        // With a comma at each end, a pattern matches a tag in any position, as with Consul's label.
+        // With a comma at each end, a pattern matches a tag in any position, as with Consul's
+        // label.
         let tags = format!(",{},", instance.tags.join(","));
         labels.insert("__meta_keystead_tags".into(), tags.into());
     }
@@ -90,8 +93,8 @@ fn group(service: &str, instance: &Instance) -> Option<Value> {
     Some(json!({"targets": [location.to_string()], "labels": labels}))
 }
 
-/// The strings, numbers and booleans of the metadata. As in Prometheus's own discoveries, a character that the name of
-/// a label cannot have becomes `_`.
+/// The strings, numbers and booleans of the metadata. As in Prometheus's own discoveries, a
+/// character that the name of a label cannot have becomes `_`.
 fn metadata_labels(metadata: &str) -> Map<String, Value> {
     let fields: Map<String, Value> = serde_json::from_str(metadata).unwrap_or_default();
     let label = |(name, value): (String, Value)| {

@@ -1,5 +1,5 @@
-//! The services that the listeners serve, indexed by name and by DNS path. The catalog also tracks how stale they are,
-//! and which entries DNS cannot serve.
+//! The services that the listeners serve, indexed by name and by DNS path. The catalog also tracks
+//! how stale they are, and which entries DNS cannot serve.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -40,7 +40,8 @@ impl Catalog {
         }
     }
 
-    /// The records of the service at `path`. If there is no such service, its last label may be a tag.
+    /// The records of the service at `path`. If there is no such service, its last label may be a
+    /// tag.
     pub(crate) fn records(&self, path: &str) -> Option<&Records> {
         if self.paths.contains_key(path) {
             return self.at(path).map(|it| &it.records);
@@ -49,7 +50,8 @@ impl Catalog {
         self.at(parent)?.tagged.get(tag)
     }
 
-    /// The service that DNS serves at `path`. Of several, it is the one with the plain name, or none.
+    /// The service that DNS serves at `path`. Of several, it is the one with the plain name, or
+    /// none.
     fn at(&self, path: &str) -> Option<&Service> {
         match self.paths.get(path)?.as_slice() {
             [only] => Some(only),

@@ -5,7 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use keystead_catalog::Instance;
 use keystead_client::Host;
 
-/// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered weights back.
+/// The SRV weight of an endpoint with weight 1. HAProxy divides by 256, and so gets the registered
+/// weights back.
 const SRV_WEIGHT_UNIT: f64 = 256.0;
 
 /// The hosts and ports of usable endpoints, each once.
@@ -54,7 +55,8 @@ impl Records {
     }
 }
 
-/// The places that have a port. Their weights keep their proportions within 16 bits, and only 0 becomes 0.
+/// The places that have a port. Their weights keep their proportions within 16 bits, and only 0
+/// becomes 0.
 fn targets(places: &[(&Host, Option<u16>, f64)]) -> Box<[Target]> {
     let with_port = || places.iter().filter_map(|it| Some((it.0, it.1?, it.2)));
     let heaviest = with_port().map(|(.., weight)| weight).fold(1.0, f64::max);

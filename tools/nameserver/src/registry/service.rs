@@ -1,4 +1,5 @@
-//! A service at one revision, with the data of its records prepared. It never changes: a new one replaces it.
+//! A service at one revision, with the data of its records prepared. It never changes: a new one
+//! replaces it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,10 +20,11 @@ pub(crate) struct Service {
     /// One registration of each address, in the order of the addresses.
     pub instances: Box<[Arc<Instance>]>,
     pub records: Records,
-    /// The records for each tag that is a label, in lower case. A tag of failing endpoints has empty ones.
+    /// The records for each tag that is a label, in lower case. A tag of failing endpoints has
+    /// empty ones.
     pub tagged: BTreeMap<String, Records>,
-    /// The host names outside the domain, without a final dot. Those of failing endpoints are among them, so that
-    /// their addresses are known when they recover.
+    /// The host names outside the domain, without a final dot. Those of failing endpoints are among
+    /// them, so that their addresses are known when they recover.
     pub foreign_hosts: BTreeSet<Arc<str>>,
 }
 

@@ -69,7 +69,8 @@ pub(super) struct Fields {
     success_threshold: Option<u32>,
 }
 
-/// A weight is a number however it is written. Of other fields, only the spelling says whether they are one.
+/// A weight is a number however it is written. Of other fields, only the spelling says whether they
+/// are one.
 #[derive(Deserialize)]
 #[serde(expecting = "a map")]
 struct Metadata {
@@ -145,7 +146,8 @@ fn insert(entries: &mut Entries, entry: Entry) -> Result<(), String> {
 }
 
 impl<'de> Deserialize<'de> for Services {
-    /// A file that was cut off after `services:` must not withdraw everything, so nothing is not an empty list here.
+    /// A file that was cut off after `services:` must not withdraw everything, so nothing is not an
+    /// empty list here.
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Services, D::Error> {
         from.deserialize_any(Services(Entries::new()))
     }

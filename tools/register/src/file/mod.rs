@@ -1,4 +1,5 @@
-//! `register --file`: keeps all endpoints in a YAML file registered, and reloads the file when it changes.
+//! `register --file`: keeps all endpoints in a YAML file registered, and reloads the file when it
+//! changes.
 //!
 //! `source` reads the file, `format` parses it, and `reconciler` holds the registrations.
 

@@ -1,5 +1,5 @@
-//! The registrations of a file, each with a task of its own. A reload touches only the entries that have changed, and a
-//! changed one replaces its predecessor without a gap.
+//! The registrations of a file, each with a task of its own. A reload touches only the entries that
+//! have changed, and a changed one replaces its predecessor without a gap.
 
 use std::collections::BTreeMap;
 
@@ -79,8 +79,8 @@ impl Reconciler {
         format!("{all} listed, {new} new, {changed} changed, {gone} removed")
     }
 
-    /// Reports the entries that the cluster refuses; the next update tries them again. Returns if it has refused all.
-    /// The future may be dropped.
+    /// Reports the entries that the cluster refuses; the next update tries them again. Returns if
+    /// it has refused all. The future may be dropped.
     pub(super) async fn all_rejected(&mut self) -> Error {
         while let Some(ended) = self.tasks.join_next().await {
             let Ok(Some(Rejection {
@@ -121,7 +121,8 @@ impl Reconciler {
     }
 }
 
-/// Keeps one endpoint registered until `end`. Its predecessor stays until the cluster has accepted this one.
+/// Keeps one endpoint registered until `end`. Its predecessor stays until the cluster has accepted
+/// this one.
 async fn keep_registered(
     name: Name,
     mut registrar: Registrar,

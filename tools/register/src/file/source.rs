@@ -13,13 +13,15 @@ use super::format::{self, Entries};
 
 /// Room for a few thousand services.
 const MAX_FILE_BYTES: usize = 1 << 20;
-/// How often the file is read. That finds a change however it was made: in place, by a rename or through a link.
+/// How often the file is read. That finds a change however it was made: in place, by a rename or
+/// through a link.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The bytes of the file, or why there are none.
 type Content = Result<Vec<u8>, String>;
 
-/// The file. Its methods work on another thread, so that a slow disk does not delay the renewal of leases.
+/// The file. Its methods work on another thread, so that a slow disk does not delay the renewal of
+/// leases.
 pub(super) struct ServicesFile {
     path: PathBuf,
     host: Option<String>,
@@ -42,8 +44,8 @@ impl ServicesFile {
         self.parse(content).await
     }
 
-    /// Waits until the file has new content, and has kept that for a moment: its writer may not have finished. The
-    /// future may be dropped.
+    /// Waits until the file has new content, and has kept that for a moment: its writer may not
+    /// have finished. The future may be dropped.
     pub(super) async fn changed(&self) -> Content {
         let mut before = self.loaded.clone();
         loop {

@@ -1,4 +1,5 @@
-//! Filters that convert stored text, with Ansible's names: `bool`, `int`, `float`, `b64encode` and `b64decode`.
+//! Filters that convert stored text, with Ansible's names: `bool`, `int`, `float`, `b64encode` and
+//! `b64decode`.
 
 use std::sync::Arc;
 
@@ -72,7 +73,8 @@ fn encode(state: &mut State, value: Value) -> Result<String, Error> {
     Ok(STANDARD.encode(state.format(value)?))
 }
 
-/// Ignores white space, because the `base64` command wraps its lines. The errors omit the text, which may be a secret.
+/// Ignores white space, because the `base64` command wraps its lines. The errors omit the text,
+/// which may be a secret.
 fn decode(state: &mut State, value: Value) -> Result<String, Error> {
     let text = String::from_iter(state.format(value)?.split_ascii_whitespace());
     let bytes = STANDARD

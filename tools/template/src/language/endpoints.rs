@@ -10,8 +10,9 @@ use super::json;
 /// The largest weight that HAProxy takes.
 const MAX_WEIGHT: f64 = 256.0;
 
-/// The healthy endpoints of each service, in the order of their addresses, so that a restart changes no file. Of the
-/// registrations of one address, the latest counts. A service with only failing endpoints has an empty list.
+/// The healthy endpoints of each service, in the order of their addresses, so that a restart
+/// changes no file. Of the registrations of one address, the latest counts. A service with only
+/// failing endpoints has an empty list.
 pub(super) fn by_service(kvs: &[KeyValue]) -> BTreeMap<String, Vec<Endpoint>> {
     let mut oldest_first = Vec::from_iter(kvs);
     oldest_first.sort_by_key(|kv| kv.mod_revision);
@@ -70,7 +71,8 @@ fn fields(state: &State, endpoint: &Endpoint, weight: u16) -> Result<Value, Erro
     Ok(Value::from_pairs(fields))
 }
 
-/// The weights as proxies take them. Others than small whole numbers keep their proportions, and only 0 becomes 0.
+/// The weights as proxies take them. Others than small whole numbers keep their proportions, and
+/// only 0 becomes 0.
 fn whole_weights(endpoints: &[Endpoint]) -> impl Iterator<Item = u16> {
     let weights = || endpoints.iter().map(Endpoint::weight);
     let are_plain = weights().all(|it| it.fract() == 0.0 && it <= MAX_WEIGHT);

@@ -33,7 +33,8 @@ pub(super) fn add(environment: &mut Environment, source: &RangeReader) {
     environment.add_filter("fromjson", json::parse);
 }
 
-/// The healthy endpoints of one service. Like a resolver, it needs only the permission to read `NAME/`.
+/// The healthy endpoints of one service. Like a resolver, it needs only the permission to read
+/// `NAME/`.
 fn service(
     state: &State,
     source: &RangeReader,

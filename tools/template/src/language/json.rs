@@ -17,8 +17,8 @@ pub(super) fn parse(state: &State, text: &str) -> Result<Value, Error> {
     )
 }
 
-/// Charges for each part, because the engine charges only for the outermost. A number that may have lost digits fails
-/// only the templates that use it.
+/// Charges for each part, because the engine charges only for the outermost. A number that may have
+/// lost digits fails only the templates that use it.
 pub(super) fn convert(state: &State, json: &Json) -> Result<Value, Error> {
     let charge = |text: &str| state.consume_fuel(1 + text.len() as u64 / BYTES_PER_FUEL);
     charge(json.as_str().unwrap_or_default())?;

@@ -1,5 +1,6 @@
-//! A template in Jinja's language, with `functions` that read the cluster, the filters of `quoting`, and the rules of
-//! `text`. Nothing here does I/O: the keys come from the caller's source.
+//! A template in Jinja's language, with `functions` that read the cluster, the filters of
+//! `quoting`, and the rules of `text`. Nothing here does I/O: the keys come from the caller's
+//! source.
 
 mod conversions;
 mod endpoints;
@@ -27,10 +28,11 @@ use warnings::Warnings;
 
 /// The data that one rendering may create, including what it has dropped again.
 const MAX_MEMORY_BYTES: u64 = 256 << 20;
-/// MiniJinja has one budget for time and memory. A unit pays for one instruction or for this much data.
+/// MiniJinja has one budget for time and memory. A unit pays for one instruction or for this much
+/// data.
 const BYTES_PER_FUEL: u64 = 64;
-/// A loop can nest half a million lists within that budget, and they are freed recursively. Only the pages in use
-/// take memory.
+/// A loop can nest half a million lists within that budget, and they are freed recursively. Only
+/// the pages in use take memory.
 const STACK_BYTES: usize = 256 << 20;
 
 const GO_TEMPLATE: &str = "this looks like a Go template, but the syntax is Jinja's; \
@@ -53,7 +55,8 @@ pub struct Template {
 struct NotReady(String);
 
 impl Template {
-    /// Checks a template. Errors call it `name`. Its lines end with a line feed, however they were saved.
+    /// Checks a template. Errors call it `name`. Its lines end with a line feed, however they were
+    /// saved.
     ///
     /// # Errors
     /// [`Error::Template`].

@@ -1,4 +1,5 @@
-//! Limits nesting that MiniJinja does not limit, and that would exhaust the stack or the memory of the process.
+//! Limits nesting that MiniJinja does not limit, and that would exhaust the stack or the memory of
+//! the process.
 
 use minijinja::machinery::{self, Token};
 use minijinja::value::{Kwargs, Rest, ValueKind};
@@ -7,17 +8,20 @@ use minijinja::{Environment, Error, State, Value, filters, functions};
 use super::text::{MAX_DEPTH, check_data};
 use super::{BYTES_PER_FUEL, mistake};
 
-/// Each token of an expression may add a level to the syntax tree, which is parsed, compiled and freed recursively.
+/// Each token of an expression may add a level to the syntax tree, which is parsed, compiled and
+/// freed recursively.
 const MAX_EXPRESSION_TOKENS: usize = 2000;
 /// Each `elif` adds a level too.
 const MAX_BRANCHES: usize = 10_000;
 /// The indentation of `pprint` and `debug`.
 const DEBUG_WIDTH: u64 = 4;
 
-/// The first line at which the syntax tree may be too deep, with the reason. The parser reports invalid tokens.
+/// The first line at which the syntax tree may be too deep, with the reason. The parser reports
+/// invalid tokens.
 pub(super) fn excess(environment: &Environment, source: &str) -> Option<(usize, String)> {
     let (mut length, mut branches) = (0, 0);
-    // Of the items between two brackets, only the longest counts. This has the length before them, and that maximum.
+    // Of the items between two brackets, only the longest counts. This has the length before them,
+    // and that maximum.
     let mut open: Vec<(usize, usize)> = Vec::new();
     let tokens = machinery::tokenize(source, false, environment.syntax().clone());
     for (token, span) in tokens.map_while(Result::ok) {
@@ -50,7 +54,8 @@ pub(super) fn excess(environment: &Environment, source: &str) -> Option<(usize, 
     None
 }
 
-/// Replaces the built-ins that indent nested values. The engine would charge for their text only after creating it.
+/// Replaces the built-ins that indent nested values. The engine would charge for their text only
+/// after creating it.
 pub(super) fn add(environment: &mut Environment) {
     environment.add_filter("tojson", tojson);
     environment.add_filter("pprint", |state: &State, value: Value| {

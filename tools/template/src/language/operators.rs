@@ -1,8 +1,9 @@
-//! Renders a template with two operators replaced. MiniJinja's `~` writes `True` and `None` instead of converting its
-//! operands as `{{ }}` does, and its `+` can build a list of any length within the budget.
+//! Renders a template with two operators replaced. MiniJinja's `~` writes `True` and `None` instead
+//! of converting its operands as `{{ }}` does, and its `+` can build a list of any length within
+//! the budget.
 //!
-//! The engine has no setting for either. So this file compiles the template itself, and replaces their instructions by
-//! calls of filters.
+//! The engine has no setting for either. So this file compiles the template itself, and replaces
+//! their instructions by calls of filters.
 
 use std::sync::LazyLock;
 
@@ -52,8 +53,8 @@ fn sum(state: &State, left: Value, right: Value) -> Result<Value, Error> {
     ORIGINAL.eval(context! { left, right }).map_err(relocated)
 }
 
-/// Prepares the source of a template for [`render`]. The compiler evaluates `~` itself if both operands are constants,
-/// so an empty variable is put between them.
+/// Prepares the source of a template for [`render`]. The compiler evaluates `~` itself if both
+/// operands are constants, so an empty variable is put between them.
 pub(super) fn prepare(environment: &Environment, source: &str) -> Result<String, Error> {
     let (mut prepared, mut copied) = (String::new(), 0);
     for token in machinery::tokenize(source, false, environment.syntax().clone()) {

@@ -1,5 +1,6 @@
-//! Filters that write any value as one quoted word of a target's syntax, so that the target reads the same value back.
-//! A value that the syntax cannot hold is an error, which the test `quotable` foresees.
+//! Filters that write any value as one quoted word of a target's syntax, so that the target reads
+//! the same value back. A value that the syntax cannot hold is an error, which the test `quotable`
+//! foresees.
 
 use minijinja::{Environment, Error, ErrorKind, State, Value};
 
@@ -46,8 +47,9 @@ fn shell(state: &mut State, value: &Value) -> Result<String, Error> {
     Ok(format!("'{}'", text.replace('\'', r"'\''")))
 }
 
-/// Writes JSON, which YAML includes. It escapes what YAML forbids or takes for the end of a line, and `{{`, because
-/// Traefik runs its files as Go templates. All of these occur only inside strings.
+/// Writes JSON, which YAML includes. It escapes what YAML forbids or takes for the end of a line,
+/// and `{{`, because Traefik runs its files as Go templates. All of these occur only inside
+/// strings.
 fn yaml(state: &mut State, value: &Value) -> Result<String, Error> {
     check_data(state, value)?;
     let json = serde_json::to_string(value).map_err(|error| mistake(error.to_string()))?;
@@ -68,7 +70,8 @@ fn yaml(state: &mut State, value: &Value) -> Result<String, Error> {
     Ok(quoted)
 }
 
-/// The text of a value that has none of these characters. The error does not show the value, which may be a secret.
+/// The text of a value that has none of these characters. The error does not show the value, which
+/// may be a secret.
 fn without(
     state: &mut State,
     value: &Value,

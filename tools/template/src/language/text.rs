@@ -1,5 +1,6 @@
-//! How a value becomes text, whether it is printed or passed to a filter: a boolean is `true` or `false`, and an undefined
-//! value or null is an error. Jinja would write `True`, nothing and `None` into the configuration.
+//! How a value becomes text, whether it is printed or passed to a filter: a boolean is `true` or
+//! `false`, and an undefined value or null is an error. Jinja would write `True`, nothing and
+//! `None` into the configuration.
 
 use minijinja::value::{Kwargs, Rest, ValueKind, ValueOrKwargs};
 use minijinja::{
@@ -40,7 +41,8 @@ pub(super) fn add(environment: &mut Environment) {
     environment.set_unknown_method_callback(method);
 }
 
-/// The engine has already refused undefined values, except the empty result of an `if` without `else`.
+/// The engine has already refused undefined values, except the empty result of an `if` without
+/// `else`.
 fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error> {
     match value.kind() {
         ValueKind::None => return Err(mistake("the value is null, so it has no text")),
@@ -60,7 +62,8 @@ fn print(out: &mut Output, state: &mut State, value: &Value) -> Result<(), Error
     escape_formatter(out, state, value)
 }
 
-/// The values for the pattern are further arguments, or the fields of one map or of the keyword arguments.
+/// The values for the pattern are further arguments, or the fields of one map or of the keyword
+/// arguments.
 fn format(state: &mut State, pattern: Value, values: Rest<ValueOrKwargs>) -> Result<Value, Error> {
     let has_names = pattern.as_str().is_some_and(|it| it.contains("%("));
     let mut arguments = vec![pattern.clone()];
@@ -109,7 +112,8 @@ fn join(
     builtin(state, "join", &[texts.into(), separator])
 }
 
-/// Python's methods of strings, maps and lists, except where they would convert values to text by Jinja's rules.
+/// Python's methods of strings, maps and lists, except where they would convert values to text by
+/// Jinja's rules.
 fn method(
     state: &mut State,
     value: &Value,
@@ -152,7 +156,8 @@ pub(super) fn charge_for_quoting(state: &State, text: &str) -> Result<(), Error>
     state.consume_fuel((MAX_ESCAPE_BYTES * text.len()) as u64 / BYTES_PER_FUEL + 1)
 }
 
-/// Checks a value and everything in it. That costs fuel, because lists that share their items can be huge as text.
+/// Checks a value and everything in it. That costs fuel, because lists that share their items can
+/// be huge as text.
 fn visit(
     state: &State,
     value: &Value,

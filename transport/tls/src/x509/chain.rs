@@ -1,5 +1,5 @@
-//! Searches for a chain from a certificate to a trusted one. A trusted certificate is held to the same rules as any other
-//! issuer: validity, the right to issue, purpose and constraints.
+//! Searches for a chain from a certificate to a trusted one. A trusted certificate is held to the
+//! same rules as any other issuer: validity, the right to issue, purpose and constraints.
 
 use tokio_rustls::rustls::pki_types::UnixTime;
 
@@ -7,10 +7,12 @@ use super::certificate::Certificate;
 use super::extensions::Purpose;
 use super::refusal::{Cause, Refusal};
 
-/// How many issuers one search tries, as in Go. The other side chooses the certificates, and each costs a signature check.
+/// How many issuers one search tries, as in Go. The other side chooses the certificates, and each
+/// costs a signature check.
 const MAX_ISSUERS: usize = 100;
 
-/// Accepts `leaf` if it is one of `roots`, or if a valid chain leads through `intermediates` to one of them.
+/// Accepts `leaf` if it is one of `roots`, or if a valid chain leads through `intermediates` to one
+/// of them.
 pub(crate) fn verify(
     leaf: &Certificate,
     intermediates: &[Certificate],
@@ -44,7 +46,8 @@ struct Search<'a> {
 }
 
 impl<'a> Search<'a> {
-    /// Tries every issuer of `last`, which has issued the chain `below`. If none fits, returns the most telling refusal.
+    /// Tries every issuer of `last`, which has issued the chain `below`. If none fits, returns the
+    /// most telling refusal.
     fn complete(
         &mut self,
         below: &[&'a Certificate],
@@ -101,7 +104,8 @@ fn check_issuer(
     authorities_below: usize,
 ) -> Result<(), Cause> {
     let Some(extensions) = &issuer.extensions else {
-        // A certificate before version 3 cannot say that it is an authority. Only trust makes it one.
+        // A certificate before version 3 cannot say that it is an authority. Only trust makes it
+        // one.
         return if is_root { Ok(()) } else { Err(Cause::NotACa) };
     };
     match extensions.path_length {
@@ -135,7 +139,8 @@ fn check_chain(chain: &[&Certificate], purpose: Purpose) -> Result<(), Refusal> 
     check_policies(&chain[..chain.len() - 1])
 }
 
-/// Stricter than Go, which follows mappings: if a policy is required, all certificates must name the same one.
+/// Stricter than Go, which follows mappings: if a policy is required, all certificates must name
+/// the same one.
 fn check_policies(below_root: &[&Certificate]) -> Result<(), Refusal> {
     let all = || below_root.iter().map(|link| link.extensions());
     let is_common =

@@ -1,7 +1,8 @@
-//! The elements of DER in which extensions are written. Every function takes its input whole, or returns None.
+//! The elements of DER in which extensions are written. Every function takes its input whole, or
+//! returns None.
 //!
-//! x509-parser's own decoders of extensions stop at the first part that they cannot read, and report success. They would
-//! drop a damaged list of excluded names.
+//! x509-parser's own decoders of extensions stop at the first part that they cannot read, and
+//! report success. They would drop a damaged list of excluded names.
 
 use der::asn1::AnyRef;
 use der::{Decode as _, Reader as _, SliceReader, Tag};

@@ -1,5 +1,5 @@
-//! The extensions of a certificate that decide what it may be used for. An extension that Go decodes must be whole;
-//! damage inside the others is ignored.
+//! The extensions of a certificate that decide what it may be used for. An extension that Go
+//! decodes must be whole; damage inside the others is ignored.
 
 use std::collections::HashSet;
 

@@ -42,8 +42,8 @@ impl Certificate {
     }
 }
 
-/// A `*` stands for the first label. Texts that are not host names, such as a pattern in a list of allowed hosts, match
-/// only themselves.
+/// A `*` stands for the first label. Texts that are not host names, such as a pattern in a list of
+/// allowed hosts, match only themselves.
 fn matches(pattern: &str, host: &str) -> bool {
     let name = host.strip_suffix('.').unwrap_or(host);
     let domain = pattern.strip_prefix("*.");

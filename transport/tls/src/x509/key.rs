@@ -1,4 +1,5 @@
-//! Public keys and signature algorithms. It lists what is supported: rustls knows algorithms that Go refuses.
+//! Public keys and signature algorithms. It lists what is supported: rustls knows algorithms that
+//! Go refuses.
 
 use std::sync::LazyLock;
 
@@ -97,7 +98,8 @@ impl PublicKey {
     }
 }
 
-/// Returns rustls's identifier of an algorithm. Tools encode the parameters of one algorithm in several ways.
+/// Returns rustls's identifier of an algorithm. Tools encode the parameters of one algorithm in
+/// several ways.
 pub(super) fn signature_algorithm(
     given: &x509::AlgorithmIdentifier<'_>,
 ) -> Result<AlgorithmIdentifier, Cause> {

@@ -1,8 +1,9 @@
-//! Verifies certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept what Go refuses;
-//! `tests/etcd_rules.rs` compares the two.
+//! Verifies certificates by the rules of Go's `crypto/x509`, which etcd uses. It must never accept
+//! what Go refuses; `tests/etcd_rules.rs` compares the two.
 //!
-//! x509-parser and der decode, and rustls's algorithms verify signatures. webpki cannot build the chains: it checks
-//! nothing about a trusted certificate, and refuses kinds that etcd's users have, such as version 1.
+//! x509-parser and der decode, and rustls's algorithms verify signatures. webpki cannot build the
+//! chains: it checks nothing about a trusted certificate, and refuses kinds that etcd's users have,
+//! such as version 1.
 
 mod certificate;
 pub(crate) mod chain;

@@ -1,5 +1,5 @@
-//! The names for which a certificate authority (CA) may issue certificates. As in Go, they restrict alternative names,
-//! not subjects.
+//! The names for which a certificate authority (CA) may issue certificates. As in Go, they restrict
+//! alternative names, not subjects.
 
 use std::net::IpAddr;
 
@@ -105,7 +105,8 @@ fn can_be_compared(name: &AlternativeName) -> bool {
     }
 }
 
-/// A domain that begins with a dot contains only its subdomains. The empty domain contains all names.
+/// A domain that begins with a dot contains only its subdomains. The empty domain contains all
+/// names.
 fn is_within(name: &str, domain: &str) -> bool {
     name.strip_suffix(domain).is_some_and(|before| {
         before.is_empty() || before.ends_with('.') || domain.is_empty() || domain.starts_with('.')

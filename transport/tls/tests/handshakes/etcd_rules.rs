@@ -1,4 +1,5 @@
-//! etcd's TLS code and this crate judge the same generated chains and key files; see tests/oracle/certificates.
+//! etcd's TLS code and this crate judge the same generated chains and key files; see
+//! tests/oracle/certificates.
 
 use std::io::{self, BufRead as _, BufReader};
 use std::os::unix::net::{UnixListener, UnixStream};
@@ -71,7 +72,8 @@ struct Tally {
     on_purpose: u64,
 }
 
-/// Fails if the verdicts differ, unless this crate refuses with words of `on_purpose`. Returns None without the oracle.
+/// Fails if the verdicts differ, unless this crate refuses with words of `on_purpose`. Returns None
+/// without the oracle.
 async fn compare(cases: u64, flags: &[&str], on_purpose: &[&str]) -> Option<Tally> {
     let program = oracle("certificates")?;
     let directory = tempfile::tempdir().expect("a directory");

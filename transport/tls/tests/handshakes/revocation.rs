@@ -58,7 +58,8 @@ fn pem(serial: u64) -> Vec<u8> {
     .into()
 }
 
-/// Returns the settings of a server and of a client with the serial number 200, who trust each other.
+/// Returns the settings of a server and of a client with the serial number 200, who trust each
+/// other.
 fn settings(directory: &Path, list: &[u8]) -> (Settings, Settings) {
     fs::write(directory.join("crl"), list).expect("written");
     let (server, client) = (certificate(directory, 1), certificate(directory, 200));

@@ -1,8 +1,9 @@
-//! The file format of index checkpoints. With a checkpoint, a start need not read the whole history.
+//! The file format of index checkpoints. With a checkpoint, a start need not read the whole
+//! history.
 //!
-//! [`Checkpoint`] writes it in limited steps, between which the caller can release the lock. [`read_checkpoint`] reads
-//! it back and checks every byte: a truncated, reordered or damaged file is an error, and the start reads the history
-//! instead.
+//! [`Checkpoint`] writes it in limited steps, between which the caller can release the lock.
+//! [`read_checkpoint`] reads it back and checks every byte: a truncated, reordered or damaged file
+//! is an error, and the start reads the history instead.
 //!
 //! ```text
 //! frame:   length u32 | CRC-32C u32 | body        both little-endian, of the body
@@ -17,8 +18,8 @@
 //!          lease u64                              when leased
 //!          count | count x (main's step back, sub << 1 | tombstone)     when older versions, newest first
 //! ```
-//! Numbers without a stated size are LEB128 varints. Signed ones (the difference, the head's revision) are
-//! zigzag-encoded.
+//! Numbers without a stated size are LEB128 varints. Signed ones (the difference, the head's
+//! revision) are zigzag-encoded.
 
 mod read;
 #[cfg(test)]

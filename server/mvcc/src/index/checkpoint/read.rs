@@ -13,8 +13,8 @@ use crate::index::KeyIndex;
 use crate::index::bulk_load::Builder;
 use crate::revision::{Meta, Revision, Version};
 
-/// Reads a checkpoint up to its end frame. Returns the index, without the versions that compaction at `compacted` makes
-/// unreadable, and the checkpoint's revision.
+/// Reads a checkpoint up to its end frame. Returns the index, without the versions that compaction
+/// at `compacted` makes unreadable, and the checkpoint's revision.
 ///
 /// # Errors
 /// See [`CheckpointError`].

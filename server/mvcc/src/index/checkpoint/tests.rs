@@ -21,7 +21,8 @@ fn read(stream: &[u8]) -> Result<(Index, i64), CheckpointError> {
     read_checkpoint(&mut &*stream, -1)
 }
 
-/// Keys with every kind of history: one version, many versions, leases, tombstones, revisions above 2^32.
+/// Keys with every kind of history: one version, many versions, leases, tombstones, revisions above
+/// 2^32.
 fn sample(keys: i64) -> Index {
     let mut index = Index::new();
     let base = 5_000_000_000;

@@ -11,15 +11,16 @@ use crate::index::{Cursor, KeyIndex, KeyRange};
 use crate::options::Options;
 use crate::revision::{Revision, Version};
 
-/// A run ends after this many visited keys or written bytes, so that a step takes well under a millisecond.
+/// A run ends after this many visited keys or written bytes, so that a step takes well under a
+/// millisecond.
 const RUN_KEYS: usize = 1024;
 const RUN_BYTES: usize = 64 * 1024;
 
 /// A checkpoint that is being written.
 ///
-/// It contains the versions up to its revision. The metadata of a key that has newer versions may be newer too;
-/// replaying the rows after the checkpoint corrects it. So a checkpoint may be used only together with all newer rows,
-/// until physical compaction has passed its revision.
+/// It contains the versions up to its revision. The metadata of a key that has newer versions may
+/// be newer too; replaying the rows after the checkpoint corrects it. So a checkpoint may be used
+/// only together with all newer rows, until physical compaction has passed its revision.
 pub struct Checkpoint {
     checkpoint_revision: i64,
     cursor: Cursor,
@@ -112,7 +113,8 @@ fn put_key(out: &mut Vec<u8>, before: &[u8], key: &[u8]) {
 fn put_entry(out: &mut Vec<u8>, entry: &Entry, head: Version, main_before: i64) {
     let Revision { main, sub } = head.revision;
     let meta = entry.meta().filter(|_| !head.tombstone);
-    // A key with newer versions has their metadata. Any valid values will do here, because the newer rows are replayed.
+    // A key with newer versions has their metadata. Any valid values will do here, because the
+    // newer rows are replayed.
     let (create, version, lease) = match meta {
         Some(meta) if meta.create_revision <= main => {
             (meta.create_revision, meta.version, meta.lease)

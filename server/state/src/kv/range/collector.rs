@@ -4,7 +4,8 @@ use keystead_mvcc::{KeyValueRef, Meta, ReadError, Revision, Row, Scan};
 
 use crate::response_budget::{ROW_BYTES, ResponseBudget};
 
-/// Rows that are added one by one are read this many at a time, so that a disk can serve them together.
+/// Rows that are added one by one are read this many at a time, so that a disk can serve them
+/// together.
 const BATCH_ROWS: usize = 256;
 
 /// The rows so far. The methods that add rows return false when no more are wanted.

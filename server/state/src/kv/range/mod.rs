@@ -1,11 +1,11 @@
 //! etcd's Range: limit, count, sorting and filters.
 //!
-//! The Range service calls it with a [`View`](keystead_mvcc::View), and transactions with a view that includes their
-//! own writes. Rows stay encoded, so a response copies them from the store as they are. Requests must have passed
-//! [`crate::requests::check`].
+//! The Range service calls it with a [`View`](keystead_mvcc::View), and transactions with a view
+//! that includes their own writes. Rows stay encoded, so a response copies them from the store as
+//! they are. Requests must have passed [`crate::requests::check`].
 //!
-//! Filters, sorting and `keys_only` work on the index. A value is read only if the response contains it or is sorted by
-//! it.
+//! Filters, sorting and `keys_only` work on the index. A value is read only if the response
+//! contains it or is sorted by it.
 
 mod collector;
 mod ranking;
@@ -67,8 +67,8 @@ impl RangeResult {
 /// Executes a range request.
 ///
 /// # Errors
-/// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when the requested revision cannot be read;
-/// [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows.
+/// [`Refusal::Compacted`] and [`Refusal::FutureRevision`] when the requested revision cannot be
+/// read; [`Refusal::DamagedRow`] and [`Refusal::Storage`] when this member cannot read its rows.
 pub fn range(read: &impl Read, request: &RangeRequest) -> Result<RangeResult, Refusal> {
     within(read, request, &mut ResponseBudget::new(usize::MAX))
 }
@@ -87,8 +87,8 @@ pub fn within(
     Ok(response)
 }
 
-/// Like [`within`], for a range that is known to have `count` keys at the request's revision. Counting them at an old
-/// revision would visit every key.
+/// Like [`within`], for a range that is known to have `count` keys at the request's revision.
+/// Counting them at an old revision would visit every key.
 ///
 /// # Errors
 /// Those of [`within`].
@@ -103,7 +103,8 @@ pub fn with_count(
     Ok(response)
 }
 
-/// Like [`within`], with the store's own errors. The response lacks its rows if they exceed the budget.
+/// Like [`within`], with the store's own errors. The response lacks its rows if they exceed the
+/// budget.
 pub(crate) fn select(
     read: &impl Read,
     request: &RangeRequest,
@@ -178,7 +179,8 @@ fn whole(
     collector.finish()
 }
 
-/// Returns the rows that pass the filters, in key order, and how many pass. It counts to one above the limit.
+/// Returns the rows that pass the filters, in key order, and how many pass. It counts to one above
+/// the limit.
 fn filtered(
     scan: &Scan<'_>,
     request: &RangeRequest,
@@ -201,7 +203,8 @@ fn filtered(
     Ok((collector.finish()?, matches))
 }
 
-/// Returns the sorted rows that pass the filters among the first `fetch` keys (0 for all), and how many pass.
+/// Returns the sorted rows that pass the filters among the first `fetch` keys (0 for all), and how
+/// many pass.
 fn sorted(
     scan: &Scan<'_>,
     request: &RangeRequest,
@@ -313,8 +316,8 @@ impl Plan {
         let fetch = match (sort, request.sort_order()) {
             _ if filters => 0,
             (None, _) => limit,
-            // As in etcd: without a sort order, only the first `limit` keys are sorted, and one more key, which shows
-            // whether there are more.
+            // As in etcd: without a sort order, only the first `limit` keys are sorted, and one
+            // more key, which shows whether there are more.
             (Some(_), SortOrder::None) if limit > 0 => limit.saturating_add(1),
             (Some(_), _) => 0,
         };

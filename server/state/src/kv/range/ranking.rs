@@ -50,7 +50,8 @@ impl Ranking {
         }
     }
 
-    /// Offers the next key in key order. Its candidate is made only if it ranks among the best so far.
+    /// Offers the next key in key order. Its candidate is made only if it ranks among the best so
+    /// far.
     pub(super) fn offer(&mut self, by: SortKey, candidate: impl FnOnce() -> Candidate) {
         let rank = match self.descending {
             true => Rank::Descending(Reverse(by)),

@@ -1,6 +1,8 @@
-//! Power cuts: opens every state that a disk may be in after a cut at any call, and compares it with the model.
+//! Power cuts: opens every state that a disk may be in after a cut at any call, and compares it
+//! with the model.
 //!
-//! Of an unsynced write, any subset of sectors may be on disk. Of unsynced renames, the first ones may be, in order.
+//! Of an unsynced write, any subset of sectors may be on disk. Of unsynced renames, the first ones
+//! may be, in order.
 
 use std::collections::BTreeMap;
 
@@ -82,8 +84,8 @@ impl Disk {
         }
     }
 
-    /// The disk's contents if `keeps` selects the unsynced sectors that survive, and the first `renamed` changes of names
-    /// do.
+    /// The disk's contents if `keeps` selects the unsynced sectors that survive, and the first
+    /// `renamed` changes of names do.
     fn cut(&self, renamed: usize, keeps: &dyn Fn(usize, &Sector) -> bool) -> Image {
         let mut files = self.files.clone();
         for (_, sector) in self
@@ -104,8 +106,8 @@ impl Disk {
             .collect()
     }
 
-    /// Possible states after a cut: with all unsynced data, with none, with the last write cut at each sector from either
-    /// end, and with random subsets.
+    /// Possible states after a cut: with all unsynced data, with none, with the last write cut at
+    /// each sector from either end, and with random subsets.
     fn states(&self, random: &mut Rng) -> Vec<Image> {
         let mut states = Vec::new();
         let newest = self.dirty.iter().filter(|sector| sector.newest).count();
@@ -181,7 +183,8 @@ fn submit_all(wal: &Wal, files: &Memory, steps: &[Step], group: usize) {
     }
 }
 
-/// Opens the state after a cut. It must match the model after some step that is not earlier than the last acknowledged one.
+/// Opens the state after a cut. It must match the model after some step that is not earlier than
+/// the last acknowledged one.
 fn check(image: &Image, acknowledged: usize, models: &[Model]) -> usize {
     let files = Memory::of(image);
     let (wal, recovered) =
@@ -198,7 +201,8 @@ fn check(image: &Image, acknowledged: usize, models: &[Model]) -> usize {
     })
 }
 
-/// Checks every possible state after each call. Returns their number, and a sample of states with their models.
+/// Checks every possible state after each call. Returns their number, and a sample of states with
+/// their models.
 fn check_all(
     start: &Image,
     trace: &[Event],
@@ -294,8 +298,8 @@ fn a_failed_call_acknowledges_nothing_and_loses_no_acknowledged_step() {
         for image in disk.states(&mut random) {
             check(&image, acknowledged, &models);
         }
-        // After a failed sync, a new process on the same machine still sees the cached pages. Everything that it recovers
-        // must also survive a power cut.
+        // After a failed sync, a new process on the same machine still sees the cached pages.
+        // Everything that it recovers must also survive a power cut.
         files.heal();
         let (wal, recovered) = open(&files);
         let found = Model::of(&wal, recovered.vote);
@@ -367,7 +371,8 @@ fn a_log_without_space_to_remove_or_recycle_a_segment_does_so_later() {
     let files = Memory::default();
     let (wal, _) = open(&files);
     let entries = |indexes: std::ops::Range<u64>| indexes.map(|index| super::entry(1, index, 600));
-    // The first round frees the small segments, which are removed, and the second one those that are recycled.
+    // The first round frees the small segments, which are removed, and the second one those that
+    // are recycled.
     for first in [0, 30] {
         entries(first..first + 30).for_each(|entry| super::append(&wal, vec![entry]));
         let refused = files.refused_unlinks();

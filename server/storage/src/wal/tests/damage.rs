@@ -1,5 +1,5 @@
-//! Damaged files: an incomplete last batch is dropped, and any other damage is refused with its file and offset. No input
-//! makes the log panic or allocate without limit.
+//! Damaged files: an incomplete last batch is dropped, and any other damage is refused with its
+//! file and offset. No input makes the log panic or allocate without limit.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -51,7 +51,8 @@ fn written(random_steps: &[RandomStep]) -> Written {
     }
 }
 
-/// The batches in the files, in the order in which they were written. Old batches in recycled segments are skipped.
+/// The batches in the files, in the order in which they were written. Old batches in recycled
+/// segments are skipped.
 fn batches(image: &Image) -> Vec<Batch> {
     let mut batches = Vec::new();
     for (file, bytes) in image {

@@ -1,5 +1,6 @@
-//! Files in memory that behave like a disk with a volatile cache. They keep written and synced data apart, record every call
-//! so that `crash` can rebuild the possible states after a power cut, and can fail a chosen call.
+//! Files in memory that behave like a disk with a volatile cache. They keep written and synced data
+//! apart, record every call so that `crash` can rebuild the possible states after a power cut, and
+//! can fail a chosen call.
 
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
@@ -98,7 +99,8 @@ impl Memory {
         self.0.lock().fault = Some(fault);
     }
 
-    /// While the directory is full, renames and removals fail, as they can on a file system that copies on write.
+    /// While the directory is full, renames and removals fail, as they can on a file system that
+    /// copies on write.
     pub(super) fn set_directory_full(&self, is_full: bool) {
         self.0.lock().is_directory_full = is_full;
     }
@@ -138,8 +140,8 @@ impl Memory {
         inner.names.iter().map(contents).collect()
     }
 
-    /// Performs a call that changes the disk. If this call must fail, a write still writes its first half, a sync discards
-    /// the unsynced data, and other calls do nothing.
+    /// Performs a call that changes the disk. If this call must fail, a write still writes its
+    /// first half, a sync discards the unsynced data, and other calls do nothing.
     fn change(&self, event: Event) -> io::Result<()> {
         let mut inner = self.0.lock();
         if inner.is_directory_full && matches!(event, Event::Rename { .. } | Event::Unlink { .. }) {

@@ -109,7 +109,8 @@ fn acknowledged_operations_are_there_after_reopening() {
 fn first_within_works_on_a_reopened_log() {
     let files = Memory::default();
     let (wal, _) = open(&files);
-    // A batch with one such entry has 1024 bytes. So one is in the first segment, two in the second and four in each later one.
+    // A batch with one such entry has 1024 bytes. So one is in the first segment, two in the second
+    // and four in each later one.
     (0..20).for_each(|index| append(&wal, vec![entry(1, index, 600)]));
     drop(wal);
     let (wal, _) = open(&files);

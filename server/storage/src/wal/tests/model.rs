@@ -144,7 +144,8 @@ impl RandomStep {
     }
 }
 
-/// Adapts the steps one after the other. Also returns the model before the first step and after each one.
+/// Adapts the steps one after the other. Also returns the model before the first step and after
+/// each one.
 pub(super) fn adapt(random_steps: &[RandomStep], start: &Model) -> (Vec<Step>, Vec<Model>) {
     let mut model = start.clone();
     let (mut steps, mut models) = (Vec::new(), vec![model.clone()]);

@@ -1,10 +1,11 @@
-//! The testbed for suites in other languages. `testbed.py` and `testbed.js` drive `serve`; shell, C and the JVM use `run`.
-//! They find this program through `KEYSTEAD_TESTBED`, or else in `target/debug`. Members run `KEYSTEAD_BIN`, or else the
-//! `keystead` in this program's directory.
+//! The testbed for suites in other languages. `testbed.py` and `testbed.js` drive `serve`; shell, C
+//! and the JVM use `run`. They find this program through `KEYSTEAD_TESTBED`, or else in
+//! `target/debug`. Members run `KEYSTEAD_BIN`, or else the `keystead` in this program's directory.
 //!
 //! # `run [--etcd] [--members N] [--reference] -- COMMAND...`
 //!
-//! Runs a command against a new cluster and returns its exit status, or 77 if etcd is not installed. The command gets:
+//! Runs a command against a new cluster and returns its exit status, or 77 if etcd is not
+//! installed. The command gets:
 //!
 //! | Environment variable | Value |
 //! |---|---|
@@ -15,9 +16,10 @@
 //!
 //! # `serve`
 //!
-//! Reads one JSON request per line from stdin, such as `{"id": 1, "op": "ports", "count": 3}`, and writes
-//! `{"id": 1, "result": 12001}` or `{"id": 1, "error": "..."}` to stdout. Requests run concurrently, so responses may
-//! arrive in any order. At the end of stdin it kills all members, deletes their directories and releases its ports.
+//! Reads one JSON request per line from stdin, such as `{"id": 1, "op": "ports", "count": 3}`, and
+//! writes `{"id": 1, "result": 12001}` or `{"id": 1, "error": "..."}` to stdout. Requests run
+//! concurrently, so responses may arrive in any order. At the end of stdin it kills all members,
+//! deletes their directories and releases its ports.
 //!
 //! | `op` | Fields (`?`: optional) | Effect and result |
 //! |---|---|---|

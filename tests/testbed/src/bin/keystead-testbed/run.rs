@@ -17,7 +17,8 @@ pub struct Options {
     /// The number of members [default: 1, or 3 with --reference]
     #[arg(long)]
     members: Option<usize>,
-    /// Start the reference deployment: `keystead init`, mTLS, authentication and a restricted profile
+    /// Start the reference deployment: `keystead init`, mTLS, authentication and a restricted
+    /// profile
     #[arg(long)]
     reference: bool,
     /// The command and its arguments

@@ -1,4 +1,5 @@
-//! `keystead-testbed serve`: executes each request on a thread of its own. `main.rs` describes the protocol.
+//! `keystead-testbed serve`: executes each request on a thread of its own. `main.rs` describes the
+//! protocol.
 
 use std::any::Any;
 use std::collections::{BTreeMap, HashMap};
@@ -211,7 +212,8 @@ impl Testbed {
         Ok(members.into())
     }
 
-    /// `None` if the member does not serve yet. Other requests may use the member while this waits for its response.
+    /// `None` if the member does not serve yet. Other requests may use the member while this waits
+    /// for its response.
     async fn readiness(&self, handle: u64) -> Result<Option<()>> {
         let read = {
             let member = self.get::<Member>(handle)?;
