@@ -1,6 +1,7 @@
 """Figures, and their tables in the form of docs/performance.md."""
 
 import dataclasses
+import math
 import statistics
 import sys
 from collections.abc import Callable, Iterable
@@ -18,6 +19,8 @@ class Figure:
     value: float
     unit: str = ""
     more_is_better: bool = False
+    # The measurements of which `value` is the median.
+    rounds: tuple[float, ...] = ()
 
     def __str__(self) -> str:
         is_whole = self.value >= 100 or isinstance(self.value, int)
@@ -48,14 +51,15 @@ def in_rounds(rounds: int, names: Iterable[str], measure: Callable[[str], Iterab
 
 
 def median(row: tuple[Figure, ...]) -> Figure:
-    return dataclasses.replace(row[0], value=statistics.median(figure.value for figure in row))
+    rounds = tuple(figure.value for figure in row)
+    return dataclasses.replace(row[0], value=statistics.median(rounds), rounds=rounds)
 
 
 def print_table(columns: Columns) -> None:
-    """Columns of etcd and Keystead get a third with their ratio, and those of before and after with the change."""
+    """Columns of etcd and Keystead get their ratio, and those of before and after the change and its noise."""
     comparisons: dict[tuple[str, ...], dict[str, Callable[[Figure, Figure], str]]] = {
         ("etcd", "Keystead"): {"ratio": ratio},
-        ("before", "after"): {"change": change},
+        ("before", "after"): {"change": change, "noise": noise},
     }
     derived = comparisons.get(tuple(columns), {})
     heads = [*columns, *derived]
@@ -78,3 +82,11 @@ def ratio(peer: Figure, ours: Figure) -> str:
 
 def change(before: Figure, after: Figure) -> str:
     return f"{(after.value / before.value - 1) * 100:+.1f} %"
+
+
+def noise(before: Figure, after: Figure) -> str:
+    """Twice the standard error of the changes in the single rounds."""
+    ratios = [new / old for old, new in zip(before.rounds, after.rounds, strict=True)]
+    if len(ratios) < 2:
+        return ""
+    return f"±{2 * statistics.stdev(ratios) / math.sqrt(len(ratios)) * 100:.1f} %"
