@@ -85,6 +85,19 @@ fn the_cost_of_an_operation_does_not_grow() {
     assert!(growing.is_empty(), "these costs grow: {growing:.1?}");
 }
 
+#[test]
+fn a_waiting_consumer_checks_the_queue_at_most_once_per_second() {
+    // A check follows an item by one second. If the next item arrived just then, the check would
+    // race with its claim, and the number of requests would depend on the winner.
+    const INTERVAL: Duration = Duration::from_millis(400);
+    let workload: Workload = |it, n| Box::pin(trickle(it, n, INTERVAL, claim));
+    let [[few, ..], [many, ..]] = [10, 100].map(|consumers| cost(workload, consumers));
+
+    let per_second = (many - few) / 90.0 / INTERVAL.as_secs_f64();
+    println!("{per_second:.2} requests per consumer and second");
+    assert!(per_second <= 1.0);
+}
+
 /// The [`COSTS`] of one operation.
 fn cost(workload: Workload, size: usize) -> [f64; 5] {
     let mut cost = [0.0; 5];
@@ -232,8 +245,17 @@ async fn busy(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client
 /// Each consumer gets an item every three seconds. While items arrive, the checks for dead
 /// consumers cost time and not operations.
 async fn idle(cluster: &Cluster, consumers: usize, consume: impl AsyncFn(&Client)) -> usize {
+    trickle(cluster, consumers, secs(3) / consumers as u32, consume).await
+}
+
+/// One item for the waiting consumers arrives in each `interval`.
+async fn trickle(
+    cluster: &Cluster,
+    consumers: usize,
+    interval: Duration,
+    consume: impl AsyncFn(&Client),
+) -> usize {
     let items = consumers.max(20);
-    let interval = secs(3) / consumers as u32;
     let (clients, consumed) = (clients(cluster, consumers).await, Cell::new(0));
     let consumers = together(clients.iter().map(async |client| {
         loop {
