@@ -139,7 +139,8 @@ fn key(number: usize) -> String {
 
 #[tokio::test]
 async fn every_transaction_runs_exactly_once_despite_lost_and_late_requests() {
-    join_all((0..SEEDS).map(run)).await;
+    let first = keystead_harness::seed();
+    join_all((first..first + SEEDS).map(run)).await;
 }
 
 async fn run(seed: u64) {

@@ -71,9 +71,13 @@ async fn run(seed: u64, deadline: Duration) -> (Vec<Ending>, Vec<bytes::Bytes>) 
 
 #[tokio::test]
 async fn no_write_runs_twice_and_every_outcome_is_correct() {
-    let long = std::env::var_os("KEYSTEAD_TEST_LONG").is_some();
-    let seeds = if long { LONG_SEEDS } else { SEEDS };
-    for first in (0..seeds).step_by(AT_ONCE as usize) {
+    let start = keystead_harness::seed();
+    let seeds = if keystead_harness::is_long() {
+        LONG_SEEDS
+    } else {
+        SEEDS
+    };
+    for first in (start..start + seeds).step_by(AT_ONCE as usize) {
         let batch = (first..first + AT_ONCE).map(|seed| {
             with_enough_time(DEADLINE, async move |deadline| {
                 let (endings, ran) = run(seed, deadline).await;

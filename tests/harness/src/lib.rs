@@ -8,7 +8,7 @@ mod small_disk;
 mod waiting;
 
 pub use oracle::{build_oracle, optional_oracle, oracle, uses_oracle};
-pub use search::{is_long, seed, times};
+pub use search::{fresh_seed, is_long, seed, times};
 pub use skip::{is_test, skip, skip_unless_long};
 pub use small_disk::SmallDisk;
 pub use waiting::eventually;

@@ -15,14 +15,21 @@ pub fn is_long() -> bool {
 
 /// The seed of the run's random choices, printed. `KEYSTEAD_SEED` replays one.
 pub fn seed() -> u64 {
-    let seed = number("KEYSTEAD_SEED").unwrap_or_else(|| {
-        if is_long() {
-            let clock = SystemTime::now().duration_since(UNIX_EPOCH);
-            clock.expect("the clock is past 1970").as_millis() as u64
-        } else {
-            FIXED_SEED
-        }
-    });
+    if is_long() {
+        fresh_seed()
+    } else {
+        seed_or(FIXED_SEED)
+    }
+}
+
+/// Like [`seed`], but new in the short run too.
+pub fn fresh_seed() -> u64 {
+    let clock = SystemTime::now().duration_since(UNIX_EPOCH);
+    seed_or(clock.expect("the clock is past 1970").as_millis() as u64)
+}
+
+fn seed_or(default: u64) -> u64 {
+    let seed = number("KEYSTEAD_SEED").unwrap_or(default);
     println!("KEYSTEAD_SEED={seed}");
     seed
 }

@@ -86,7 +86,7 @@ fn main() -> ExitCode {
     let passed = match arguments.seed {
         Some(seed) if arguments.auto_start => run_auto_start(seed, arguments.verbose),
         Some(seed) => run_seed(seed, &arguments),
-        None => seeds::run(&arguments),
+        None => Ok(seeds::run(&arguments)),
     };
     match passed {
         Ok(true) => ExitCode::SUCCESS,

@@ -6,7 +6,7 @@ use std::io::Read as _;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 
@@ -28,14 +28,10 @@ struct Total {
 
 /// Runs the fixed and random seeds that the arguments ask for. Returns whether all runs passed and
 /// reached every situation together.
-///
-/// # Errors
-/// The system clock is before 1970.
-pub fn run(arguments: &Arguments) -> anyhow::Result<bool> {
+pub fn run(arguments: &Arguments) -> bool {
     let (fixed, fresh) = (arguments.fixed, arguments.fresh);
     let mut seeds: Vec<u64> = (1..=fixed).collect();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_nanos() as u64;
-    let mut random = fastrand::Rng::with_seed(now);
+    let mut random = fastrand::Rng::with_seed(keystead_harness::fresh_seed());
     let new: Vec<u64> = (0..fresh)
         .map(|_| random.u64(1_000..1_000_000_000))
         .collect();
@@ -83,7 +79,7 @@ pub fn run(arguments: &Arguments) -> anyhow::Result<bool> {
         began.elapsed().as_secs(),
         total.failed.len()
     );
-    Ok(total.failed.is_empty() && missed.is_empty())
+    total.failed.is_empty() && missed.is_empty()
 }
 
 /// Runs a seed in its own process. Returns what it printed, as an error if the run failed.

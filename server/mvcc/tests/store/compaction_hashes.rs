@@ -1,7 +1,7 @@
 //! The hash of a compaction reuses what the previous one has read. It must still be that of the
 //! model.
 
-use keystead_harness::is_long;
+use keystead_harness::{is_long, seed};
 use keystead_mvcc::{Options, Read};
 
 use crate::harness::{Edit, Harness, exported, tiny};
@@ -121,7 +121,7 @@ fn a_hash_reuses_nothing_of_a_store_that_was_replaced() {
 
 #[test]
 fn hashes_equal_the_models_through_many_compactions_of_a_few_changes() {
-    for seed in 0..if is_long() { 3 } else { 1 } {
+    for seed in (seed()..).take(if is_long() { 3 } else { 1 }) {
         println!("seed {seed}");
         let mut random = fastrand::Rng::with_seed(seed);
         let mut harness = compacted(10);

@@ -236,7 +236,7 @@ fn check_all(
 fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_changed() {
     let mut total = 0;
     let seeds = keystead_harness::times("KEYSTEAD_WAL_SEEDS", 2, 6);
-    for seed in 0..seeds {
+    for seed in (keystead_harness::seed()..).take(seeds as usize) {
         println!("seed {seed}");
         let mut random = Rng::with_seed(seed);
         let (steps, models) = adapt(&random_steps(&mut random, 40), &Model::default());
@@ -261,7 +261,7 @@ fn after_any_power_cut_all_acknowledged_steps_are_there_and_no_other_data_is_cha
 
 #[test]
 fn a_failed_call_acknowledges_nothing_and_loses_no_acknowledged_step() {
-    let mut random = Rng::with_seed(99);
+    let mut random = Rng::with_seed(keystead_harness::seed());
     let (steps, models) = adapt(&random_steps(&mut random, 30), &Model::default());
     let files = Memory::default();
     run(&files, &steps, 3);
