@@ -40,8 +40,8 @@ fn install_handlers() {
     if !INSTALLED.load(Ordering::Acquire) {
         // SAFETY: the handler only changes an atomic.
         unsafe { platform::in_forked_child(in_child) };
-        // In a build for tests, the first failpoint initializes a static.
-        fork_gate::without_fork(|| failpoint!(DropInChild));
+        // In a build for tests, the first check of any failpoint initializes a static.
+        fork_gate::without_fork(|| failpoint!(RetryUnknown));
         INSTALLED.store(true, Ordering::Release);
     }
 }
@@ -94,7 +94,7 @@ impl<T> ProcessLocal<T> {
 
 impl<T> Drop for ProcessLocal<T> {
     fn drop(&mut self) {
-        if (!self.is_here() && !failpoint!(DropInChild)) || keeps_values() {
+        if !self.is_here() || keeps_values() {
             std::mem::forget(self.value.take());
         }
     }

@@ -168,8 +168,6 @@ declare! {
     ShareJobRecord,
     /// A cron schedule keeps the standard offset of its time zone all year.
     IgnoreDaylightSaving,
-    /// A forked child drops a value that its parent created.
-    DropInChild,
     /// A source agrees to the promotion of a second standby.
     SwitchOverTwice,
     /// A standby does not store that its source has lost data.
