@@ -115,6 +115,10 @@ impl<T> Prefetch<T> {
 
     fn reservation(self: &Arc<Self>, state: &mut Prefetched<T>, most: usize) -> Reservation<T> {
         state.reserved += 1;
+        debug_assert!(
+            state.reserved <= state.notices.len(),
+            "two calls have reserved one notice"
+        );
         Reservation {
             prefetch: Some(self.clone()),
             most,

@@ -33,6 +33,11 @@ impl Names {
     /// Frees a name whose key does not exist and cannot be created any more.
     pub(crate) fn free(&self, name: &Name) {
         let mut all = self.0.lock();
+        debug_assert!(
+            all.get(&name.prefix)
+                .is_some_and(|used| used.contains(&name.number)),
+            "two owners have removed one key"
+        );
         if let Some(used) = all.get_mut(&name.prefix) {
             used.remove(&name.number);
             if used.is_empty() {

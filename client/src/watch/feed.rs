@@ -197,6 +197,11 @@ impl Feed {
     /// The request that continues the watch under `watch_id`, and the reassembly for its responses.
     pub(super) fn request(&self, watch_id: i64) -> (WatchCreateRequest, Reassembler) {
         let state = self.state.lock();
+        debug_assert!(
+            !state.notices.is_empty()
+                || state.next_revision().is_none_or(|it| it > state.delivered),
+            "a watch resumes before an event that it has delivered"
+        );
         let request = WatchCreateRequest {
             start_revision: state.next_revision().unwrap_or(0),
             watch_id,

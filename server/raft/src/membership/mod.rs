@@ -247,6 +247,10 @@ fn after(change: &MemberChange, before: &Membership) -> Result<After, Refusal> {
     if voters.is_empty() {
         return Err(Refusal::NotEnoughStarted);
     }
+    debug_assert!(
+        (&voters ^ &before.voter_ids().collect()).len() <= 1,
+        "an entry changes more than one vote"
+    );
     let membership = Membership::new(vec![voters], nodes);
     membership
         .map(After::Members)
