@@ -51,8 +51,8 @@ jobs:
         with: { micromamba-version: 2.9.0-0, init-shell: none }
       # As root, because tests make network namespaces, cgroups and mounts, and skip themselves without that right.
       - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
-      - if: github.event_name == 'schedule'
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" KEYSTEAD_MINUTES=45 tests/run randomized
+      - if: ${{ !cancelled() && github.event_name == 'schedule' }}
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 KEYSTEAD_MINUTES=45 tests/run randomized
       # The cache is saved without root.
       - run: sudo chown -R "$USER" . ~/.cargo
 
