@@ -37,6 +37,9 @@ FIXED = [
     Plan("cpp", "threads", ["kill_majority"]),
 ]
 
+# These follow the random rounds, which may happen to meet no lost lock or no busy one.
+CLOSING = [Plan("rust", "shell", ["release"]), Plan("rust", "asyncio", [], rival_gives_up=True)]
+
 # A bug in the Rust client, the round that meets it, and the rule that it must break.
 PLANTED = {
     "ignore_release": (Plan("rust", "threads", ["release"]), rules.TOLD),
@@ -117,7 +120,7 @@ def schedule(options: argparse.Namespace, names: list[str]) -> list[Plan]:
         holder, rival = rng.sample(names, 2)
         return Plan(holder, rival, rng.sample(list(FAULTS), rng.choice([0, 1, 1, 2, 2, 3])), rng.random() < 0.3)
 
-    return [plan() for _ in range(options.rounds)]
+    return [plan() for _ in range(options.rounds)] + CLOSING
 
 
 def play(
