@@ -21,7 +21,8 @@ use crate::channel::address::Address;
 use crate::channel::connection::Connection;
 use crate::telemetry::{self, ConnectionEvent};
 
-/// Enough for ten dials, of which a random load balancer almost surely gives one to a live member.
+/// Raises the dials for a lease to about ten, of which a random load balancer almost surely gives
+/// one to a live member.
 const LAST_SECONDS: Duration = Duration::from_millis(2500);
 /// How long a late response counts as a sign of load: a few renewals.
 const BUSY_PERIOD: Duration = Duration::from_secs(10);

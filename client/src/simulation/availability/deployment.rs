@@ -71,6 +71,8 @@ pub(super) struct State {
     pub listed: Vec<usize>,
     /// How often the renewals or logins of each client, by its endpoint, went to a silent member.
     pub silent_picks: HashMap<String, usize>,
+    /// The same for its dials.
+    pub silent_dials: HashMap<String, usize>,
     pub primary_site: Option<usize>,
     pub leader: Option<usize>,
     pub proxy: Proxy,
@@ -161,6 +163,7 @@ impl State {
             health: [Health::Up; 2 * SITE_SIZE],
             listed: Vec::from_iter(0..SITE_SIZE),
             silent_picks: HashMap::new(),
+            silent_dials: HashMap::new(),
             primary_site: Some(0),
             leader: Some(0),
             proxy: Proxy::Up,

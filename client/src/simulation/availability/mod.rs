@@ -33,6 +33,8 @@ const WAN: Duration = Duration::from_millis(60);
 /// No client outlasts unlimited bad luck: the guarantee ends when a gRPC proxy gives its renewals
 /// to a silent member this often. A test below bounds the losses from that.
 const BAD_LUCK: usize = 5;
+/// How many dials in a row a load balancer may give to a silent member, at the round trip [`WAN`].
+const UNLUCKY_DIALS: usize = 7;
 
 /// A client with one of each long-lived object.
 struct Application {
@@ -186,6 +188,35 @@ fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
 }
 
 #[test]
+fn a_holder_outlasts_a_load_balancer_that_keeps_picking_a_silent_member() {
+    for seed in (seed()..).take(20) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+            deployment.change(|state| state.listed = vec![0]);
+            let lock = deployment.client().lock("x");
+            let guard = lock.lock().await.expect("it is free");
+            sleep(millis(7000)).await;
+
+            deployment.set_health(0, Health::Silent);
+            let silent_dials = || {
+                deployment
+                    .state
+                    .borrow()
+                    .silent_dials
+                    .values()
+                    .sum::<usize>()
+            };
+            while guard.held() && silent_dials() < UNLUCKY_DIALS {
+                sleep(Duration::from_millis(10)).await;
+            }
+            deployment.change(|state| state.listed = vec![1]);
+            sleep(secs(10)).await;
+            assert!(guard.held(), "seed {seed}");
+        });
+    }
+}
+
+#[test]
 fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
@@ -194,12 +225,19 @@ fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
             lock.lock().await.expect("it is free")
         };
         let guards = join_all((0..100).map(lock)).await;
+
+        let mut too_unlucky = 0;
         for member in (0..3).cycle().take(6) {
             deployment.set_health(member, Health::Silent);
             sleep(secs(12)).await;
             deployment.set_health(member, Health::Up);
+            deployment.change(|state| {
+                let dials = state.silent_dials.drain().map(|(_, dials)| dials);
+                too_unlucky += dials.filter(|it| *it > UNLUCKY_DIALS).count();
+            });
         }
-        assert_eq!(guards.iter().filter(|guard| guard.held()).count(), 100);
+        let lost = guards.iter().filter(|guard| !guard.held()).count();
+        assert!(lost <= too_unlucky, "{lost} locks were lost");
     });
 }
 

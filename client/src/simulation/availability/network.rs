@@ -106,6 +106,12 @@ impl Deployment {
         if is_down || state.proxy == Proxy::Down || !state.accepts_connections {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
+        let is_silent = member.is_some_and(|it| state.health[it] == Health::Silent);
+        drop(state);
+        if is_silent {
+            self.record(|state| *state.silent_dials.entry(endpoint.to_owned()).or_default() += 1);
+        }
+
         let (client, server, upstream) = pipe(
             self.round_trip / 2,
             self.costs.cpu(member),
