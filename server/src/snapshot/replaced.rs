@@ -36,7 +36,7 @@ pub struct Changes {
 }
 
 /// Hashes keys to 128 bits. The seeds are random, so no client can choose two keys with the same
-/// hash, and by chance no two of a billion keys have one.
+/// hash, and the risk of a collision is negligible even among a billion keys.
 struct KeyHasher([RandomState; 2]);
 
 /// The versions that the rows replaced.

@@ -19,8 +19,7 @@ async fn start(flags: &[&str]) -> Server {
     server.expect("only etcd may be missing")
 }
 
-/// Runs a command, which is split at spaces. Returns its output, or its error output if it has
-/// failed.
+/// Runs a command, which is split at spaces. Returns its stdout, or its stderr if it has failed.
 async fn run(server: &Server, line: &str) -> Result<String, String> {
     let mut command = Command::new(keystead());
     command

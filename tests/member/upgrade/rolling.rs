@@ -1,4 +1,4 @@
-//! An upgrade from an earlier release and the way back, one member at a time, while clients write
+//! An upgrade from an earlier release and its rollback, one member at a time, while clients write
 //! through all members.
 
 use std::path::{Path, PathBuf};

@@ -24,7 +24,7 @@ pub(crate) const HEDGE_DELAY: Duration = Duration::from_millis(250);
 const SILENCE_MEMORY: Duration = Duration::from_secs(60);
 
 /// How long to wait for one attempt when `remaining` is left for all of them. A lease with the
-/// default TTL gets about a dozen attempts, and the early ones are long enough for a busy server.
+/// default TTL gets about ten attempts, and the early ones are long enough for a busy server.
 pub(crate) fn attempt_budget(remaining: Duration) -> Duration {
     (remaining / 5).max(HEDGE_DELAY)
 }

@@ -1,5 +1,5 @@
-//! The recorder's wall clock jumps. That changes neither the order of the chains, nor the lag, nor
-//! what is kept.
+//! The backup agent's wall clock jumps. That changes neither the order of the chains, nor the lag,
+//! nor what is kept.
 
 use std::fs;
 use std::path::{Path, PathBuf};

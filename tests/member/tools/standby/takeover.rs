@@ -1,4 +1,4 @@
-//! What clients see after a promotion: a forced one, the way back, and leases that are still
+//! What clients see after a promotion: a forced one, a rollback, and leases that are still
 //! renewed at etcd.
 
 use std::time::Duration;
