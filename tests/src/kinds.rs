@@ -13,7 +13,7 @@ pub fn kinds() -> impl Iterator<Item = Kind> {
     std::iter::once(Kind::Keystead).chain((is_long() && uses_oracle()).then_some(Kind::Etcd))
 }
 
-/// etcd and Keystead. Plain `cargo test` leaves out etcd.
+/// Keystead, and etcd if this run [uses it](uses_oracle).
 pub fn both_kinds() -> impl Iterator<Item = Kind> {
     uses_oracle()
         .then_some(Kind::Etcd)

@@ -1,5 +1,6 @@
 //! Finds the programs that tests/oracle/build builds.
 
+use std::cell::Cell;
 use std::env;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -10,9 +11,26 @@ use crate::skip::{is_test, skip};
 /// The exit code of tests/oracle/build when Go is missing and it cannot build.
 const SKIPPED: i32 = 77;
 
-/// False for plain `cargo test`, which installs nothing and runs the same tests on every machine.
+thread_local! {
+    /// Whether [`uses_oracle`] has returned true to the running test. A test that uses etcd without
+    /// asking would pass in CI, which has etcd, and fail in a user's `cargo test`.
+    static IS_OFFERED: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a test that also works without etcd should use it. Plain `cargo test` installs nothing,
+/// so there it needs `KEYSTEAD_ORACLE`.
 pub fn uses_oracle() -> bool {
+    IS_OFFERED.set(may_require_oracle() || prebuilt().is_some());
+    IS_OFFERED.get()
+}
+
+fn may_require_oracle() -> bool {
     !is_test() || env::args().any(|it| it == "--ignored" || it == "--include-ignored")
+}
+
+fn prebuilt() -> Option<PathBuf> {
+    let directory = env::var_os("KEYSTEAD_ORACLE").filter(|it| !it.is_empty());
+    directory.map(PathBuf::from)
 }
 
 /// Like [`oracle`], for a test that also checks Keystead without it.
@@ -23,7 +41,10 @@ pub fn optional_oracle(name: &str) -> Option<PathBuf> {
 /// Returns the path of a program of the oracle. If it is missing, this reports the running test as
 /// skipped.
 pub fn oracle(name: &str) -> Option<PathBuf> {
-    assert!(uses_oracle(), r#"this test lacks #[ignore = "needs etcd"]"#);
+    assert!(
+        may_require_oracle() || IS_OFFERED.get(),
+        r#"this test lacks #[ignore = "needs etcd"]"#
+    );
     let program = build_oracle().map(|directory| directory.join(name));
     let program = program.filter(|program| program.exists());
     if program.is_none() {
@@ -37,8 +58,8 @@ pub fn oracle(name: &str) -> Option<PathBuf> {
 pub fn build_oracle() -> Option<&'static Path> {
     static BUILT: OnceLock<Option<PathBuf>> = OnceLock::new();
     let build = || {
-        if let Some(built) = env::var_os("KEYSTEAD_ORACLE").filter(|it| !it.is_empty()) {
-            return Some(built.into());
+        if let Some(built) = prebuilt() {
+            return Some(built);
         }
         let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../oracle/build");
         let output = Command::new(script)
