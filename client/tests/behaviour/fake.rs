@@ -224,7 +224,6 @@ impl Connection {
         };
         let mut preface = [0; PREFACE_BYTES];
         connection.socket.read_exact(&mut preface).await?;
-        connection.send(SETTINGS, 0, 0, &[]).await?;
         loop {
             match connection.frame().await? {
                 Next::On => {}
@@ -244,7 +243,12 @@ impl Connection {
         let mut payload = vec![0; length];
         self.socket.read_exact(&mut payload).await?;
         match kind {
-            SETTINGS if flags & ACK == 0 => self.send(SETTINGS, ACK, 0, &[]).await?,
+            SETTINGS if flags & ACK == 0 => {
+                // One write: the client begins its first call when our settings arrive, and a later
+                // acknowledgement would break the silence that a script may ask for.
+                let frames = [0, ACK].map(|flags| encode(SETTINGS, flags, 0, &[]));
+                self.socket.write_all(&frames.concat()).await?;
+            }
             PING if flags & ACK == 0 => {
                 *self.shared.pings.lock() += 1;
                 self.send(PING, ACK, 0, &payload).await?;
@@ -375,14 +379,19 @@ impl Connection {
     }
 
     async fn send(&mut self, kind: u8, flags: u8, stream: u32, payload: &[u8]) -> io::Result<()> {
-        let mut frame = Vec::with_capacity(9 + payload.len());
-        frame.put_uint(payload.len() as u64, 3);
-        frame.put_u8(kind);
-        frame.put_u8(flags);
-        frame.put_u32(stream);
-        frame.extend_from_slice(payload);
+        let frame = encode(kind, flags, stream, payload);
         self.socket.write_all(&frame).await
     }
+}
+
+fn encode(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
+    let mut frame = Vec::with_capacity(9 + payload.len());
+    frame.put_uint(payload.len() as u64, 3);
+    frame.put_u8(kind);
+    frame.put_u8(flags);
+    frame.put_u32(stream);
+    frame.extend_from_slice(payload);
+    frame
 }
 
 /// The key of a request, which is field 1.
