@@ -45,7 +45,7 @@ impl Recording {
 
     /// Panics at the first line that differs from the recorded one.
     pub(crate) fn compare(&self, transcript: &[String]) {
-        let text = fs::read_to_string(&self.0).expect("it exists");
+        let text = fs::read_to_string(&self.0).expect("KEYSTEAD_UPDATE=1 has recorded this test");
         let recorded: Vec<_> = text.split_whitespace().collect();
         let actual = checksums(transcript);
         let equal = actual

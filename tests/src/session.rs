@@ -7,7 +7,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures::future::LocalBoxFuture;
-use keystead_harness::{build_oracle, skip};
+use keystead_harness::{build_oracle, may_require_oracle, skip};
 use keystead_proto::etcdserverpb::StatusRequest;
 use keystead_testbed::{Kind, Server, eventually};
 use tonic::transport::Channel;
@@ -180,7 +180,8 @@ async fn run_and_compare<'a>(
     let (expected, actual) = tokio::join!(run(etcd), run(keystead));
     compare_transcripts(&expected, &actual);
     let recording = recording.inspect(|recording| recording.update(&expected));
-    if let Some(recording) = recording.filter(Recording::exists) {
+    // A test that is not ignored needs its recording, because users run it without etcd.
+    if let Some(recording) = recording.filter(|it| it.exists() || !may_require_oracle()) {
         recording.compare(&expected);
     }
 }

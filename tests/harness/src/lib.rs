@@ -7,7 +7,7 @@ mod skip;
 mod small_disk;
 mod waiting;
 
-pub use oracle::{build_oracle, optional_oracle, oracle, uses_oracle};
+pub use oracle::{build_oracle, may_require_oracle, optional_oracle, oracle, uses_oracle};
 pub use search::{fresh_seed, is_long, seed, times};
 pub use skip::{is_test, skip, skip_unless_long};
 pub use small_disk::SmallDisk;

@@ -24,7 +24,8 @@ pub fn uses_oracle() -> bool {
     IS_OFFERED.get()
 }
 
-fn may_require_oracle() -> bool {
+/// Whether the caller may depend on etcd: it is a tool, or this run includes the ignored tests.
+pub fn may_require_oracle() -> bool {
     !is_test() || env::args().any(|it| it == "--ignored" || it == "--include-ignored")
 }
 

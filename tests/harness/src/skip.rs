@@ -28,7 +28,7 @@ pub fn skip_unless_long() -> bool {
 /// Reports that the running test leaves out its checks, or some of them.
 ///
 /// # Panics
-/// In a test outside `tests/run`.
+/// In a test without `KEYSTEAD_SKIPS`, as in plain `cargo test`.
 pub fn skip(reason: &str) {
     let Some(path) = env::var_os("KEYSTEAD_SKIPS") else {
         assert!(!is_test(), "this test cannot run: {reason}");
