@@ -21,6 +21,7 @@ NO_SPLIT = "the endpoints of one profile never serve two histories without an er
 NO_LOSS = "no acknowledged write is discarded, except by a command that says so and runs once"
 MAJORITY = "a healthy majority keeps running, with all its writes, whatever is done to the other member"
 BACKED_UP = "a repaired cluster is backed up again"
+FENCED = "a lock has one holder, and fencing tokens rise, even if history is lost"
 PROGRESS = "what should work does work"
 
 

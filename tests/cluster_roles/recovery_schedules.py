@@ -4,7 +4,7 @@ import os
 import random
 from collections.abc import Iterator
 
-from ledger import MAJORITY, NO_LOSS, NO_SPLIT, ONE_HISTORY
+from ledger import FENCED, MAJORITY, NO_LOSS, NO_SPLIT, ONE_HISTORY
 from programs import FAKETIME
 from recovery_steps import RecoverySteps
 from schedules import parse
@@ -19,6 +19,10 @@ FORGOTTEN_FLAG = """
 """
 LONE_RESTORES = "init, save a, kill a b c, restore a b 0 alone, recover a b, start a b, until a b either, check"
 NEEDLESS_FORCE = "init auto, protect b c, force a, until b c serves, start a, until a stopped, until b c serves"
+LOST_LOCK = """
+    init, session a, until a serves, kill a, until b serves, lock b, kill b c, recover a, start a, until a serves,
+    session a, save a, lock a
+"""
 
 # Each invariant in the situations that have broken it.
 FIXED = {
@@ -40,6 +44,9 @@ FIXED = {
     """,
     "one member is forced alongside a majority": f"{NEEDLESS_FORCE}, wipe a, start a, until a serves",
     "a backup is restored at new addresses": "init, rebuild elsewhere, backup",
+    "a recovery and a restore each lose a lock": f"""
+        {LOST_LOCK}, restore a b c, start a b c, until a b c serves, session a, lock a
+    """,
     "two members are recovered": "init, kill a b c, recover a b, start a b, until a b serves, check",
     "members are restored from different snapshots": OTHER_SNAPSHOT,
     "members are restored alone": LONE_RESTORES,
@@ -85,6 +92,7 @@ PLANTED = {
     # A running majority would stop the member before it serves.
     "force_again": (NO_LOSS, f"{FORGOTTEN_FLAG}, kill b c, start a, until a serves"),
     "obey_any_removal": (MAJORITY, NEEDLESS_FORCE),
+    "renew_after_loss": (FENCED, LOST_LOCK),
 }
 
 

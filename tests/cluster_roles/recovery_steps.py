@@ -11,6 +11,7 @@ from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path
 
+from fencing import LOCKS, Fencing
 from gateway import Json
 from histories import Histories, Volume
 from host import FORCE, SETTINGS, USER, Host
@@ -31,6 +32,7 @@ EXPIRED = "expired"
 class RecoverySteps:
     def __init__(self, world: Histories) -> None:
         self.world = world
+        self._fencing = Fencing(world)
         self.snapshots: list[tuple[Path, Write]] = []
         self.copies: dict[Host, Volume] = {}
         self._deployment = world.deployment
@@ -63,7 +65,7 @@ class RecoverySteps:
                 config.write(SETTINGS)
             host.install(directory / host.member)
             host.start()
-        user = ["cert", "user", directory, USER, "--prefix", PREFIX, "--gateway"]
+        user = ["cert", "user", directory, USER, "--prefix", PREFIX, "--prefix", LOCKS, "--gateway"]
         self._must(run(self._deployment.as_admin(f"--command-timeout={TIMEOUT_SECS}s", *user)))
         self.world.expect(lambda: all(self._volumes[host].head.parent for host in hosts), "the cluster does not start")
 
@@ -270,6 +272,12 @@ class RecoverySteps:
 
     def protect(self, host: Host) -> None:
         self.world.protected.add(host)
+
+    def session(self, host: Host) -> None:
+        self._fencing.open_session(host)
+
+    def lock(self, host: Host) -> None:
+        self._fencing.lock(host)
 
     def pause(self, secs: str) -> None:
         self.world.wait(lambda: False, float(secs))

@@ -3,10 +3,15 @@
 import random
 from collections.abc import Iterator
 
-from ledger import NO_LAG, ONE_PRIMARY, WHOLE_STATE
+from ledger import FENCED, NO_LAG, ONE_PRIMARY, WHOLE_STATE
 from steps import Steps
 from traps import TRAPS
 from world import FOLLOWING
+
+LOST_LOCK = """
+    bootstrap a, follow b a, session a, until b current, kill b, write 20, lock a, kill a, start b, force b,
+    session b, lock b
+"""
 
 # Each rule in the situations that have broken it.
 FIXED = {
@@ -48,6 +53,11 @@ FIXED = {
         backup start, until agent current, backup kill, restore a backup bump, point a b, until a alert,
         follow c a, until c current, check, until b healthy
     """,
+    "a forced promotion loses a lock": LOST_LOCK,
+    "a restore of a backup loses a lock": """
+        bootstrap a, session a, backup start, until agent current, backup kill, lock a, restore a backup bump,
+        session a, lock a
+    """,
     "whole state": """
         bootstrap a etcd, follow b a, until b current, strand b, until b ROLE LOADING, force b, kill b,
         bootstrap a, follow c a, until c current, bootstrap a, check, cut c, restart c, check, force c
@@ -77,6 +87,7 @@ PLANTED = {
     ),
     "forget_lost_source": (WHOLE_STATE, "bootstrap a, follow b a, until b current, bootstrap a, check"),
     "promote_half_loaded": (WHOLE_STATE, "bootstrap a etcd, follow b a, until b current, strand b, force b"),
+    "reuse_lost_revisions": (FENCED, LOST_LOCK),
     "trust_vanished_backup": (NO_LAG, "bootstrap a, backup start, until agent current, backup empty, check"),
 }
 

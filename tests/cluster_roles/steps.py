@@ -10,6 +10,7 @@ from pathlib import Path
 
 import backup_agent
 from cluster import Cluster
+from fencing import Fencing
 from gateway import encode, prefixed
 from ledger import ONE_PRIMARY, PROGRESS, WHOLE_STATE, BrokenRule
 from programs import ORACLE, TIMEOUT_SECS, keystead, run
@@ -28,6 +29,7 @@ TIGHT_QUOTA_BYTES = 3 << 19
 class Steps:
     def __init__(self, world: World) -> None:
         self.world = world
+        self._fencing = Fencing(world)
         self.snapshots: list[Path] = []
         self._known = world.known
 
@@ -239,6 +241,16 @@ class Steps:
         getattr(self.world.agent, action)()
 
     # Waiting and checking
+
+    def write(self, count: str) -> None:
+        for _ in range(int(count)):
+            self.world.look()
+
+    def session(self, cluster: Cluster) -> None:
+        self._fencing.open_session(cluster)
+
+    def lock(self, cluster: Cluster) -> None:
+        self._fencing.lock(cluster)
 
     def pause(self, secs: str) -> None:
         self.world.wait(lambda: False, float(secs))

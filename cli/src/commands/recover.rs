@@ -24,6 +24,13 @@ pub struct Recover {
     /// The directory of the member's log, if it has a separate one
     #[arg(long, value_name = "DIRECTORY")]
     wal_dir: Option<PathBuf>,
+    /// Add this to the revision, and compact all earlier ones. It must exceed the number of lost
+    /// writes; 0 is only safe if this member has all writes
+    #[arg(long, value_name = "N", default_value_t = 1_000_000_000, value_parser = clap::value_parser!(u64).range(..1 << 61))]
+    bump_revision: u64,
+    /// Let clients continue to renew their leases. Only safe if this member has all writes
+    #[arg(long)]
+    keep_leases: bool,
     /// Recover the member. Without this, the command only shows what would be discarded
     #[arg(long)]
     yes: bool,
@@ -59,18 +66,44 @@ impl Recover {
         if recovery.dropped.is_empty() {
             report("  the history of the other cluster that lists this member");
         }
+        report_effects(self.bump_revision, self.keep_leases);
         if !self.yes {
             return Err(failed(
                 "nothing was changed; run the command again with --yes to recover".to_owned(),
             ));
         }
         recovery
-            .commit()
+            .commit(self.bump_revision, self.keep_leases)
             .map_err(|error| failed(error.to_string()))?;
         report(
             "Recovered. Start this member as usual, then add new members with empty data directories.",
         );
         Ok(())
+    }
+}
+
+/// The cluster's role is certain only once the member has applied its log.
+fn report_effects(bump_revision: u64, keep_leases: bool) {
+    if bump_revision > 0 || !keep_leases {
+        report("Unless the cluster is a standby or demoted, it also discards:");
+    }
+    if bump_revision > 0 {
+        report(&format!(
+            "  all earlier revisions: the revision rises by {bump_revision}, and watchers must read their keys again"
+        ));
+    }
+    if !keep_leases {
+        report(
+            "  all sessions and locks: leases cannot be renewed, and their keys stay until they expire",
+        );
+    }
+    if bump_revision == 0 {
+        report(
+            "Warning: if this member lacks writes, fencing tokens will go back, and watchers will miss events.",
+        );
+    }
+    if keep_leases {
+        report("Warning: if this member lacks writes, a lock can have two holders.");
     }
 }
 

@@ -270,6 +270,19 @@ pub struct TakeOver {
     #[prost(uint64, tag = "3")]
     pub bump_revision: u64,
 }
+/// How a cluster continues whose last writes may have been lost.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct HistoryLoss {
+    /// The id of the new timeline. With 0, none begins.
+    #[prost(fixed64, tag = "1")]
+    pub timeline_id: u64,
+    /// As in RoleChange.
+    #[prost(uint64, tag = "2")]
+    pub bump_revision: u64,
+    /// Whether the existing leases can still be renewed.
+    #[prost(bool, tag = "3")]
+    pub keep_leases: bool,
+}
 /// What a cluster stores about its timeline and about changes of its role.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Lineage {
@@ -288,6 +301,9 @@ pub struct Lineage {
     /// The last revision before the current load, at which the store is whole. 0 if there is none.
     #[prost(int64, tag = "5")]
     pub whole_revision: i64,
+    /// The log position after the last recovery. 0 if there was none.
+    #[prost(uint64, tag = "6")]
+    pub recovered_at: u64,
 }
 /// The type of a record's payload. Unless stated otherwise it is a message of etcdserverpb.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
@@ -353,6 +369,8 @@ pub enum RecordKind {
     RoleStep = 36,
     /// No payload. It only moves the cluster to the format that stores authors.
     RecordAuthors = 37,
+    /// HistoryLoss. `keystead recover` appends it to the log of the surviving member.
+    Recovery = 38,
 }
 impl RecordKind {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -391,6 +409,7 @@ impl RecordKind {
             Self::Timeline => "TIMELINE",
             Self::RoleStep => "ROLE_STEP",
             Self::RecordAuthors => "RECORD_AUTHORS",
+            Self::Recovery => "RECOVERY",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -426,6 +445,7 @@ impl RecordKind {
             "TIMELINE" => Some(Self::Timeline),
             "ROLE_STEP" => Some(Self::RoleStep),
             "RECORD_AUTHORS" => Some(Self::RecordAuthors),
+            "RECOVERY" => Some(Self::Recovery),
             _ => None,
         }
     }

@@ -30,8 +30,10 @@ impl Format {
     pub const TIMELINES: Self = Self(4);
     /// Adds the author of a record, the stamp of a row, and the record `RecordAuthors`.
     pub const AUTHORS: Self = Self(5);
+    /// Adds the record `Recovery`.
+    const RECOVERIES: Self = Self(6);
     /// The newest format that this release understands.
-    pub const NEWEST: Self = Self::AUTHORS;
+    pub const NEWEST: Self = Self::RECOVERIES;
 
     /// The format with this number. An absent number, which reads as 0, stands for the first
     /// format.
@@ -61,6 +63,7 @@ impl Format {
             RecordKind::Follow | RecordKind::Copy | RecordKind::RoleChange => Self::REPLICATION,
             RecordKind::Timeline | RecordKind::RoleStep => Self::TIMELINES,
             RecordKind::RecordAuthors => Self::AUTHORS,
+            RecordKind::Recovery => Self::RECOVERIES,
             _ => Self::FIRST,
         }
     }
@@ -107,6 +110,7 @@ mod tests {
             (RecordKind::Timeline, 4, false),
             (RecordKind::RoleStep, 4, true),
             (RecordKind::RecordAuthors, 5, false),
+            (RecordKind::Recovery, 6, false),
         ] {
             let mut record = Record::default();
             record.set_kind(kind);
@@ -114,7 +118,7 @@ mod tests {
             assert_eq!(Format::may_pass_absent_members(&record), passes_absent);
 
             record.author = Some(Default::default());
-            assert_eq!(Format::needed_by(&record).to_string(), "5");
+            assert_eq!(Format::needed_by(&record).number(), number.max(5));
         }
     }
 }

@@ -93,6 +93,10 @@ declare! {
     AcceptOtherHistory,
     /// `--force-new-cluster` acts at every start.
     ForceAgain,
+    /// A recovery or a forced promotion does not bump the revision.
+    ReuseLostRevisions,
+    /// Leases can still be renewed after a recovery or a forced promotion.
+    RenewAfterLoss,
     /// A member obeys a removal by another incarnation of its cluster.
     ObeyAnyRemoval,
     /// A member that was restored alone starts although its configuration lists a cluster.

@@ -1,20 +1,23 @@
 //! A forced recovery: continues with one member and its data after the others are lost for good.
 //! `keystead recover` (`recovery.rs`) and `--force-new-cluster` share it.
 //!
-//! Before anything reads the log, it gets one more entry, whose membership contains only this
-//! member. All earlier entries are kept, committed or not, because they may have been acknowledged
-//! to a client. The member begins a new incarnation, so the others, which lack that entry, can
-//! never take part in its cluster. Its origin is the id of the former incarnation, by which they
-//! can tell a recovery of their own cluster from an unrelated one.
+//! Before anything reads the log, it gets an entry whose membership contains only this member.
+//! `keystead recover` puts a `Recovery` record before it. All earlier entries are kept, committed
+//! or not, because they may have been acknowledged to a client. The member begins a new
+//! incarnation, so the others, which lack the new entries, can never take part in its cluster. Its
+//! origin is the id of the former incarnation, by which they can tell a recovery of their own
+//! cluster from an unrelated one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use bytes::Bytes;
+use keystead_proto::internal::{HistoryLoss, Record, RecordKind};
 use keystead_storage::blocking::wait_for;
 use keystead_storage::data_dir::{DataDirError, Incarnation, Marker};
 use keystead_storage::position_after;
 use keystead_storage::wal::{self, Done, EntryId, Recovered, Wal, WalError};
+use prost::Message as _;
 use tokio::sync::oneshot;
 
 use crate::config::Config;
@@ -25,6 +28,9 @@ use crate::types::type_config::{Membership, Payload, Vote};
 
 /// Bytes of the log that are in memory at once.
 const READ_BYTES: usize = 4 << 20;
+/// More elections than the lost members can have held without the survivor. Clients such as Patroni
+/// reject responses with a lower term than they have seen.
+const LOST_TERMS: u64 = 100_000;
 
 /// Why the recovery failed. It is safe to repeat.
 #[derive(Debug, thiserror::Error)]
@@ -60,9 +66,10 @@ pub(crate) async fn force(
     wal: &Wal,
     recovered: &mut Recovered,
     applied_state: Option<&AppliedState>,
+    loss: Option<HistoryLoss>,
 ) -> Result<(), ForceError> {
     let dir = &config.data_dir;
-    if let (Some(last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) {
+    if let (Some(mut last), Some(membership)) = (wal.last(), in_force(wal, applied_state)?) {
         let member_id = config.identity.member_id;
         let me = membership.get_node(&member_id).cloned();
         let me = me.ok_or(ForceError::NoMember(member_id))?;
@@ -85,8 +92,12 @@ pub(crate) async fn force(
             id: random_id(),
         }
         .write(dir)?;
+        // The member can serve as soon as it is alone, so a crash must not leave out this entry.
+        if let Some(loss) = loss {
+            last = append(wal, recovered, last, LOST_TERMS, member_id, recovery(loss)).await?;
+        }
         if others > 0 {
-            remove_others(wal, recovered, last, member_id, me).await?;
+            append(wal, recovered, last, 1, member_id, alone(member_id, me)).await?;
             tracing::warn!(
                 others,
                 "forced a new cluster with this member only; never start the other members again"
@@ -98,21 +109,22 @@ pub(crate) async fn force(
     Ok(Marker::Forced.set(dir)?)
 }
 
-/// Appends a membership of only `member_id` after the `last` entry.
-async fn remove_others(
+/// Appends an entry after the `last` one, this many `terms` later, and returns its id.
+async fn append(
     wal: &Wal,
     recovered: &mut Recovered,
     last: EntryId,
+    terms: u64,
     member_id: u64,
-    me: MemberInfo,
-) -> Result<(), ForceError> {
+    payload: Bytes,
+) -> Result<EntryId, ForceError> {
     let vote = recovered
         .vote
         .clone()
         .map(encoding::parse_vote)
         .transpose()?;
     // No other member has written in this term.
-    let term = 1 + vote.map_or(last.term, |vote| vote.leader_id.term.max(last.term));
+    let term = terms + vote.map_or(last.term, |vote| vote.leader_id.term.max(last.term));
     let vote = encoding::vote(&Vote::new(term, member_id));
     written(|done| wal.save_vote(vote.clone(), done)).await?;
     let id = EntryId {
@@ -120,10 +132,9 @@ async fn remove_others(
         leader: last.leader,
         index: last.index + 1,
     };
-    let payload = alone(member_id, me);
     written(|done| wal.append(vec![wal::Entry { id, payload }], done)).await?;
     recovered.vote = Some(vote);
-    Ok(())
+    Ok(id)
 }
 
 /// The latest membership: the last one in the log, or else the one in the store.
@@ -145,6 +156,16 @@ pub(super) fn in_force(
         }
     }
     Ok(found)
+}
+
+fn recovery(loss: HistoryLoss) -> Bytes {
+    let record = Record {
+        kind: RecordKind::Recovery.into(),
+        payload: loss.encode_to_vec().into(),
+        own: true,
+        ..Record::default()
+    };
+    encoding::command(vec![record], Vec::new())
 }
 
 fn alone(member_id: u64, me: MemberInfo) -> Bytes {

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use keystead_proto::etcdserverpb::Member;
+use keystead_proto::internal::HistoryLoss;
 use keystead_storage::blocking::drive;
 use keystead_storage::data_dir::Marker;
 use tokio::runtime::Builder;
@@ -16,6 +17,7 @@ use tokio::runtime::Builder;
 use super::force_new_cluster::{force, in_force};
 use super::open::{self, Parts, StartError};
 use crate::config::Config;
+use crate::member_state::incarnation::random_id;
 use crate::peers::DIAL_TIMEOUT;
 use crate::peers::dial::why_unreachable;
 use crate::peers::member_list::{MemberList, fetch_member_lists};
@@ -145,18 +147,31 @@ impl Recovery {
         })
     }
 
-    /// Removes the other members, durably. Blocks.
+    /// Removes the other members, durably. At its next start, the member adds `bump_revision` to
+    /// the revision, and ends the renewal of leases unless it may `keep_leases`. Blocks.
     ///
     /// # Errors
     /// [`RecoveryError::Data`]. The recovery is safe to repeat.
-    pub fn commit(mut self) -> Result<(), RecoveryError> {
+    pub fn commit(mut self, bump_revision: u64, keep_leases: bool) -> Result<(), RecoveryError> {
+        // Without the record, the cluster also keeps its format.
+        let loss = (bump_revision > 0 || !keep_leases).then(|| HistoryLoss {
+            timeline_id: random_id(),
+            bump_revision,
+            keep_leases,
+        });
         let Parts {
             wal,
             recovered,
             applied_state,
             ..
         } = &mut self.parts;
-        let forced = drive(force(&self.config, wal, recovered, applied_state.as_ref()));
+        let forced = drive(force(
+            &self.config,
+            wal,
+            recovered,
+            applied_state.as_ref(),
+            loss,
+        ));
         Ok(forced.map_err(StartError::from)?)
     }
 }

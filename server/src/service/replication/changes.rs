@@ -187,6 +187,9 @@ fn last_write(member: &LocalMember, position: u64) -> Result<u64, GrpcStatus> {
     if position < state.promoted_at {
         return Err(Gap::Promoted.report(member));
     }
+    if position < member.reader.lineage().recovered_at {
+        return Err(Gap::Recovered.report(member));
+    }
     Ok(state.demoted_at.unwrap_or(u64::MAX))
 }
 
@@ -240,7 +243,7 @@ fn is_passed_on(record: &Record) -> bool {
         AuthEnable | AuthDisable => true,
         UserAdd | UserDelete | UserChangePassword | UserGrantRole | UserRevokeRole => true,
         RoleAdd | RoleDelete | RoleGrantPermission | RoleRevokePermission => true,
-        MemberAttributes | ClusterVersion | Downgrade | Authenticate => false,
+        MemberAttributes | ClusterVersion | Downgrade | Authenticate | Recovery => false,
         Follow | Copy | RoleChange | Timeline | RoleStep | RecordAuthors | Unspecified => false,
     }
 }
@@ -259,6 +262,8 @@ enum Gap {
     Purged,
     #[error("the cluster was promoted after the earlier changes")]
     Promoted,
+    #[error("the cluster was recovered from a quorum loss after the earlier changes")]
+    Recovered,
 }
 
 impl Gap {

@@ -6,6 +6,7 @@
 //! of a hash map or the free space of this member. Only a response may differ between members: one
 //! that exceeds the member's memory is dropped after its record has run.
 
+mod history_loss;
 mod standby;
 
 use std::sync::Arc;
@@ -397,6 +398,7 @@ impl State {
             | Request::Demote
             | Request::Timeline(_)
             | Request::RoleStep(_)
+            | Request::Recovery(_)
                 if caller.is_some() && log == Log::Own =>
             {
                 return Err(Refusal::PermissionDenied.into());
@@ -407,9 +409,14 @@ impl State {
             Request::Demote => self.demote(changes)?,
             Request::Timeline(timeline) => self.identify(timeline),
             Request::RoleStep(step) => self.step(step, position, changes)?,
+            Request::Recovery(loss) => self.recover(loss, position, changes)?,
             // The record exists only to raise the format, which `apply` has already done.
             Request::RecordAuthors => self.done(),
         })
+    }
+
+    fn lineage_mut(&mut self) -> &mut Lineage {
+        Arc::make_mut(&mut self.lineage)
     }
 
     fn done(&self) -> Reply {

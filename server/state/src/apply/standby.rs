@@ -1,18 +1,16 @@
 //! Applies the records that feed a standby and that change the cluster's role.
 
-use std::sync::Arc;
-
 use keystead_proto::internal::role_step::Step;
-use keystead_proto::internal::{Lineage, Promotion, Role, Stage, TakeOver, Timeline};
+use keystead_proto::internal::{HistoryLoss, Promotion, Role, Stage, TakeOver, Timeline};
 
 use super::{Changes, Log, State};
 use crate::error::ApplyError;
 use crate::reply::Reply;
 use crate::requests::request::{Follow, Request};
+use crate::standby::cluster_role;
 use crate::standby::copy::Copied;
 use crate::standby::rollback::roll_back;
 use crate::standby::succession::{self, Writes};
-use crate::standby::{cluster_role, timeline};
 use crate::{Conflict, Refusal, ResponseBudget, RoleState, lease};
 
 impl State {
@@ -184,13 +182,12 @@ impl State {
             writer.compact(writer.revision())?;
             (last, changes.compacted) = (whole, Some(writer.revision()));
         }
-        self.bump(take_over.bump_revision, changes)?;
-        if take_over.force {
-            lease::end_all(&mut self.writer, &self.shared.lease_table);
-        }
-        let lineage = self.lineage_mut();
-        let parent = lineage.timeline.as_ref();
-        lineage.timeline = Some(timeline::branch(parent, take_over.id, last));
+        let loss = HistoryLoss {
+            timeline_id: take_over.id,
+            bump_revision: take_over.bump_revision,
+            keep_leases: !take_over.force,
+        };
+        self.continue_after(last, loss, changes)?;
         self.accept_writes(last, position, changes);
         Ok(())
     }
@@ -219,13 +216,6 @@ impl State {
         self.bump(bump, changes)?;
         self.accept_writes(last, position, changes);
         Ok(self.done())
-    }
-
-    fn bump(&mut self, revisions: u64, changes: &mut Changes) -> Result<(), Refusal> {
-        if revisions > 0 {
-            changes.compacted = Some(cluster_role::bump(&mut self.writer, revisions)?);
-        }
-        Ok(())
     }
 
     /// Every way to the role of a primary ends here. So each one ends the promotion of a successor.
@@ -270,9 +260,5 @@ impl State {
             (lineage.hold, lineage.timeline) = (String::new(), None);
             self.role_state.cursor = None;
         }
-    }
-
-    fn lineage_mut(&mut self) -> &mut Lineage {
-        Arc::make_mut(&mut self.lineage)
     }
 }

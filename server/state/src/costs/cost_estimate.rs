@@ -52,6 +52,7 @@ impl CostEstimate<'_> {
             | Request::Timeline(_)
             | Request::RoleStep(_)
             | Request::RecordAuthors
+            | Request::Recovery(_)
             | Request::Demote
             | Request::LeaseGrant(_)
             | Request::Alarm(_)

@@ -69,6 +69,7 @@ pub(crate) enum Request {
     Timeline(Timeline),
     RoleStep(Step),
     RecordAuthors,
+    Recovery(internal::HistoryLoss),
 }
 
 /// A decoded `Follow`.
@@ -106,7 +107,8 @@ impl Request {
             | Self::Demote
             | Self::Timeline(_)
             | Self::RoleStep(_)
-            | Self::RecordAuthors => false,
+            | Self::RecordAuthors
+            | Self::Recovery(_) => false,
         }
     }
 }
@@ -278,6 +280,7 @@ pub(crate) fn request(record: &Record, inspect: &mut impl Inspect) -> Result<Req
             inspect.decoded(&());
             Request::RecordAuthors
         }
+        RecordKind::Recovery => Request::Recovery(decode(record, inspect)?),
         RecordKind::Unspecified => return Err(Fatal::UnknownKind(record.kind)),
     })
 }

@@ -1,11 +1,11 @@
-//! Format 4: switchovers, timelines, holds, and what a forced promotion does to leases and to an
-//! unfinished load.
+//! Switchovers, timelines, holds, and what a forced promotion or a recovery does to leases and to
+//! an unfinished load.
 
 use keystead_mvcc::Read;
 use keystead_proto::internal::role_step::Step;
 use keystead_proto::internal::{
-    CopiedRow, Copy as CopyRecord, Promotion, Record, RecordKind, Role, RoleStep, Stage, TakeOver,
-    Timeline,
+    CopiedRow, Copy as CopyRecord, HistoryLoss, Promotion, Record, RecordKind, Role, RoleStep,
+    Stage, TakeOver, Timeline,
 };
 use keystead_state::Requests;
 
@@ -43,6 +43,15 @@ fn take_over(id: u64, force: bool, bump_revision: u64) -> Record {
         force,
         bump_revision,
     }))
+}
+
+fn recovery(bump_revision: u64, keep_leases: bool) -> Record {
+    let loss = HistoryLoss {
+        timeline_id: 9,
+        bump_revision,
+        keep_leases,
+    };
+    by_member(record(RecordKind::Recovery, &loss))
 }
 
 fn first_timeline(id: u64) -> Timeline {
@@ -252,4 +261,35 @@ fn a_source_confirms_a_switchover_only_after_it_has_stopped_writing() {
     assert_eq!(show(&applied.outcomes[1]), ENDED);
 
     source.script([(successor(1, Stage::Committed), "@1")]);
+}
+
+#[test]
+fn a_recovery_branches_the_history_of_a_primary() {
+    for (bump, keep_leases, compacted) in [
+        (100, false, Some(102)),
+        (0, false, None),
+        (u64::MAX, true, Some(1 << 62)),
+    ] {
+        let mut primary = Machine::new();
+        let identify = by_member(record(RecordKind::Timeline, &first_timeline(5)));
+        primary.entry(&[identify, grant(7, 10), put("a", "v")]);
+        assert_eq!(
+            primary.entry(&[recovery(bump, keep_leases)]).compacted,
+            compacted
+        );
+
+        let primary = primary.restart();
+        assert_eq!(primary.reader.lease_is_ending(7), !keep_leases);
+        assert_eq!(timeline(&primary), (9, vec![(5, 2)]));
+    }
+}
+
+#[test]
+fn a_recovery_leaves_the_revisions_of_other_roles_and_begins_no_first_timeline() {
+    let (mut standby, mut demoted, mut primary) = (Machine::new(), Machine::new(), Machine::new());
+    feed(&mut standby, &[put("a", "v")]);
+    standby.script([(recovery(100, false), "@2")]);
+    demoted.script([(demote(), "@1"), (recovery(100, false), "@1")]);
+    primary.script([(recovery(100, false), "@101")]);
+    assert_eq!(primary.reader.lineage().timeline, None);
 }
