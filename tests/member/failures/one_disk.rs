@@ -13,7 +13,7 @@ use std::time::Duration;
 use futures::future::select;
 use keystead_client::Client;
 use keystead_lossyfs::{Errno, Fault as FailedOperation};
-use keystead_proto::etcdserverpb::{HashKvRequest, MemberRemoveRequest, MoveLeaderRequest};
+use keystead_proto::etcdserverpb::{HashKvRequest, MemberRemoveRequest};
 use keystead_tests::{Cluster, Kind, SmallDisk, Unary, eventually, is_long};
 use tokio::time::sleep;
 use tonic::transport::Channel;
@@ -152,12 +152,7 @@ async fn first_reports_full_disk(cluster: &Cluster) {
 /// Gives the first member its role. Returns a client of all members that uses that one, and its id.
 async fn client_of_first(cluster: &Cluster, leads: bool) -> (Client, u64) {
     let id_of = async |member| Some(cluster.status(member).await.ok()?.header?.member_id);
-    eventually("the leadership transfer", async || {
-        let target_id = id_of(usize::from(!leads)).await?;
-        let leader = cluster.channel(cluster.leader().await);
-        MoveLeaderRequest { target_id }.send(leader).await.ok()
-    })
-    .await;
+    cluster.move_leader(usize::from(!leads)).await;
     eventually("a client of the member", async || {
         let client = client_of([0, 1, 2].map(|member| cluster.members()[member].address()));
         let id = client.put("start", "").await.ok()?.header.member_id;

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use http::Request;
+use keystead_server::snapshot::read_end_state;
 use keystead_tests::{Cluster, Kind, Server, eventually, http, metric};
 use tokio::time::timeout;
 use tonic::Code;
 
+use super::histories::{run, save};
 use super::streams::{end, watch};
 use super::{TIMEOUT, leader_among, logs, put, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
@@ -141,4 +143,40 @@ async fn a_single_member_whose_disk_hangs_is_not_ready_even_if_no_client_writes(
     member.directory.disk.slow_syncs(Duration::ZERO);
     backlog(&member.server, "uncommitted", false).await;
     page(&member.server, "/readyz", "200").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs FUSE"]
+async fn a_snapshot_has_the_writes_that_its_member_has_acknowledged_or_fails() {
+    let Some(directory) = LossyDirectory::mount() else {
+        return;
+    };
+    let cluster = Cluster::prepare_direct(Kind::Keystead, 3, 0, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    cluster
+        .member(0)
+        .set_flag("--wal-dir", &directory.data().display().to_string());
+    (0..3).for_each(|member| cluster.member(member).launch());
+    cluster.ready().await;
+    cluster.move_leader(0).await;
+    let channel = cluster.channel(0);
+    let write = async || put(channel.clone(), "k", "v").await.ok();
+
+    directory.disk.slow_syncs(Duration::from_millis(400));
+    let revision = eventually("a write", write).await;
+    let saved = read_end_state(save(&mut cluster, "slow.db").as_ref());
+    assert!(saved.expect("a snapshot").revision >= revision);
+
+    directory.disk.slow_syncs(Duration::ZERO);
+    cluster.move_leader(0).await;
+    directory.disk.hang_syncs();
+    let is_acknowledged = write().await.is_some();
+    let address = cluster.member(0).address().to_string();
+    let (is_saved, said) = run(&["--endpoints", &address, "snapshot", "save", "-"]);
+    directory.disk.slow_syncs(Duration::ZERO);
+    assert!(is_acknowledged, "the followers are a quorum");
+    assert!(
+        !is_saved && said.contains("has not stored its latest writes"),
+        "{said}"
+    );
 }

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 
 use keystead_proto::etcdserverpb::kv_client::KvClient;
 use keystead_proto::etcdserverpb::maintenance_client::MaintenanceClient;
-use keystead_proto::etcdserverpb::{HashKvRequest, RangeRequest, StatusRequest, StatusResponse};
+use keystead_proto::etcdserverpb::{
+    HashKvRequest, MoveLeaderRequest, RangeRequest, StatusRequest, StatusResponse,
+};
 use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tonic::{Response, Status};
@@ -177,6 +179,22 @@ impl Cluster {
                 return leader;
             }
             self.assert_within_timeout(begin, "the members do not agree on a leader");
+            sleep(Duration::from_millis(20)).await;
+        }
+    }
+
+    /// Repeats `move-leader` until this member leads.
+    pub async fn move_leader(&self, member: usize) {
+        let attempt = async || {
+            let target_id = self.status(member).await.ok()?.header?.member_id;
+            let mut leader = MaintenanceClient::new(self.channel(self.leader().await));
+            within(leader.move_leader(MoveLeaderRequest { target_id }))
+                .await
+                .ok()
+        };
+        let begin = Instant::now();
+        while attempt().await.is_none() {
+            self.assert_within_timeout(begin, "the leadership does not move");
             sleep(Duration::from_millis(20)).await;
         }
     }

@@ -29,6 +29,7 @@ use crate::applying::replies::OneReply;
 use crate::cadence::Cadence;
 use crate::callbacks::ReplySink;
 use crate::disks::Disks;
+use crate::flushing::log_sync::until_synced;
 use crate::leading::leadership::Leadership;
 use crate::leading::transfer::LeadershipTransfer;
 use crate::member_state::MemberState;
@@ -288,8 +289,9 @@ impl Consensus {
     /// Writes everything that was applied before the call to the store.
     ///
     /// # Errors
-    /// The file system's error. The next flush tries again.
+    /// The file system's error, or a log that does not sync. The next flush tries again.
     pub async fn flush(&self) -> std::io::Result<()> {
+        until_synced(&self.0.wal, self.applied(), self.0.election_timeout).await?;
         self.0.flusher.flush().await
     }
 

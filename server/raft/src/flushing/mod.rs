@@ -2,4 +2,5 @@
 //! changes to the store, with the member as its `host`. Then the log's older entries are purged.
 
 pub(crate) mod host;
+pub(crate) mod log_sync;
 pub(crate) mod purge;

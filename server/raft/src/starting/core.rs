@@ -24,6 +24,7 @@ use crate::applying::machine::Machine;
 use crate::callbacks::Observer;
 use crate::config::Config;
 use crate::disks::Disks;
+use crate::flushing::log_sync::until_synced;
 use crate::flushing::purge::Purger;
 use crate::leading::election_backoff;
 use crate::leading::failover::Failover;
@@ -273,6 +274,15 @@ impl Core {
             tracing::warn!("the raft core panicked");
         }
         serving.abort();
+        // Commands such as `hashkv` read only the store of a stopped member.
+        let applied = self.member_state.applied();
+        if how == Stop::Cleanly
+            && until_synced(&self.wal, applied, self.config.election_timeout)
+                .await
+                .is_err()
+        {
+            tracing::warn!("stopping although the log lacks applied entries");
+        }
         self.flusher_thread.end(how == Stop::Cleanly).await;
         self.wal.closed().await;
     }
