@@ -16,7 +16,8 @@
 //!
 //! - After a start, calls wait until one read barrier has succeeded, and with `--require-auth`
 //!   until authentication is on (`server/src/member/auth/confirmation.rs`). The stored users and
-//!   roles may be stale until then. Only the routes marked `while_unconfirmed` are exempt.
+//!   roles may be stale until then. A member that knows that it does not follow the log refuses
+//!   calls for the same reason (`server/src/member/serving.rs`).
 //! - The TLS handshake rejects a revoked certificate, and its connections are closed when the
 //!   revocation is applied (`server/src/member/auth/revocation.rs`). Revocations are stored in a
 //!   role, so snapshots in etcd's format, backups and standbys carry them. A revocation covers all

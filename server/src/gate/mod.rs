@@ -90,7 +90,7 @@ fn refusal(member: &LocalMember, state: State, needs: Needs, metadata: &Metadata
     let is_go = metadata.is_grpc_go && !metadata.through_gateway;
     match state {
         State::Withdrawn(_) if is_go => unavailable(GO_REPEATS.to_owned()).into(),
-        State::Withdrawn(condition) => {
+        State::Withdrawn(condition) | State::Stale(condition) if !is_go => {
             let learner = GrpcStatus::from(Refusal::LearnerUnsupported).message;
             unavailable(format!("{} ({learner})", condition.withdrawal())).into()
         }
@@ -119,11 +119,7 @@ pub(crate) async fn until_started(member: &LocalMember, call: &mut Call) -> Resu
         _ = poll_fn(|cx| call.poll_closed(cx)) => return Err(GrpcStatus::cancelled()),
     }
 
-    // The member may have learned of a revocation just now, and not have closed the connection yet.
-    let holder = call.metadata.holder.as_deref();
-    if holder.is_some_and(|it| member.revocations.is_revoked(it)) {
-        return Err(Refusal::PermissionDenied.into());
-    }
+    member.refuse_revoked(&call.metadata)?;
     let timeout = &mut call.metadata.timeout;
     *timeout = timeout.map(|it| it.saturating_sub(arrived.elapsed()));
     Ok(())

@@ -23,6 +23,8 @@ pub(crate) enum State {
     Demoted,
     /// It leaves its clients to a healthier majority.
     Withdrawn(Condition),
+    /// It knows that it does not follow the log, so any caller may have been revoked.
+    Stale(Condition),
     /// It has not confirmed its users and roles with a quorum since its start.
     Starting,
     /// It has had no leader for some time. It cannot know whether the others have one.
@@ -36,6 +38,8 @@ pub(crate) enum Needs {
     Nothing,
     /// It inspects or repairs this member.
     Member,
+    /// It shows or disconnects this member's clients, or shows the names of keys.
+    Clients,
     /// It concerns no data, but waits for the log, as a login does.
     Log,
     /// It concerns the members, the cluster's role or the store as a whole.
@@ -69,17 +73,20 @@ impl State {
     #[rustfmt::skip]
     pub(crate) fn serves(self, needs: Needs) -> Verdict {
         use Condition::{Damaged, Full};
-        use State::{Demoted, Leaderless, Loading, Standby, Starting, Withdrawn};
+        use State::{Demoted, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
         use Verdict::{Current, Grpc, Later, No, Yes};
         let row = match self {
-            //                         Nothing Member Log     Cluster Whole  Data   Events Leases Primary
-            Standby =>                    [Yes, Yes,   Yes,     Yes,   Yes,   Yes,   Yes,   No,    No],
-            Loading { is_whole: true } => [Yes, Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
-            Loading { .. } | Demoted =>   [Yes, Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
-            Withdrawn(Full | Damaged) =>  [Yes, Yes,   Current, No,    No,    No,    No,    Grpc,  No],
-            Withdrawn(_) =>               [Yes, Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
-            Starting =>                   [Yes, Later, Later,   Later, Later, Later, Later, Later, Later],
-            Leaderless =>                 [Yes, Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
+            //                         Nothing Member Clients Log    Cluster Whole  Data   Events Leases Primary
+            Standby =>                    [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Yes,   No,    No],
+            Loading { is_whole: true } => [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
+            Loading { .. } | Demoted =>   [Yes, Yes,   Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
+            Withdrawn(Full | Damaged) =>  [Yes, Yes,   Yes,   Current, No,    No,    No,    No,    Grpc,  No],
+            Withdrawn(_) =>               [Yes, Yes,   Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
+            Stale(Damaged) =>             [Yes, Yes,   No,    No,      No,    No,    No,    No,    No,    No],
+            // A lag may end in seconds, but a lease that has expired does not return.
+            Stale(_) =>                   [Yes, Yes,   No,    No,      No,    No,    No,    No,    Yes,   No],
+            Starting =>                   [Yes, Later, Later, Later,   Later, Later, Later, Later, Later, Later],
+            Leaderless =>                 [Yes, Yes,   Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
         };
         row[needs as usize]
     }
@@ -90,7 +97,7 @@ impl State {
             Self::Standby => Some(Role::Standby),
             Self::Loading { .. } => Some(Role::Loading),
             Self::Demoted => Some(Role::Demoted),
-            Self::Withdrawn(_) | Self::Starting | Self::Leaderless => None,
+            Self::Withdrawn(_) | Self::Stale(_) | Self::Starting | Self::Leaderless => None,
         }
     }
 
@@ -101,6 +108,8 @@ impl State {
             Self::Withdrawn(_) => Reception::Evict,
             Self::Demoted => Reception::Close,
             Self::Starting => Reception::Hold,
+            // The member also withdraws if its clients have a better place.
+            Self::Stale(_) => Reception::Open,
             _ if prefers_failover => Reception::Hold,
             Self::Leaderless => Reception::GoAway,
             Self::Standby | Self::Loading { .. } => Reception::Open,
@@ -110,10 +119,11 @@ impl State {
 
 impl LocalMember {
     /// The states that apply, in the order in which they refuse. Reads only atomics if none does.
-    pub(crate) fn states(&self) -> [Option<State>; 4] {
+    pub(crate) fn states(&self) -> [Option<State>; 5] {
         [
             self.role_state(),
             self.consensus.withdrawn().map(State::Withdrawn),
+            self.consensus.stale().map(State::Stale),
             (!self.is_auth_confirmed()).then_some(State::Starting),
             self.is_leaderless().then_some(State::Leaderless),
         ]

@@ -58,7 +58,7 @@ impl Cluster {
         request: MemberAddRequest,
     ) -> Result<MemberAddResponse, GrpcStatus> {
         let peer_urls = peer_urls::checked(&request.peer_urls)?;
-        self.local.require_root(metadata).await?;
+        self.local.require_current_root(metadata).await?;
         let added = Member {
             id: added_member_id(&peer_urls, unix_secs()),
             peer_urls,
@@ -80,7 +80,7 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberRemoveRequest,
     ) -> Result<MemberRemoveResponse, GrpcStatus> {
-        let caller = self.local.require_root(metadata).await?;
+        let caller = self.local.require_current_root(metadata).await?;
         let revocation = self.local.revoke_on_removal(&caller, request.id).await?;
         let removal = MemberChange::Remove(request.id);
         let removed = self.change(metadata, removal).await;
@@ -98,7 +98,7 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberUpdateRequest,
     ) -> Result<MemberUpdateResponse, GrpcStatus> {
-        self.local.require_root(metadata).await?;
+        self.local.require_current_root(metadata).await?;
         let update = MemberChange::Update {
             id: request.id,
             peer_urls: peer_urls::checked(&request.peer_urls)?,
@@ -113,7 +113,7 @@ impl Cluster {
         metadata: &Metadata,
         request: MemberPromoteRequest,
     ) -> Result<MemberPromoteResponse, GrpcStatus> {
-        self.local.require_root(metadata).await?;
+        self.local.require_current_root(metadata).await?;
         let promotion = MemberChange::Promote(request.id);
         let members = self.change(metadata, promotion).await?;
         let header = self.header();

@@ -176,9 +176,10 @@ impl Maintenance {
 
     /// Returns the alarms of one kind, or all alarms for NONE. Reading them needs no log entry.
     async fn alarms(&self, kind: i32) -> Result<AlarmResponse, GrpcStatus> {
-        // A member that has withdrawn may never catch up, and must still say why.
-        if self.member.consensus.withdrawn().is_none() {
-            self.member.consensus.read_barrier().await?;
+        // A withdrawn or stale member may never catch up, and must still say why.
+        let consensus = &self.member.consensus;
+        if consensus.withdrawn().or(consensus.stale()).is_none() {
+            consensus.read_barrier().await?;
         }
         let matches = |alarm: &AlarmMember| kind == AlarmType::None as i32 || alarm.alarm == kind;
         let alarms = self

@@ -163,11 +163,11 @@ static ROUTES: &[Route] = &[
         .needs(Needs::Cluster),
 
     unary("/keystead.top.Top/Load", |s, call| serve(call, &s.top, Top::load))
-        .gateway(&["keystead/top/load"]).on_learners().needs(Needs::Member),
+        .gateway(&["keystead/top/load"]).on_learners().needs(Needs::Clients),
     unary("/keystead.top.Top/Space", |s, call| serve(call, &s.top, Top::space))
-        .gateway(&["keystead/top/space"]).on_learners().needs(Needs::Member),
+        .gateway(&["keystead/top/space"]).on_learners().needs(Needs::Clients),
     unary("/keystead.top.Top/Disconnect", |s, call| s.top.disconnect(call))
-        .gateway(&["keystead/top/disconnect"]).on_learners().needs(Needs::Member),
+        .gateway(&["keystead/top/disconnect"]).on_learners().needs(Needs::Clients),
 
     unary("/grpc.health.v1.Health/Check", |_, call| health::check(call)).needs(Needs::Nothing),
     server_stream("/grpc.health.v1.Health/Watch", |_, call| health::watch(call)).needs(Needs::Nothing),

@@ -20,10 +20,10 @@ use keystead_tests::{Cluster, Kind, Unary, eventually, kinds, optional_oracle};
 use tonic::{Code, Status};
 
 /// The value that the test writes, and what it changes this value to on one member's disk.
-const WRITTEN: &[u8] = b"as it was written";
+pub const WRITTEN: &[u8] = b"as it was written";
 const ALTERED: &[u8] = b"as it was altered";
 const KEY: &str = "k";
-const DATA_FILE: &str = "member/store/env-00000001/data.mdb";
+pub const DATA_FILE: &str = "member/store/env-00000001/data.mdb";
 
 /// Runs a test on a new cluster of three members of each of the [`kinds`].
 async fn on_each(arguments: &[&str], test: impl AsyncFn(&mut Cluster)) {
@@ -141,7 +141,7 @@ fn alter_rows(store: &Path) {
 }
 
 /// Alters the value in a file without updating checksums.
-fn alter_bytes(file: &Path) {
+pub fn alter_bytes(file: &Path) {
     let mut altered = 0;
     let content = replaced(&fs::read(file).expect("the file is readable"), &mut altered);
     assert!(altered > 0, "the value is not in {}", file.display());

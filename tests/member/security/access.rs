@@ -6,9 +6,12 @@ use std::time::Duration;
 use futures::future::join_all;
 use keystead_client::Kind;
 use keystead_tests::{Deployment, eventually};
+use rustix::process::Signal;
 
 use super::caller::{Caller, NO_RESPONSE, Outcome};
 use super::methods::{DIAGNOSTIC, DISRUPTIVE, Method, Needs};
+use crate::corruption::{DATA_FILE, WRITTEN, alter_bytes};
+use crate::power::disk::LossyDirectory;
 
 /// The value of the key `secret`.
 const SECRET: &str = "only-root-reads-this";
@@ -63,6 +66,10 @@ enum State {
     Standby,
     Promoted,
     Restored,
+    /// Damage had stopped it before the deletions and revocations.
+    Damaged,
+    /// Its log has hung since before them.
+    Hung,
 }
 
 #[tokio::test]
@@ -74,9 +81,7 @@ async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
     for number in [1, 2] {
         site.until_served("admin", number).await;
     }
-    site.run("user delete deleted");
-    site.run("user delete deleted-http");
-    site.run("cert revoke cluster revoked revoked-http");
+    revoke_callers(&site);
     site.until_served("admin", 1).await;
     check(&site, &site.host(1), State::Primary).await;
 
@@ -120,9 +125,7 @@ async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
 async fn no_caller_exceeds_its_permissions_at_a_learner() {
     let mut site = Deployment::running(1).await;
     add_callers(&site);
-    site.run("user delete deleted");
-    site.run("user delete deleted-http");
-    site.run("cert revoke cluster revoked revoked-http");
+    revoke_callers(&site);
     site.run(&format!("cert member cluster {}", site.host(2)));
     site.configure(2, "auto-promote: false");
     site.start(2);
@@ -135,6 +138,90 @@ async fn no_caller_exceeds_its_permissions_at_a_learner() {
     };
     eventually("the learner to catch up", read).await;
     check(&site, &site.host(2), State::Learner).await;
+}
+
+#[tokio::test]
+async fn no_caller_exceeds_its_permissions_at_a_damaged_member() {
+    let mut site = Deployment::running(3).await;
+    add_callers(&site);
+    site.client("admin", 3)
+        .put("damaged", WRITTEN)
+        .await
+        .expect("a write");
+    site.member(3).signal(Signal::TERM);
+    site.member(3).ended().await;
+    site.kill(3);
+    alter_bytes(&site.path("m3/data").join(DATA_FILE));
+    site.start(3);
+    site.until_served("revoked", 3).await;
+
+    site.run(&format!(
+        "--endpoints {} put damaged next --prev-kv",
+        site.host(1)
+    ));
+    revoke_callers(&site);
+    check_stale(&mut site, State::Damaged).await;
+}
+
+#[tokio::test]
+#[ignore = "needs FUSE"]
+async fn no_caller_exceeds_its_permissions_at_a_member_whose_log_hangs() {
+    let Some(directory) = LossyDirectory::mount() else {
+        return;
+    };
+    let mut site = Deployment::init(3);
+    site.configure(3, &format!("wal-dir: {}", directory.data().display()));
+    (1..=3).for_each(|number| site.start(number));
+    for number in 1..=3 {
+        site.until_served("admin", number).await;
+    }
+    add_callers(&site);
+    site.until_printed("move-leader m2", "transferred").await;
+    let deleted = Caller::connect(&site.path("deleted"), &site.host(3), RESPONSE_LIMIT).await;
+    let id = site
+        .client("admin", 3)
+        .put("current", "")
+        .await
+        .expect("a write")
+        .header
+        .member_id;
+
+    let _hang = Hang::of(&directory);
+    // The member applies entries without its disk, until it must store the vote of a new term.
+    site.until_printed(
+        &format!(
+            "--endpoints {},{} move-leader m1",
+            site.host(1),
+            site.host(2)
+        ),
+        "transferred",
+    )
+    .await;
+    revoke_callers(&site);
+    let update = format!(r#"{{"ID": "{id}", "peerURLs": ["{}"]}}"#, site.peer_url(4));
+    deleted
+        .grpc("/etcdserverpb.Cluster/MemberUpdate", &update)
+        .await
+        .expect_err("the user is deleted");
+    let members = site.run(&format!("--endpoints {} member list", site.host(1)));
+    assert!(!members.contains(&site.peer_url(4)), "{members}");
+    check_stale(&mut site, State::Hung).await;
+}
+
+/// Keeps a disk's syncs waiting. A member cannot exit before this is dropped.
+struct Hang<'a>(&'a LossyDirectory);
+
+impl<'a> Hang<'a> {
+    fn of(directory: &'a LossyDirectory) -> Self {
+        directory.disk.hang_syncs();
+        Self(directory)
+    }
+}
+
+impl Drop for Hang<'_> {
+    fn drop(&mut self) {
+        self.0.disk.slow_syncs(Duration::ZERO);
+    }
 }
 
 #[tokio::test]
@@ -204,6 +291,39 @@ fn add_callers(site: &Deployment) {
     }
 }
 
+/// Uses only the first member.
+fn revoke_callers(site: &Deployment) {
+    for words in [
+        "user delete deleted",
+        "user delete deleted-http",
+        "cert revoke cluster revoked revoked-http",
+    ] {
+        site.run(&format!("--endpoints {} {words}", site.host(1)));
+    }
+}
+
+/// Checks the third member while it is withdrawn, and when the quorum needs it.
+async fn check_stale(site: &mut Deployment, state: State) {
+    let (admin, host) = (site.path("admin"), site.host(3));
+    let is_stale = async || {
+        let caller = Caller::connect(&admin, &host, RESPONSE_LIMIT).await;
+        let refusal = caller.grpc("/keystead.top.Top/Space", "{}").await.err()?;
+        refusal.find("out of service")
+    };
+    eventually("the member to distrust its users", is_stale).await;
+    check(site, &host, state).await;
+
+    site.kill(2);
+    let is_needed = async || {
+        site.log(3)
+            .lines()
+            .rfind(|it| it.contains("\"condition\":"))?
+            .find("is not fit")
+    };
+    eventually("the end of the withdrawal", is_needed).await;
+    check(site, &host, state).await;
+}
+
 /// Another cluster of one member, which the profiles of `site` can reach.
 fn with_certificates_of(site: &Deployment) -> Deployment {
     let other = Deployment::init(1);
@@ -233,7 +353,8 @@ async fn check_caller(
     most: Option<Needs>,
     methods: &[Method],
 ) -> Vec<String> {
-    let has_quorum = !matches!(state, State::Starting | State::NoQuorum);
+    let is_stale = matches!(state, State::Starting | State::Damaged | State::Hung);
+    let has_quorum = !is_stale && state != State::NoQuorum;
     let limit = if has_quorum { RESPONSE_LIMIT } else { SILENCE };
     let caller = Caller::connect(&site.path(profile), host, limit).await;
     let uses_gateway = profile.ends_with("-http");
@@ -243,12 +364,12 @@ async fn check_caller(
         false => most,
     };
     // A member that has not caught up cannot know of the revocation.
-    let is_unaware = state == State::Starting && profile != "../no-certificate";
+    let is_unaware = is_stale && profile != "../no-certificate";
 
     let calls = methods.iter().map(async |method| {
         let is_permitted = most >= Some(method.needs);
         if (is_permitted && method.is_among(&DISRUPTIVE))
-            || (is_unaware && method.is_among(&DIAGNOSTIC))
+            || (is_unaware && is_served_while_stale(method, state))
         {
             return Vec::new();
         }
@@ -260,18 +381,16 @@ async fn check_caller(
         } else {
             outcomes.push(caller.grpc(method.path, &method.request).await);
         }
-        let is_expected =
-            |outcome: &Outcome| match (is_permitted && state != State::Starting, state) {
-                (true, _) => {
-                    !is_denial(outcome) && (!has_quorum || *outcome != Err(NO_RESPONSE.to_owned()))
-                }
-                // Where the method is served, the reason must be the caller.
-                (false, State::Primary | State::Promoted | State::Restored) if most.is_some() => {
-                    is_denial(outcome)
-                        || (method.is_among(&["Auth/AuthDisable"]) && outcome.is_err())
-                }
-                (false, _) => is_denial(outcome) || outcome.is_err(),
-            };
+        let is_expected = |outcome: &Outcome| match (is_permitted && !is_stale, state) {
+            (true, _) => {
+                !is_denial(outcome) && (!has_quorum || *outcome != Err(NO_RESPONSE.to_owned()))
+            }
+            // Where the method is served, the reason must be the caller.
+            (false, State::Primary | State::Promoted | State::Restored) if most.is_some() => {
+                is_denial(outcome) || (method.is_among(&["Auth/AuthDisable"]) && outcome.is_err())
+            }
+            (false, _) => is_denial(outcome) || outcome.is_err(),
+        };
         outcomes.retain(|outcome| !is_expected(outcome));
         Vec::from_iter(
             outcomes
@@ -288,7 +407,7 @@ async fn check_caller(
     let (calls, routes) = tokio::join!(join_all(calls), join_all(routes));
 
     // The member serves what is permitted, so the refusals above are no accident.
-    if most >= Some(Needs::OwnKey) && state != State::Starting {
+    if most >= Some(Needs::OwnKey) && !is_stale {
         let read = methods
             .iter()
             .find(|it| it.needs == Needs::OwnKey)
@@ -300,6 +419,14 @@ async fn check_caller(
         eventually(&format!("{state:?} to serve {profile}"), served).await;
     }
     [calls, routes].concat().concat()
+}
+
+fn is_served_while_stale(method: &Method, state: State) -> bool {
+    let lists_alarms = method.is_among(&["Maintenance/Alarm"]) && method.needs == Needs::User;
+    let is_repair = lists_alarms || method.is_among(&["Maintenance/Defragment"]);
+    method.is_among(&DIAGNOSTIC)
+        || (state != State::Starting && is_repair)
+        || (state == State::Hung && method.is_among(&["Lease/LeaseKeepAlive"]))
 }
 
 /// A watch reports a denial in a response.

@@ -33,6 +33,13 @@ impl Consensus {
         is_withdrawn.then(|| self.condition())
     }
 
+    /// Why this member's users and roles may be stale, if it knows that it does not follow the log.
+    /// Reads an atomic if not.
+    pub fn stale(&self) -> Option<Condition> {
+        let is_stale = self.0.member_state.is_stale.load(Ordering::Relaxed);
+        is_stale.then(|| self.condition())
+    }
+
     /// The alarms that follow from the members' current conditions, and are not stored.
     pub fn derived_alarms(&self) -> Vec<AlarmMember> {
         self.0.member_state.health.borrow().alarms.clone()

@@ -17,6 +17,8 @@ pub struct Health {
     pub condition: Condition,
     /// It cannot serve, and leaves its clients to a quorum that is in better condition.
     pub is_withdrawn: bool,
+    /// It knows that it does not follow the log, so its users and roles may have been revoked.
+    pub(crate) is_stale: bool,
     /// It lags or has withdrawn, so a client that waits for events must use another member.
     pub closes_streams: bool,
     /// Whether each of [`Disk::ALL`] is slow or hung.
@@ -35,6 +37,7 @@ pub(crate) struct Facts {
     pub(crate) speeds: [Speed; 2],
     /// How long the oldest entry that another leader has committed has been unapplied.
     pub(crate) lag: Duration,
+    pub(crate) is_auth_enabled: bool,
 }
 
 /// Makes a condition worsen at once, and improve after a quiet time that doubles with each relapse.
@@ -43,6 +46,8 @@ pub(crate) struct Assessment {
     lag_limit: Duration,
     /// For each of [`Disk::ALL`], and for the lag.
     recoveries: [Backoff; 3],
+    /// The lag has reached its limit beside a quorum. A quorum loss also leaves entries unapplied.
+    is_left_behind: bool,
 }
 
 impl Assessment {
@@ -52,6 +57,7 @@ impl Assessment {
             me,
             lag_limit: hung_after(election_timeout),
             recoveries: [Backoff::new(quiet, 8 * quiet); 3],
+            is_left_behind: false,
         }
     }
 
@@ -62,6 +68,7 @@ impl Assessment {
             faults,
             speeds,
             lag,
+            is_auth_enabled,
         } = *facts;
         let stalled = Disk::ALL.map(|disk| {
             let speed = speeds[disk as usize];
@@ -89,11 +96,18 @@ impl Assessment {
 
         let cannot_serve = is_behind || condition == Condition::Hung || condition.alarm().is_some();
         let is_withdrawn = cannot_serve && table.best_quorum() > Some(condition.grade());
+        self.is_left_behind =
+            lag >= self.lag_limit && (self.is_left_behind || table.best_quorum().is_some());
+        let has_other_voters = table.voters().iter().flatten().any(|it| *it != self.me);
+        // Damage lasts, so the others may have enabled authentication since.
+        let is_stale =
+            faults.cannot_apply && has_other_voters || self.is_left_behind && is_auth_enabled;
         let is_stored = table.stores_alarms() && !faults.cannot_apply;
         Health {
             condition,
             is_withdrawn,
-            closes_streams: is_withdrawn || is_behind,
+            is_stale,
+            closes_streams: is_withdrawn || is_behind || is_stale,
             stalled,
             alarms: if is_stored {
                 Vec::new()

@@ -162,6 +162,39 @@ fn members_that_lag_together_keep_their_clients() {
 }
 
 #[test]
+fn a_member_is_stale_while_it_knows_that_others_have_continued_without_it() {
+    let mut assessment = Assessment::new(1, SECOND);
+    let table = |has_quorum| match has_quorum {
+        true => cluster(&[Fit; 3]),
+        false => cluster(&[Fit; 3]).down(2).down(3),
+    };
+    for (step, lag_secs, has_quorum, is_auth_enabled, expected) in [
+        ("a short lag", 4, true, true, false),
+        ("a quorum loss", 9, false, true, false),
+        ("no users", 9, true, false, false),
+        ("left behind", 9, true, true, true),
+        ("a later quorum loss", 9, false, true, true),
+        ("caught up", 0, true, true, false),
+    ] {
+        let facts = Facts {
+            lag: lag_secs * SECOND,
+            is_auth_enabled,
+            ..Facts::default()
+        };
+        assert_eq!(
+            assessment.assess(&facts, &mut table(has_quorum)).is_stale,
+            expected,
+            "{step}"
+        );
+    }
+
+    let mut facts = Facts::default();
+    facts.faults.cannot_apply = true;
+    assert!(assessment.assess(&facts, &mut table(false)).is_stale);
+    assert!(!assessment.assess(&facts, &mut cluster(&[Fit])).is_stale);
+}
+
+#[test]
 fn a_disk_is_slow_only_beside_a_quorum_that_has_shown_to_be_faster() {
     let fit = || cluster(&[Fit; 3]);
     for (case, mut table, secs, expected) in [

@@ -64,8 +64,9 @@ pub(crate) struct MemberState {
     /// Notifies the monitor that another member has a new report.
     pub(crate) peer_changed: Notify,
     pub(crate) health: watch::Sender<Health>,
-    /// A copy from `health`, which every call reads.
+    /// Copies from `health`, which every call reads.
     pub(crate) is_withdrawn: AtomicBool,
+    pub(crate) is_stale: AtomicBool,
     pub(crate) suspends: SuspendDetector,
     pub(crate) transfers: Transfers,
     pub(crate) tails: Tails,
@@ -122,6 +123,7 @@ impl MemberState {
             peer_changed: Notify::new(),
             health: watch::Sender::default(),
             is_withdrawn: AtomicBool::new(false),
+            is_stale: AtomicBool::new(false),
             suspends: SuspendDetector::new(),
             transfers: Transfers::default(),
             retention: OnceLock::new(),

@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use futures::FutureExt as _;
-use keystead_mvcc::Store;
 use keystead_proto::peer::Ping;
+use keystead_state::Reader;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::{LogIdOptionExt as _, LogIndexOptionExt as _};
 
@@ -28,7 +28,7 @@ pub(crate) struct Monitor {
     pub(crate) raft: Raft,
     pub(crate) peers: Peers,
     pub(crate) disks: Arc<Disks>,
-    pub(crate) store: Store,
+    pub(crate) reader: Reader,
     pub(crate) queue: Arc<ProposalQueue>,
 }
 
@@ -76,8 +76,12 @@ impl Monitor {
     }
 
     fn sample(&self, facts: &mut Facts, interval: Duration, damaged_reads: &mut u64) {
-        let (state, counters) = (&self.peers.shared.member_state, self.store.counters());
+        let (state, counters) = (
+            &self.peers.shared.member_state,
+            self.reader.store().counters(),
+        );
         facts.now += interval;
+        facts.is_auth_enabled = self.reader.auth_enabled();
         // A flush may have many transactions, and each of them is progress.
         let flushing = state
             .metrics
@@ -137,6 +141,7 @@ impl Monitor {
         self.queue
             .set_block(Block::of(&health.alarms, facts.faults.cannot_apply));
         state.is_withdrawn.store(health.is_withdrawn, Relaxed);
+        state.is_stale.store(health.is_stale, Relaxed);
         if *state.health.borrow() != health {
             log(&health, &state.health.send_replace(health.clone()));
         }

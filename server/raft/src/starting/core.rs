@@ -191,7 +191,7 @@ impl Core {
             raft: raft.clone(),
             peers: peers.clone(),
             disks: self.disks.clone(),
-            store: self.reader.store().clone(),
+            reader: self.reader.clone(),
             queue: self.queue.clone(),
         };
         let monitor = spawn(monitor.run());

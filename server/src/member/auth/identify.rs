@@ -112,4 +112,36 @@ impl LocalMember {
         caller.permit(&self.reader, |auth, caller| auth.permit_admin(caller.user))?;
         Ok(caller)
     }
+
+    /// Like [`LocalMember::require_root`], by the cluster's current users and revocations. It is
+    /// for changes whose log entry has no user that could be checked when it is applied.
+    ///
+    /// # Errors
+    /// Also those of a read barrier.
+    pub(crate) async fn require_current_root(
+        &self,
+        metadata: &Metadata,
+    ) -> Result<Caller, Refusal> {
+        let consensus = &self.consensus;
+        let may_have_users =
+            self.reader.auth_enabled() || consensus.applied() < consensus.leader_committed();
+        // Without a leader, the change itself fails at once.
+        if may_have_users && consensus.status().leader != 0 {
+            consensus.read_barrier().await?;
+            self.refuse_revoked(metadata)?;
+        }
+        self.require_root(metadata).await
+    }
+
+    /// For a call that has waited for the log. The member may have learned of a revocation just
+    /// now, and not have closed the connection yet.
+    ///
+    /// # Errors
+    /// [`Refusal::PermissionDenied`].
+    pub(crate) fn refuse_revoked(&self, metadata: &Metadata) -> Result<(), Refusal> {
+        match metadata.holder.as_deref() {
+            Some(holder) if self.revocations.is_revoked(holder) => Err(Refusal::PermissionDenied),
+            _ => Ok(()),
+        }
+    }
 }
