@@ -238,6 +238,9 @@ pub struct Ping {
     /// The sender's condition or connections have changed, so the receiver should ping it.
     #[prost(bool, tag = "4")]
     pub changed: bool,
+    /// An operator has chosen the receiver as the leader of this term.
+    #[prost(uint64, tag = "5")]
+    pub chosen_term: u64,
 }
 /// A test of the links from the receiver to other members.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

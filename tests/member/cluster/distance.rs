@@ -11,6 +11,8 @@ use super::put;
 /// With the default timers, the last confirmation of a majority is no longer valid for the leader
 /// after this time.
 const IDLE: Duration = Duration::from_millis(800);
+/// Long enough for the members to measure a distance, and for a distant leader to hand over.
+const PINGS: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_700_ms_apart_accept_writes_after_an_idle_time() {
@@ -42,6 +44,42 @@ async fn accept_writes_after_an_idle_time(round_trip_ms: u64, timers: &[&str]) {
             written.send(cluster.channel(key)).await.ok()?;
         }
         Some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_far_member_leads_only_by_the_choice_of_an_operator() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &[]).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    // Among equals, the highest id becomes the successor.
+    let mut members = Vec::new();
+    for member in 0..3 {
+        let header = cluster.status(member).await.expect("a status").header;
+        members.push((header.expect("a header").member_id, member));
+    }
+    members.sort();
+    let (near, far) = (members[0].1, members[2].1);
+    cluster
+        .network()
+        .isolate(far, Link::Slow(Duration::from_millis(150)));
+    // Only a distance that has lasted since the election counts at this ratio.
+    cluster
+        .network()
+        .set_between(near, members[1].1, Link::Slow(Duration::from_millis(3)));
+    cluster.move_leader(near).await;
+    sleep(PINGS).await;
+
+    cluster.move_leader(far).await;
+    sleep(PINGS).await;
+    assert!(!cluster.member(far).log().contains("closer to a quorum"));
+
+    cluster.move_leader(near).await;
+    cluster.member(near).kill();
+    cluster.leader().await;
+    cluster.member(near).restart().await;
+    eventually("a leader at the main site", async || {
+        (cluster.leader().await != far).then_some(())
     })
     .await;
 }

@@ -11,7 +11,7 @@ pub(crate) struct Rank {
     /// The worst grade in the best quorum that includes it. `None` if it reaches no quorum.
     pub(crate) quorum: Option<Grade>,
     pub(crate) can_lead: bool,
-    /// How many members would follow it.
+    /// How many voters would follow it.
     pub(crate) reach: usize,
     /// No other voter is far closer to a quorum.
     pub(crate) is_near: bool,

@@ -16,13 +16,18 @@ use crate::types::type_config::StoredMembership;
 pub(crate) const FASTER: u32 = 4;
 /// A voter is distant if another one would commit this many times faster.
 const CLOSER: u32 = 50;
-/// What a commit takes besides its round trip. It keeps a round trip under 100 ms from counting.
+/// A leader whose commits have taken this long throughout its term is at another site than its
+/// quorum. Load does not explain that.
+const REMOTE_COMMIT: Duration = Duration::from_millis(20);
+/// What a commit takes besides its round trip. It keeps the round trips within a site from counting.
 const LOCAL_COMMIT: Duration = Duration::from_millis(2);
 
 #[derive(Default)]
 pub(crate) struct Table {
     pub(crate) membership: Arc<StoredMembership>,
     pub(crate) reports: BTreeMap<u64, Report>,
+    /// This member's shortest round trips while it has led, or else its latest ones.
+    pub(crate) shortest_round_trips: BTreeMap<u64, Duration>,
 }
 
 /// What a member says about itself.
@@ -135,32 +140,72 @@ impl Table {
         ranks.iter().filter_map(better).collect()
     }
 
+    /// The voters at a better site than this member, `me`, which leads.
+    pub(crate) fn closer_leaders(&self, me: u64) -> BTreeMap<u64, Reason> {
+        let own = self.commit_time(me, &self.shortest_round_trips, |_| true);
+        let Some(own) = own.filter(|it| *it >= REMOTE_COMMIT && self.is_calm()) else {
+            return BTreeMap::new();
+        };
+        let ranks = self.ranks();
+        let is_closer = |id: &u64| {
+            ranks.get(id) >= ranks.get(&me)
+                && self.latency(*id).is_some_and(|it| FASTER * it <= own)
+        };
+        let others = ranks.keys().copied().filter(|id| *id != me);
+        others
+            .filter(is_closer)
+            .map(|id| (id, Reason::Distance))
+            .collect()
+    }
+
     /// About how long a commit would take if `leader` led. `None` if that is not known.
     pub(crate) fn latency(&self, leader: u64) -> Option<Duration> {
-        let links = &self
-            .reports
-            .get(&leader)
-            .filter(|it| !it.is_earlier_release)?
-            .links;
+        let able = self.able(|_, _| true);
+        self.commit_time(leader, self.round_trips(leader)?, |id| able.contains(id))
+    }
+
+    /// The latency once all connected members are fit again, as after the restart of one.
+    pub(crate) fn distance(&self, leader: u64) -> Option<Duration> {
+        self.commit_time(leader, self.round_trips(leader)?, |_| true)
+    }
+
+    fn round_trips(&self, id: u64) -> Option<&BTreeMap<u64, Duration>> {
+        let report = self.reports.get(&id).filter(|it| !it.is_earlier_release)?;
+        Some(&report.links)
+    }
+
+    fn commit_time(
+        &self,
+        leader: u64,
+        round_trips: &BTreeMap<u64, Duration>,
+        counts: impl Fn(&u64) -> bool,
+    ) -> Option<Duration> {
         let suffices = |limit: &&Duration| {
-            let within =
-                |id, _: &Report| id == leader || links.get(&id).is_some_and(|it| it <= *limit);
-            is_quorum(self.voters(), &self.able(within))
+            let within = round_trips
+                .iter()
+                .filter(|it| it.1 <= *limit)
+                .map(|it| *it.0);
+            is_quorum(
+                self.voters(),
+                &Vec::from_iter(within.chain([leader]).filter(&counts)),
+            )
         };
-        Some(*links.values().filter(suffices).min()? + LOCAL_COMMIT)
+        Some(*round_trips.values().filter(suffices).min()? + LOCAL_COMMIT)
+    }
+
+    /// A member that catches up fills the link of any leader, and lengthens its round trips.
+    fn is_calm(&self) -> bool {
+        self.reports
+            .values()
+            .all(|it| it.condition != Condition::Behind)
     }
 
     fn ranks_by(&self, grade: &dyn Fn(u64) -> Grade) -> BTreeMap<u64, Rank> {
-        // A member that catches up fills the link of any leader, and lengthens its round trips.
-        let is_calm = self
-            .reports
-            .values()
-            .all(|it| it.condition != Condition::Behind);
         let best = self
             .voting()
             .filter_map(|(id, _)| self.latency(id))
             .min()
-            .filter(|_| is_calm);
+            .filter(|_| self.is_calm());
         let rank = |(id, report)| {
             let mut rank = Rank::of(id, &self.reached(id, report), self.voters(), grade);
             rank.is_near = best.is_none_or(|best| self.latency(id) < Some(CLOSER * best));
@@ -174,18 +219,19 @@ impl Table {
         reports.filter(|(id, _)| self.is_voter(*id))
     }
 
-    /// A link counts only if it works both ways, because a follower forwards its requests.
+    /// The voters that would follow `id`. A link counts only if it works both ways, because a
+    /// follower forwards its requests.
     fn reached(&self, id: u64, report: &Report) -> Vec<u64> {
         let calls_back = |other: &u64| match self.reports.get(other) {
             // The earliest releases report no links.
             Some(it) => it.links.contains_key(&id) || it.is_earlier_release && it.links.is_empty(),
-            None => self.membership.membership().get_node(other).is_some(),
+            None => true,
         };
         report
             .links
             .keys()
             .copied()
-            .filter(calls_back)
+            .filter(|it| self.is_voter(*it) && calls_back(it))
             .chain([id])
             .collect()
     }

@@ -42,6 +42,7 @@ fn cluster(conditions: &[Condition]) -> Table {
     Table {
         membership: Arc::new(StoredMembership::new(None, membership)),
         reports: reports.collect(),
+        ..Table::default()
     }
 }
 
@@ -67,6 +68,20 @@ impl Table {
             .fold(self, |it, from| it.cut(from, id))
     }
 
+    fn learner(mut self, id: u64) -> Self {
+        let nodes = BTreeMap::from_iter(self.reports.keys().map(|it| (*it, MemberInfo::default())));
+        let voters = nodes.keys().copied().filter(|it| *it != id).collect();
+        let membership = Membership::new(vec![voters], nodes).unwrap();
+        self.membership = Arc::new(StoredMembership::new(None, membership));
+        self
+    }
+
+    /// Member 1 has had the current round trips in its term, and no shorter ones.
+    fn measured(mut self) -> Self {
+        self.shortest_round_trips = self.reports[&1].links.clone();
+        self
+    }
+
     fn distant(mut self, id: u64, millis: u64) -> Self {
         for (from, report) in &mut self.reports {
             let far = report
@@ -89,11 +104,12 @@ fn a_leader_hands_over_only_if_the_cluster_gains_and_its_successor_stays() {
         ("healthy", fit(), None),
         ("a follower is down", fit().down(3), None),
         ("a follower is full", cluster(&[Fit, Full, Fit]), None),
-        ("in another region", fit().distant(1, 90), None),
+        ("delayed by its load", fit().distant(1, 90), None),
         ("all are far apart", fit().distant(1, 700).distant(2, 700), None),
         ("far away", fit().distant(1, 300), Some((3, Distance))),
         ("busy with a catch-up", cluster(&[Fit, Behind, Fit]).distant(1, 300), None),
         ("a follower cannot call it", fit().cut(3, 1), Some((2, Reach))),
+        ("a learner cannot call it", cluster(&[Fit; 4]).learner(4).cut(4, 1), None),
         ("only a hung member reaches all", cluster(&[Fit, Hung, Fit]).cut(1, 3), None),
         ("slow, but every quorum needs it", leader(Slow).cut(2, 3), None),
         ("hung beside a distant follower", leader(Hung).distant(3, 450), Some((3, Health))),
@@ -113,6 +129,34 @@ fn a_leader_hands_over_only_if_the_cluster_gains_and_its_successor_stays() {
             "{case}"
         );
     }
+}
+
+#[test]
+fn a_leader_leaves_a_far_site_but_not_its_load() {
+    let fit = || cluster(&[Fit; 3]);
+    #[rustfmt::skip]
+    let cases = [
+        ("at the far site", fit().distant(1, 80).measured(), &[2, 3][..]),
+        ("at the main site", fit().distant(3, 80).measured(), &[]),
+        ("in another zone", fit().distant(1, 10).measured(), &[]),
+        ("delayed by its load", fit().measured().distant(1, 80), &[]),
+        ("the main site has no quorum", fit().distant(1, 80).measured().down(2), &[]),
+        ("one there is slow", cluster(&[Fit, Slow, Fit]).distant(1, 80).measured(), &[3]),
+    ];
+    for (case, table, expected) in cases {
+        assert_eq!(
+            Vec::from_iter(table.closer_leaders(1).into_keys()),
+            expected,
+            "{case}"
+        );
+    }
+}
+
+#[test]
+fn the_neighbour_of_a_restarting_leader_is_its_closest_successor() {
+    let table = cluster(&[Stopping, Fit, Fit]).distant(3, 80);
+    assert_eq!(table.latency(2), table.latency(3));
+    assert!(table.distance(2).unwrap() < table.distance(3).unwrap());
 }
 
 #[test]

@@ -8,6 +8,7 @@
 //! several times faster. So the leader stays if all links are equally slow.
 
 use std::ops::Range;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use keystead_proto::peer::{LinkProbe, Ping};
@@ -108,8 +109,13 @@ impl Handover {
         evidence: &mut Evidence,
         own: Condition,
     ) -> Option<(u64, Reason)> {
-        let me = self.peers.shared.me.member_id;
-        let better = self.table().better_leaders(me);
+        let state = &self.peers.shared.member_state;
+        let me = state.member_id;
+        let mut better = self.table().closer_leaders(me);
+        better.extend(self.table().better_leaders(me));
+        if state.chosen_term.load(Relaxed) == self.raft.metrics().borrow_watched().current_term {
+            better.retain(|_, reason| *reason != Reason::Distance);
+        }
         evidence.outranked = if better.is_empty() {
             0
         } else {

@@ -6,9 +6,11 @@
 //! time, an election ends the term. If this member wins it, the transfer starts again.
 
 use std::cell::LazyCell;
+use std::cmp::Reverse;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use keystead_proto::peer::peer_request;
+use keystead_proto::peer::{Ping, peer_request};
 use keystead_state::Refusal;
 use openraft::async_runtime::WatchReceiver as _;
 use openraft::raft::TransferLeaderRequest;
@@ -18,6 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::config::Config;
 use crate::disks::Disk;
 use crate::health::condition::Condition;
+use crate::health::ranking::Reason;
 use crate::health::table::Table;
 use crate::peers::{Peers, translate};
 use crate::raft_handle::Raft;
@@ -29,6 +32,8 @@ const LAG_ENTRIES: u64 = 64;
 const SILENT_HEARTBEATS: u32 = 3;
 /// How long a request waits for a target that has only just started or recovered.
 const SETTLING: Duration = Duration::from_secs(2);
+/// Distances are compared in these steps, so that jitter within a site does not choose a successor.
+const DISTANCE_STEP_MS: u128 = 5;
 
 /// Transfers the leadership away from this member.
 pub(crate) struct LeadershipTransfer {
@@ -73,14 +78,36 @@ impl LeadershipTransfer {
             sleep(self.heartbeat).await;
         }
         let moved = timeout(self.deadline, self.transfer(target)).await;
-        moved.unwrap_or(Err(Refusal::TransferTimeout))
+        moved.unwrap_or(Err(Refusal::TransferTimeout))?;
+        self.announce_choice(target).await;
+        Ok(())
+    }
+
+    /// Keeps the new leader from handing over because of its distance.
+    async fn announce_choice(&self, leader: u64) {
+        let state = &self.peers.shared.member_state;
+        let chosen_term = self.raft.metrics().borrow_watched().current_term;
+        if leader == state.member_id {
+            state.chosen_term.store(chosen_term, Relaxed);
+        } else {
+            self.peers
+                .ping(
+                    leader,
+                    Ping {
+                        chosen_term,
+                        ..Ping::default()
+                    },
+                )
+                .await;
+        }
     }
 
     /// Why `target` would give up the leadership that this member has.
     fn objection_to(&self, target: u64) -> Option<&'static str> {
         let is_move = self.raft.is_leader() && target != self.peers.shared.me.member_id;
         let table = self.peers.shared.member_state.table.lock();
-        let (_, reason) = table.better_leaders(target).pop_first()?;
+        let mut reasons = table.better_leaders(target).into_values();
+        let reason = reasons.find(|it| *it != Reason::Distance)?;
         is_move.then(|| match table.condition(target) {
             Condition::Fit => reason.text(),
             unfit => unfit.cause(),
@@ -200,8 +227,9 @@ impl LeadershipTransfer {
         wait < Some(self.election_timeout * 2 / 5)
     }
 
-    /// The other voter among `candidates` that ranks best, and then takes over soonest. It must
-    /// have almost all committed entries. `None` also if this member does not lead.
+    /// The other voter among `candidates` that ranks best, and then is closest to a quorum and
+    /// takes over soonest. It must have almost all committed entries. `None` also if this member
+    /// does not lead.
     pub(crate) fn successor(&self, candidates: impl Iterator<Item = u64>) -> Option<u64> {
         let table = self.peers.shared.member_state.table.lock();
         let metrics = self.raft.metrics();
@@ -217,6 +245,9 @@ impl LeadershipTransfer {
                 (
                     ranks.get(id).copied(),
                     self.is_prompt(&table, *id),
+                    table
+                        .distance(*id)
+                        .map(|it| Reverse(it.as_millis() / DISTANCE_STEP_MS)),
                     entries(metrics, *id),
                 )
             })

@@ -48,6 +48,8 @@ pub(crate) struct MemberState {
     vote_term: AtomicU64,
     /// Whether this member leads and has applied everything from earlier terms.
     leading: AtomicBool,
+    /// The last term in which an operator has chosen this member as the leader.
+    pub(crate) chosen_term: AtomicU64,
     /// Whether this member is the only voter.
     lone_voter: AtomicBool,
     /// Whether this member is a learner.
@@ -111,6 +113,7 @@ impl MemberState {
             leader_committed: AtomicU64::new(0),
             vote_term: AtomicU64::new(0),
             leading: AtomicBool::new(false),
+            chosen_term: AtomicU64::new(0),
             lone_voter: AtomicBool::new(false),
             learner: AtomicBool::new(false),
             unflushed_bytes: AtomicU64::new(0),

@@ -135,6 +135,9 @@ impl Monitor {
             .retain(|id, _| *id == me || connected.contains(id));
         let links = &mut table.reports.entry(me).or_default().links;
         links.retain(|id, _| connected.contains(id));
+        table
+            .shortest_round_trips
+            .retain(|id, _| connected.contains(id));
         let health = assessment.assess(facts, &mut table);
         drop(table);
 

@@ -35,14 +35,18 @@ async fn exchange(peers: Peers, other: u64, ping: Ping) {
         return;
     };
     {
-        let reports = &mut shared.member_state.table.lock().reports;
+        let (took, mut table) = (sent.elapsed(), shared.member_state.table.lock());
+        let shortest = table.shortest_round_trips.entry(other).or_insert(took);
+        if took < *shortest || !shared.member_state.is_leading() {
+            *shortest = took;
+        }
+
+        let reports = &mut table.reports;
         reports.insert(other, report(&pong));
         let links = &mut reports.entry(shared.me.member_id).or_default().links;
         // It falls at once, and rises only over several pings: one may wait for a dial or a CPU.
         let round_trip = links.entry(other).or_default();
-        *round_trip = sent
-            .elapsed()
-            .min(4 * *round_trip + Duration::from_millis(1));
+        *round_trip = took.min(4 * *round_trip + Duration::from_millis(1));
     }
     shared.member_state.facts_changed.notify_one();
 

@@ -1,5 +1,7 @@
 //! The response to a ping: this member's report of its health, its log and its history.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use keystead_proto::peer::{self, Ping, Pong};
 use keystead_storage::position_after;
 
@@ -16,6 +18,7 @@ impl PeerServer {
         if ping.changed {
             state.peer_changed.notify_one();
         }
+        state.chosen_term.fetch_max(ping.chosen_term, Relaxed);
         let reached = match &ping.probe {
             Some(probe) => link_probe::run(&self.peers, probe).await,
             None => Vec::new(),
