@@ -130,6 +130,7 @@ impl Backup {
             Backup::List(location) => {
                 let listing = backup::list(&location.open()?).await?;
                 warn(&listing.problems);
+                warn_of_uncopied(&listing.uncopied);
                 printer.print(&Response::Backup(&listing))
             }
             Backup::Verify(from) => {
@@ -223,6 +224,7 @@ async fn replay(location: &Location, request: backup::Request) -> Result<backup:
     let target = request.target;
     let restored = backup::restore(&location.open()?, request).await?;
     warn(&restored.problems);
+    warn_of_uncopied(restored.uncopied.as_slice());
     let (revision, time, chain) = (restored.revision, restored.time, restored.chain);
     anstream::eprintln!("Replayed chain {chain} up to revision {revision}, the state at {time}");
     if let Some(span) = restored.higher {
@@ -247,6 +249,7 @@ async fn verify(from: &ReadAccess, printer: Printer, scratch: &Path) -> Result<(
     let verified = backup::verify(&from.location.open()?, identities, scratch.to_owned()).await?;
     let listing = &verified.listing;
     printer.print(&Response::Backup(listing))?;
+    warn_of_uncopied(&listing.uncopied);
     if listing.problems.is_empty() {
         let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
         let chunks = verified.chunks;
@@ -270,6 +273,14 @@ fn has_peers(config: &Config) -> bool {
 fn warn(problems: &[Problem]) {
     for problem in problems {
         report(&format!("Warning: {problem}"));
+    }
+}
+
+fn warn_of_uncopied(changes: &[Problem]) {
+    for missing in changes {
+        report(&format!(
+            "Warning: {missing}. They are the last ones, so this is expected in a copy of a running backup"
+        ));
     }
 }
 

@@ -29,6 +29,7 @@
 //! - Objects are never overwritten. Two agents write overlapping chunks to the newest chain, and a
 //!   restore uses either.
 //! - A chunk is deleted only if it has expired, or if a merged one with its changes was read back.
+//! - A copy that takes less than the grace period restores what the backup had when it began.
 //! - A restore never skips a change. It fails if it finds no intact object with that change.
 //! - A jump of the wall clock neither reorders chains nor expires a restorable state.
 //! - The reported lag is finite only while listings show the objects that a restore needs.

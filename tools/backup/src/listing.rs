@@ -21,6 +21,8 @@ pub struct Listing {
     pub spans: Vec<Span>,
     /// What is missing. Corruption is detected only when the objects are read.
     pub problems: Vec<Problem>,
+    /// The missing last changes of a chain, if they may have been stored while it was copied.
+    pub uncopied: Vec<Problem>,
     /// The size of all objects.
     pub size_bytes: u64,
 }
@@ -84,6 +86,7 @@ pub(crate) async fn chains(storage: &Storage) -> Result<Vec<Chain>, Error> {
             }
             (chain, before) = (Chain::list(storage, dir).await?, problems);
         }
+        chain.allow_for_copy(storage).await?;
         chains.extend(Some(chain).filter(Chain::has_begun));
     }
     chains.sort_by_cached_key(Chain::rank);
@@ -109,6 +112,7 @@ impl Listing {
         Listing {
             spans,
             problems: chains.iter().flat_map(Chain::problems).collect(),
+            uncopied: chains.iter().filter_map(|it| it.uncopied.clone()).collect(),
             size_bytes: chains.iter().map(|chain| chain.size_bytes).sum(),
         }
     }

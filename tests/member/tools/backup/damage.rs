@@ -39,7 +39,10 @@ async fn a_missing_or_damaged_object_is_reported() {
     destination.verify();
     let (middle, last) = (chunk(&destination, 3), chunk(&destination, 4));
     let snapshot = destination.files("_parts1.1").remove(0);
-    let head = destination.files("/head").remove(0);
+    // After the grace period, only the last head is left.
+    let mut heads = destination.files("/head");
+    let head = heads.pop().expect("a head");
+    heads.iter().for_each(|it| REMOVE(&destination, it));
     // With the last revision that can be restored, if any.
     for (file, harm, verdict, restorable) in [
         (&middle, REMOVE, "missing", Some(2)),

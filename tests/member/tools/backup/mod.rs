@@ -4,6 +4,7 @@ mod alerts;
 mod bucket;
 mod clock;
 mod clouds;
+mod copies;
 mod credentials;
 mod damage;
 mod encryption;

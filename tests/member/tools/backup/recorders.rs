@@ -137,7 +137,7 @@ async fn an_idle_cluster_makes_no_chunks_and_sigterm_stores_the_last_one() {
     let before = destination.files("/heads/");
     let is_renewed = async || {
         let heads = destination.files("/heads/");
-        (heads.len() == 1 && heads != before).then_some(())
+        (heads.last() > before.last()).then_some(())
     };
     eventually("a later head", is_renewed).await;
     recorder.reports("lag_seconds", |it| it < 2.0).await;

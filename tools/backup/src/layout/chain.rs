@@ -24,6 +24,8 @@ pub(crate) struct Chain {
     pub snapshots: Vec<StoredSnapshot>,
     /// The size of all chunks and snapshots.
     pub size_bytes: u64,
+    /// The missing last changes that [`Chain::allow_for_copy`] has accepted.
+    pub uncopied: Option<Problem>,
 }
 
 /// The objects of a snapshot that exist.
@@ -115,6 +117,7 @@ impl Chain {
             chunks: Vec::new(),
             snapshots: Vec::new(),
             size_bytes: 0,
+            uncopied: None,
         }
     }
 

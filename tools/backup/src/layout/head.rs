@@ -11,8 +11,8 @@ use crate::error::{Error, Problem};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// How often the heads are listed. A backup agent removes its last head as soon as it has written
-/// the next one.
+/// How often the heads are listed. An agent of an earlier release removes its last head as soon as
+/// it has written the next one.
 const LISTINGS: usize = 3;
 
 /// The end of a chain.
@@ -38,6 +38,8 @@ pub(crate) struct HeadObject {
     pub label: Label,
     /// When the next one follows at the latest, if its agent is idle and has slowed down.
     pub idle_interval: Option<Duration>,
+    /// Whether its agent has continued to record the chain.
+    pub is_running: bool,
 }
 
 /// The metadata that orders a chain and identifies its source. All fields are 0 in format 1.
@@ -70,6 +72,8 @@ pub(super) struct StoredHead {
     label: Option<Label>,
     #[prost(uint64, optional, tag = "5")]
     idle_interval_secs: Option<u64>,
+    #[prost(bool, tag = "6")]
+    is_running: bool,
 }
 
 impl StoredHead {
@@ -80,6 +84,7 @@ impl StoredHead {
             current_ms: head.current.0,
             label: None,
             idle_interval_secs: None,
+            is_running: false,
         }
     }
 
@@ -101,6 +106,7 @@ pub(crate) async fn write_head(
     let stored = StoredHead {
         label: Some(object.label.clone()),
         idle_interval_secs: object.idle_interval.map(|it| it.as_secs()),
+        is_running: object.is_running,
         ..StoredHead::new(&object.head)
     };
     frame::write(storage, name, &stored.encode_to_vec()).await
@@ -134,13 +140,14 @@ pub(crate) async fn read_heads(
     Ok((Vec::new(), Err(Problem::Missing(dir.heads()))))
 }
 
-async fn read_head(storage: &Storage, name: &str) -> Result<HeadObject, Error> {
+pub(super) async fn read_head(storage: &Storage, name: &str) -> Result<HeadObject, Error> {
     let (_, content) = frame::read(storage, name).await?;
     let stored = StoredHead::decode(content).map_err(|error| damaged(name, error))?;
     Ok(HeadObject {
         head: stored.head(name)?,
         label: stored.label.unwrap_or_default(),
         idle_interval: stored.idle_interval_secs.map(Duration::from_secs),
+        is_running: stored.is_running,
     })
 }
 

@@ -10,6 +10,7 @@
 //! ```
 
 mod chain;
+mod copies;
 mod frame;
 mod head;
 mod names;
@@ -18,6 +19,7 @@ mod relisting;
 mod runs;
 
 pub(crate) use chain::{Chain, StoredSnapshot, dirs, list_chunks};
+pub(crate) use copies::GRACE;
 pub(crate) use frame::check;
 pub(crate) use head::{Head, HeadObject, Label, read_heads, write_head, write_marker};
 pub use names::ChainId;

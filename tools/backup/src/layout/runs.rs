@@ -141,6 +141,7 @@ mod tests {
                 objects: vec![marker],
             }],
             size_bytes: 0,
+            uncopied: None,
         };
         assert_eq!(chain.problems().len(), 1 + REPORTED_PARTS);
     }

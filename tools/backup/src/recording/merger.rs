@@ -3,8 +3,8 @@
 //!
 //! An agent merges only the chunks that it has stored itself, from their content in memory. So it
 //! needs no private key and no agreement with other agents, and the result is an ordinary chunk.
-//! Chunks may overlap, so the chain is valid after every step. What an interrupted merge leaves
-//! behind expires as usual.
+//! Chunks may overlap, so the chain is valid after every step. The retention removes the originals
+//! after a grace period.
 
 use std::time::Duration;
 
@@ -129,14 +129,11 @@ async fn merge(backup: &Backup, queue: &Queue, group: Group) -> Result<(), Error
     backup.write("merge chunks", write).await;
 
     let checked = layout::check(storage, &name).await;
-    let redundant = match checked {
-        Ok(()) => group.chunks.iter().map(|it| queue.dir.chunk(it)).collect(),
-        Err(Error::Problem(Problem::Damaged { .. })) => vec![name],
-        Err(error) => return Err(error),
-    };
-    if let Err(error) = storage.delete(redundant).await {
+    if let Err(Error::Problem(Problem::Damaged { .. })) = checked
+        && let Err(error) = storage.delete(vec![name]).await
+    {
         // A bucket may lock its objects for a time. The retention removes them later.
-        tracing::debug!(%error, "cannot remove chunks after a merge");
+        tracing::debug!(%error, "cannot remove a damaged chunk");
     }
     checked
 }

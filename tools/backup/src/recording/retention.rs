@@ -1,7 +1,9 @@
-//! Removes the objects that no restore within the retention period needs. The decision depends only
-//! on the storage contents and treats all chains alike, so any number of backup agents may do this
-//! concurrently. Ages are [run times](RunTime).
+//! Removes the objects that no restore within the retention period needs, each after a grace period
+//! for copies of the backup (`layout/copies.rs`). The decision depends only on listings and treats
+//! all chains alike, so any number of backup agents may do this concurrently. Ages are
+//! [run times](RunTime).
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -10,36 +12,49 @@ use tokio::time::sleep;
 use super::Backup;
 use super::queue::Queue;
 use crate::error::{Error, Problem};
-use crate::layout::{self, Chain, Role, StoredSnapshot, dirs};
+use crate::layout::{self, Chain, Chunk, GRACE, Role, StoredSnapshot, dirs};
 use crate::storage::Storage;
 use crate::time::{RunTime, Time};
 
-/// The bounds of the time between two passes, which is a quarter of the retention.
-const INTERVAL_MIN: Duration = Duration::from_secs(1);
-const INTERVAL_MAX: Duration = Duration::from_secs(3600);
+/// The grace period is at most a quarter of the retention period, but at least this.
+const SHORTEST_GRACE: Duration = Duration::from_secs(1);
 /// Another backup agent may still be uploading an unfinished snapshot that is younger than this. It
 /// has no run time yet, so this is by the wall clock. If that is wrong, the other backup agent
 /// misses the parts and takes a new snapshot.
 const UPLOAD_GRACE: Duration = Duration::from_secs(24 * 3600);
 
 pub(super) async fn apply(backup: &Backup, queue: &Queue) -> Infallible {
-    let retention = backup.options.retention;
+    let grace = (backup.options.retention / 4).clamp(SHORTEST_GRACE, GRACE);
+    let mut merged = HashSet::new();
     loop {
-        let now = queue.run_time();
-        if let Err(error) = (Pass { backup, now }).run(queue).await {
+        let mut pass = Pass {
+            backup,
+            now: queue.run_time(),
+            grace,
+            merged_earlier: merged,
+            merged: HashSet::new(),
+        };
+        if let Err(error) = pass.run(queue).await {
             backup.report("apply the retention policy", &error);
         }
-        sleep((retention / 4).clamp(INTERVAL_MIN, INTERVAL_MAX)).await;
+        merged = pass.merged;
+        sleep(grace).await;
     }
 }
 
 struct Pass<'a> {
     backup: &'a Backup,
     now: RunTime,
+    /// It is also the pause between two passes.
+    grace: Duration,
+    /// The merged chunks that the previous pass has found beside their originals.
+    merged_earlier: HashSet<Chunk>,
+    /// The same for this pass.
+    merged: HashSet<Chunk>,
 }
 
 impl Pass<'_> {
-    async fn run(&self, own: &Queue) -> Result<(), Error> {
+    async fn run(&mut self, own: &Queue) -> Result<(), Error> {
         let storage = &self.backup.storage;
         let mut chains = Vec::new();
         for dir in dirs(storage).await? {
@@ -101,7 +116,7 @@ impl Pass<'_> {
         Ok(true)
     }
 
-    async fn trim(&self, chain: &Chain) -> Result<(), Error> {
+    async fn trim(&mut self, chain: &Chain) -> Result<(), Error> {
         // An unfinished snapshot that precedes a finished one cannot be this agent's current
         // upload.
         let overtaken = chain
@@ -110,15 +125,63 @@ impl Pass<'_> {
             .rev()
             .skip_while(|it| it.is_unfinished());
         let abandoned = overtaken.filter(|it| it.is_unfinished() && is_abandoned(it.name.received));
-        let heads = chain.heads.iter().rev().skip(1);
-        let heads = heads.filter(|it| self.is_expired(**it));
         let names = abandoned.flat_map(|it| object_names(chain, it));
-        let names = names.chain(heads.map(|it| chain.dir.head(*it)));
         let removed = self.backup.storage.delete(names.collect()).await;
-        if let Some(base) = self.base(chain).await? {
-            remove_before(self.backup, chain, base).await?;
+        if let Err(error) = self.remove_superseded(chain).await {
+            // A bucket may lock its objects for a time.
+            tracing::debug!(%error, "cannot remove superseded objects");
         }
-        removed
+        let expired = self.remove_expired(chain).await;
+        if let Some(base) = self.base(chain).await? {
+            expire_before(self.backup, chain, base).await?;
+        }
+        removed.and(expired)
+    }
+
+    /// Removes old heads, and the originals of merged chunks.
+    async fn remove_superseded(&mut self, chain: &Chain) -> Result<(), Error> {
+        let (storage, dir, mut merges) = (&self.backup.storage, chain.dir, chain.merges());
+        self.merged.extend(merges.iter().map(|it| it.0));
+        merges.retain(|it| self.merged_earlier.contains(&it.0));
+
+        let heads = chain.superseded_heads(self.now, self.grace);
+        // No listing has the head of format 1.
+        let unlisted = heads.first().map(|_| RunTime(0));
+        storage
+            .delete(
+                heads
+                    .iter()
+                    .chain(&unlisted)
+                    .map(|it| dir.head(*it))
+                    .collect(),
+            )
+            .await?;
+
+        for (merged, originals) in merges {
+            match layout::check(storage, &dir.chunk(&merged)).await {
+                Ok(()) => {
+                    storage
+                        .delete(originals.iter().map(|it| dir.chunk(it)).collect())
+                        .await?
+                }
+                // Another agent has removed it.
+                Err(Error::Problem(Problem::Missing(_))) => {}
+                Err(error) => self
+                    .backup
+                    .report("remove the originals of a merged chunk", &error),
+            }
+        }
+        Ok(())
+    }
+
+    /// A snapshot is marked within one pause after it has expired, and the grace period follows.
+    async fn remove_expired(&self, chain: &Chain) -> Result<(), Error> {
+        let is_due = |stored: RunTime| self.is_expired(stored.after(2 * self.grace));
+        let mut marked = chain.snapshots.iter().filter(|it| it.has(Role::Oldest));
+        match marked.rfind(|it| it.stored_at().is_some_and(is_due)) {
+            Some(base) => self.backup.storage.delete(names_before(chain, base)).await,
+            None => Ok(()),
+        }
     }
 }
 
@@ -126,13 +189,11 @@ fn is_abandoned(time: Time) -> bool {
     Time::now().since(time) > UPLOAD_GRACE
 }
 
-async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) -> Result<(), Error> {
-    let snapshots = chain.snapshots.iter().take_while(|it| it.name != base.name);
-    let chunks = &chain.chunks[..chain.chunks.len() - chain.chunks_after(&base.name.mark).len()];
-    let names = snapshots.flat_map(|it| object_names(chain, it));
-    let names = Vec::from_iter(names.chain(chunks.iter().map(|it| chain.dir.chunk(it))));
+/// Makes readers ignore the objects before `base`.
+async fn expire_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) -> Result<(), Error> {
+    let names = names_before(chain, base);
     if names.is_empty() || base.has(Role::Oldest) {
-        return backup.storage.delete(names).await;
+        return Ok(());
     }
     let revision = base.name.mark.revision;
     tracing::info!(chain = %chain.dir.chain, revision, "removing the objects older than a snapshot");
@@ -140,12 +201,20 @@ async fn remove_before(backup: &Backup, chain: &Chain, base: &StoredSnapshot) ->
     let mark = || layout::write_marker(&backup.storage, &marker, &chain.label);
     // A full disk has room for the marker only afterwards. Until then, readers report what is
     // removed as missing.
-    let is_marked = mark().await.is_ok();
-    backup.storage.delete(names).await?;
-    if !is_marked {
+    if mark().await.is_err() {
+        backup.storage.delete(names).await?;
         mark().await?;
     }
     Ok(())
+}
+
+fn names_before(chain: &Chain, base: &StoredSnapshot) -> Vec<String> {
+    let snapshots = chain.snapshots.iter().take_while(|it| it.name != base.name);
+    let chunks = &chain.chunks[..chain.chunks.len() - chain.chunks_after(&base.name.mark).len()];
+    let names = snapshots.flat_map(|it| object_names(chain, it));
+    names
+        .chain(chunks.iter().map(|it| chain.dir.chunk(it)))
+        .collect()
 }
 
 /// Readers skip a chain without a head and a finished snapshot, so those go first.

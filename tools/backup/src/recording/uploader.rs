@@ -80,7 +80,7 @@ async fn write_chunk(backup: &Backup, queue: &Queue, collector: &mut Collector) 
     collector.add(chunk, end, content);
 }
 
-/// Writes a new head, and removes the one before it. Returns the time until the next one.
+/// Writes a new head. Returns the time until the next one.
 pub(super) async fn write_head(backup: &Backup, queue: &Queue) -> Duration {
     let (head, before) = queue.read(|state| (state.stored.head, state.last_head));
     let is_idle = queue.read(|state| backup.saves_requests(state));
@@ -88,6 +88,7 @@ pub(super) async fn write_head(backup: &Backup, queue: &Queue) -> Duration {
         head,
         label: queue.label.clone(),
         idle_interval: is_idle.then_some(IDLE_HEAD_INTERVAL),
+        is_running: queue.read(|state| !state.is_closed),
     };
     let unused = RunTime(before.map_or(0, |it| it.0 + 1));
     let now = queue.run_time().max(unused);
@@ -95,10 +96,5 @@ pub(super) async fn write_head(backup: &Backup, queue: &Queue) -> Duration {
     let write = || layout::write_head(&backup.storage, &name, &object);
     backup.write("store the chain's head", write).await;
     queue.set_last_head(now);
-    let names = Vec::from_iter(before.map(|it| queue.dir.head(it)));
-    if let Err(error) = backup.storage.delete(names).await {
-        // A bucket may lock its objects for a time. The retention removes the head later.
-        tracing::debug!(%error, "cannot remove a head");
-    }
     object.idle_interval.unwrap_or(HEAD_INTERVAL)
 }

@@ -54,6 +54,8 @@ pub struct Restored {
     /// What is missing or damaged in the chain, as far as the restore has seen. None of it was
     /// needed for the keys.
     pub problems: Vec<Problem>,
+    /// As in [`Listing::uncopied`].
+    pub uncopied: Option<Problem>,
 }
 
 /// Replays a backup up to a state, and writes that as a snapshot file.
@@ -106,6 +108,7 @@ async fn write_file(storage: &Storage, request: &Request) -> Result<Restored, Er
         is_last: saved.revision >= choice.span.last.revision,
         higher: higher.copied(),
         problems,
+        uncopied: choice.chain.uncopied.clone(),
     })
 }
 

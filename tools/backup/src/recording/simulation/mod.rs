@@ -1,6 +1,7 @@
 //! Backup agents in virtual time, between a scripted source and a bucket in memory.
 
 mod bucket;
+mod copies;
 mod source;
 mod world;
 
@@ -15,7 +16,7 @@ use super::Options;
 use super::merger::{FEWEST_CHUNKS, MOST_CHUNKS};
 use super::start::has_running_agent;
 use crate::keys::{Identities, Recipients};
-use crate::layout::Chain;
+use crate::layout::{Chain, GRACE};
 use crate::listing::list;
 use crate::restoring::Target;
 use world::{DIR, World};
@@ -47,7 +48,9 @@ async fn objects_and_requests_stay_bounded_for_two_retention_periods() {
             println!("day {day}: {objects} objects; requests per month: {busy} busy, {idle} idle");
             assert!(busy < 5_200_000 && idle < 160_000);
             // Two chunks and four snapshots of two objects a day, the first snapshot and the head.
-            assert!(objects <= 10 * day.min(days + 1) + 3);
+            // The heads of each minute, and one expired snapshot, stay for up to two grace periods.
+            let superseded = 2 * GRACE.as_secs() as usize / 60 + 3;
+            assert!(objects <= 10 * day.min(days + 1) + 3 + superseded);
 
             let newest = world.source.revision();
             let oldest = newest - (WRITES * day.min(days)) as i64 + 1;
@@ -87,6 +90,7 @@ async fn a_merge_keeps_the_time_of_each_change_and_needs_no_private_key() {
     };
     assert!(!world.record(options, work).await);
 
+    world.outlast_grace().await;
     let merged = world.bucket.chunks().await;
     assert_eq!(merged.len(), 1);
     let (name, no_keys) = (merged[0].location.as_ref(), Identities::default());
@@ -106,16 +110,17 @@ async fn a_merge_keeps_the_time_of_each_change_and_needs_no_private_key() {
 
 #[tokio::test(start_paused = true)]
 async fn a_merge_may_be_interrupted_at_each_step() {
-    // A write, a read, and the deletions.
-    for steps in 0..=2 + FEWEST_CHUNKS {
+    // A write, a read after it and after the grace period, and the deletions.
+    for steps in 0..=3 + FEWEST_CHUNKS {
         let world = World::new();
         let work = async {
             world.source.write(FEWEST_CHUNKS).await;
             world.bucket.state().steps_left = Some(steps);
         };
         world.record(Options::default(), work).await;
+        world.outlast_grace().await;
         world.bucket.state().steps_left = None;
-        let left = FEWEST_CHUNKS + steps.min(1) - steps.saturating_sub(2);
+        let left = FEWEST_CHUNKS + steps.min(1) - steps.saturating_sub(3);
         assert_eq!(world.bucket.chunks().await.len(), left);
 
         assert!(
@@ -178,7 +183,19 @@ async fn two_agents_merge_across_snapshots() {
         );
     };
     assert!(!world.record(options(1), second).await);
-    assert_eq!(world.bucket.chunks().await.len(), 3);
+    world.outlast_grace().await;
+    // There are three merges. If both agents have read the last change in the same millisecond, the
+    // second agent's chunk also supersedes the first one's last, which it contains.
+    let chunks = Chain::list(&world.storage, DIR)
+        .await
+        .expect("a chain")
+        .chunks;
+    let ends = Vec::from_iter(chunks.iter().map(|it| it.end.revision));
+    let (full, last) = (1 + MOST_CHUNKS as i64, world.source.revision());
+    assert!(
+        ends == [full, last, last] || ends == [full, last],
+        "{ends:?}"
+    );
     world.assert_intact().await;
     for revision in (2..world.source.revision()).step_by(45) {
         world
@@ -195,6 +212,7 @@ async fn readers_continue_with_a_chunk_that_was_merged_after_their_listing() {
         before = world.bucket.chunks().await;
     };
     world.record(Options::default(), work).await;
+    world.outlast_grace().await;
 
     world.bucket.state().listings = [before.clone()].into();
     world.assert_restores(Target::Revision(9), 9).await;

@@ -8,7 +8,7 @@ use tokio::time::sleep;
 use super::bucket::Bucket;
 use super::source::{KEY, Source};
 use crate::keys::Identities;
-use crate::layout::{Chain, ChainDir, ChainId, Label};
+use crate::layout::{Chain, ChainDir, ChainId, GRACE, Label};
 use crate::recording::queue::Queue;
 use crate::recording::{Backup, Options};
 use crate::restoring::{Archive, Target, verify};
@@ -69,6 +69,11 @@ impl World {
         Box::pin(backup.store_chain(&queue, recording, first, take_snapshot)).await;
         assert!(queue.read(|it| it.is_closed), "the agent gave up its chain");
         !backup.metrics.text().contains("{side=\"storage\"} 0\n")
+    }
+
+    /// Runs an agent until it has removed what is superseded now.
+    pub(super) async fn outlast_grace(&self) {
+        assert!(!self.record(Options::default(), sleep(GRACE * 3 / 2)).await);
     }
 
     pub(super) async fn assert_restores(&self, target: Target, revision: i64) {

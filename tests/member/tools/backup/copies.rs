@@ -1,0 +1,62 @@
+//! Copies with rsync and tar, during which the agent stores changes and merges chunks.
+
+use std::fs;
+use std::process::Command;
+
+use keystead_tests::{Server, eventually, output_of, skip};
+
+use super::{Destination, assert_says, errors};
+
+/// Enough chunks for a merge.
+const WRITES: usize = 20;
+
+#[tokio::test]
+#[ignore = "needs rsync"]
+async fn a_copy_of_a_running_backup_restores_what_existed_when_it_began() {
+    if Command::new("rsync").arg("--version").output().is_err() {
+        return skip("rsync is missing");
+    }
+    let (destination, source) = (Destination::new(), Server::keystead().await);
+    let shell = |script: &str, copy: &str| {
+        let mut command = Command::new("sh");
+        command.args(["-ec", script]).env("COPY", copy);
+        let output = output_of(command.current_dir(&destination.url));
+        assert!(output.status.success(), "{script}: {output:?}");
+    };
+    let recorder = destination.recording(&source, &[]).await;
+    for key in 0..WRITES {
+        recorder.stores(&source, &key.to_string()).await;
+    }
+    // The tools get this listing, as if they had been slow since they made it.
+    shell("find . -type f ! -name '*#*' > ../listed", "");
+
+    // A stop merges the chunks.
+    recorder.stop().await;
+    let recorder = destination.recording(&source, &[]).await;
+    recorder.stores(&source, "later").await;
+    let heads = destination.files("/heads/").len();
+    let has_later_head = async || destination.files("/heads/").get(heads + 1).map(drop);
+    eventually("a later head", has_later_head).await;
+    drop(recorder);
+
+    for (script, has_later_heads) in [
+        (r#"rsync -a --files-from ../listed . "$COPY""#, false),
+        // tar lists a directory only when it gets there.
+        (
+            r#"mkdir "$COPY"; tar -cf - -T ../listed */*/heads | tar -xf - -C "$COPY""#,
+            true,
+        ),
+    ] {
+        let copy = Destination::new();
+        shell(script, &copy.url);
+        copy.verify();
+        let said = copy.restore_file(&[]).expect(script);
+        assert_says(&said, &format!("Saved {WRITES} keys"));
+        assert_eq!(said.contains("copy of a running backup"), has_later_heads);
+
+        fs::remove_file(&copy.files("/changes/")[WRITES / 2]).expect("removed");
+        let verified = copy.run("verify", &[]);
+        assert!(!verified.status.success(), "{verified:?}");
+        assert_says(&errors(&verified), "Error: the changes between");
+    }
+}
