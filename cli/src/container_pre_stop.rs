@@ -1,9 +1,9 @@
-//! The Helm chart's preStop hook, which delays the stop of a member. It changes nothing in the
-//! cluster.
+//! The Helm chart's preStop hook, which delays the stop of a member while the quorum needs it. It
+//! changes nothing in the cluster, and the pod's grace period bounds the wait.
 //!
-//! A PodDisruptionBudget counts pods, not members. After a scale-down it allows an eviction at
-//! once, although the departed members count for the quorum until the leader removes them. So an
-//! evicted member keeps running until then. The pod's grace period bounds the wait.
+//! Kubernetes stops such a member in two cases. A rollout ignores unready pods with a lower number.
+//! And a PodDisruptionBudget counts pods, so after a scale-down it allows an eviction although the
+//! departed members still count for the quorum.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -12,8 +12,9 @@ use std::time::Duration;
 
 use clap::Parser;
 use keystead_client::{Client, ConnectOptions, Member};
+use tokio::net::lookup_host;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::command_error::Result;
 use crate::commands::block_on;
@@ -38,9 +39,12 @@ struct PreStop {
     permanent: Vec<String>,
 }
 
-struct Voter {
-    is_permanent: bool,
-    is_up: bool,
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Voter {
+    Down,
+    /// It responds, but has no leader or reports a fault.
+    Unfit,
+    Fit,
 }
 
 /// Runs the hook. The arguments begin with [`COMMAND`].
@@ -51,81 +55,87 @@ pub fn run(args: &[OsString]) -> ExitCode {
 
 impl PreStop {
     async fn wait(self) -> Result<()> {
-        sleep(DRAIN_TIME).await;
+        tokio::join!(self.wait_for_others(), sleep(DRAIN_TIME)).0
+    }
+
+    /// The first check comes before any pod has drained, so the pods of a healthy cluster that are
+    /// deleted together do not wait for each other.
+    async fn wait_for_others(&self) -> Result<()> {
         let client = Client::lazy(ConnectOptions::from_profile(&self.profile)?)?;
         let local = client.at(&self.endpoint)?.with_deadline(CALL_TIMEOUT);
         let listed = local.members_of_one().await?;
-        let temporary = Vec::from_iter(listed.members.iter().filter(|it| !self.is_permanent(it)));
-        if temporary.is_empty() || temporary.iter().any(|it| it.id == listed.header.member_id) {
-            return Ok(());
+        let mut temporary = listed
+            .members
+            .iter()
+            .filter(|it| !self.permanent.contains(&it.name))
+            .peekable();
+        if temporary.peek().is_some() && temporary.all(|it| it.id != listed.header.member_id) {
+            // Lets those members stop whose pods a scale-down has just deleted.
+            sleep(2 * DRAIN_TIME).await;
         }
-        loop {
-            // The first pause lets the members stop whose pods were deleted together with this one.
+        while must_stay(&other_voters(&local).await?) {
             sleep(DRAIN_TIME).await;
-            if !must_stay(&self.voters(&local).await?) {
-                return Ok(());
-            }
         }
-    }
-
-    async fn voters(&self, local: &Client) -> Result<Vec<Voter>> {
-        let listed = local.members_of_one().await?;
-        let mut checks = JoinSet::new();
-        for member in listed.members.iter().filter(|it| !it.is_learner) {
-            let is_permanent = self.is_permanent(member);
-            let client = match member.id == listed.header.member_id {
-                true => Some(local.clone()),
-                false => member
-                    .client_urls
-                    .first()
-                    .and_then(|url| local.at(url).ok()),
-            };
-            checks.spawn(async move {
-                let is_up = match client {
-                    Some(client) => client.with_deadline(CALL_TIMEOUT).status().await.is_ok(),
-                    None => false,
-                };
-                Voter {
-                    is_permanent,
-                    is_up,
-                }
-            });
-        }
-        Ok(checks.join_all().await)
-    }
-
-    fn is_permanent(&self, member: &Member) -> bool {
-        self.permanent.contains(&member.name)
+        Ok(())
     }
 }
 
-/// Whether the quorum needs every running voter, and the leader is about to remove one that is
-/// down.
-fn must_stay(voters: &[Voter]) -> bool {
-    let running = voters.iter().filter(|it| it.is_up).count();
-    running == voters.len() / 2 + 1 && voters.iter().any(|it| !it.is_up && !it.is_permanent)
+/// Empty if the local member is no voter.
+async fn other_voters(local: &Client) -> Result<Vec<Voter>> {
+    let listed = local.members_of_one().await?;
+    let voters = listed.members.into_iter().filter(|it| !it.is_learner);
+    let (own, others): (Vec<_>, Vec<_>) = voters.partition(|it| it.id == listed.header.member_id);
+    let mut checks = JoinSet::new();
+    for member in others.into_iter().filter(|_| !own.is_empty()) {
+        let checked = timeout(CALL_TIMEOUT, check(local.clone(), member));
+        checks.spawn(async { checked.await.ok().flatten().unwrap_or(Voter::Down) });
+    }
+    Ok(checks.join_all().await)
+}
+
+async fn check(client: Client, member: Member) -> Option<Voter> {
+    let url = member.client_urls.first()?;
+    // `helm uninstall` removes the pods' names, which ends the wait. The client would continue with
+    // their last addresses.
+    lookup_host(url.split_once("://")?.1).await.ok()?.next()?;
+    let status = client.at(url).ok()?.status().await.ok()?;
+    let has_fault = status.errors.iter().any(|it| it.starts_with("condition:"));
+    Some(if status.leader == 0 || has_fault {
+        Voter::Unfit
+    } else {
+        Voter::Fit
+    })
+}
+
+/// Whether there is a quorum with this member, and one without it only when others recover.
+fn must_stay(others: &[Voter]) -> bool {
+    let voters = others.len() + 1;
+    let quorum = voters / 2 + 1;
+    let count = |state| others.iter().filter(|it| **it == state).count();
+    voters - count(Voter::Down) >= quorum && count(Voter::Fit) < quorum && others.len() >= quorum
 }
 
 #[cfg(test)]
 mod tests {
+    use super::Voter::{Down, Fit, Unfit};
     use super::*;
 
     #[test]
-    fn a_member_stays_only_while_that_saves_the_quorum_until_a_removal() {
-        // The first three voters are permanent.
-        for (states, expected) in [
-            ("up up up down down", true),
-            ("up up up down", true),
-            ("up up up", false),
-            ("up up up up down", false),
-            ("up down down up up", false),
-            ("up up down down down", false),
+    fn a_member_stays_only_while_that_saves_the_quorum() {
+        for (others, expected) in [
+            (&[][..], false),
+            (&[Fit], false),
+            (&[Fit, Fit], false),
+            (&[Fit, Down], true),
+            (&[Fit, Unfit], true),
+            (&[Unfit, Down], true),
+            (&[Down, Down], false),
+            (&[Fit, Fit, Down], true),
+            (&[Fit, Fit, Fit, Down], false),
+            (&[Fit, Fit, Down, Down], true),
+            (&[Fit, Down, Down, Down], false),
         ] {
-            let voters = states.split(' ').enumerate().map(|(index, state)| Voter {
-                is_permanent: index < 3,
-                is_up: state == "up",
-            });
-            assert_eq!(must_stay(&Vec::from_iter(voters)), expected, "{states}");
+            assert_eq!(must_stay(others), expected, "{others:?}");
         }
     }
 }

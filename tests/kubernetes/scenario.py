@@ -26,6 +26,7 @@ BACKUP_URL = "/backup/keystead"
 EARLIER_COMMIT = "37e7fae"
 # Twice the locks' TTL, and less than the liveness probe tolerates.
 FREEZE_SECS = 20
+GRACE_SECS = 180
 
 
 def earlier_chart() -> str:
@@ -69,6 +70,15 @@ def operate(release: Release) -> None:
         time.sleep(FREEZE_SECS)
         run(f"ctr --namespace k8s.io tasks resume {container}")
 
+    with step("upgrade beside a stopped pod, and let the upgrade repair it", release, 3):
+        stop_first_pod(release)
+        pods = release.pod_ids()
+        assert "Only 2 of 3 members are ready" in release.upgrade("--set podAnnotations.repaired=yes")
+        time.sleep(FREEZE_SECS)
+        assert "deletionTimestamp" in get("pod keystead-2")["metadata"], "the rollout has not begun, or has gone on"
+        assert release.pod_ids() == pods, "a member that the quorum needs has stopped"
+        run("kubectl delete pod keystead-0")
+
     pods = release.pod_ids()
     with step("scale from 3 to 5", release, 5):
         release.upgrade("--set replicas=5")
@@ -95,6 +105,15 @@ def operate(release: Release) -> None:
     with step("delete a pod with its volume", release, 3):
         run("kubectl delete pvc/data-keystead-0 pod/keystead-0")
     assert get("pvc data-keystead-0")["spec"]["volumeName"] != volume
+
+
+def stop_first_pod(release: Release) -> None:
+    """Stands in for a failed node or volume."""
+    run(f"kubectl set image pod/{release.name}-0 member=localhost/absent")
+    wait_until(
+        "the pod is down", lambda: "waiting" in get(f"pod {release.name}-0")["status"]["containerStatuses"][0]["state"]
+    )
+    wait_until("two pods are ready", lambda: get(f"statefulset {release.name}")["status"].get("readyReplicas") == 2)
 
 
 def lose_quorum(release: Release) -> set[int]:
@@ -158,7 +177,13 @@ def restore(source: Release, writes: set[int]) -> None:
     release.assert_has(writes | {0})
     back_up(release)
     print(f"  all {len(writes)} acknowledged writes are present")
+
+    print("uninstall beside a stopped pod")
+    stop_first_pod(release)
     release.uninstall()
+    began = time.monotonic()
+    wait_until("the pods are gone", lambda: not release.pod_ids())
+    assert time.monotonic() - began < GRACE_SECS * 2 / 3, "the pods have waited for each other"
 
 
 def lifecycle() -> None:

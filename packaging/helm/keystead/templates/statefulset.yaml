@@ -19,8 +19,8 @@ spec:
       {{- include "keystead.podMetadata" (list . "member") | nindent 6 }}
     spec:
       {{- include "keystead.pod" . | nindent 6 }}
-      # The preStop hook may wait for the end of a scale-down, which takes a minute after the last leader election.
-      # The member then moves its clients, for up to 30 s.
+      # The preStop hook waits while the quorum needs the member. After a scale-down, that is a minute from the last
+      # leader election. The member then moves its clients, for up to 30 s.
       terminationGracePeriodSeconds: 180
       {{- with .Values.topologySpreadConstraints }}
       topologySpreadConstraints:
