@@ -20,7 +20,7 @@ const NEW_CLUSTER_RETENTION: &str = "KEYSTEAD_DEFAULT_NEW_CLUSTER_RETENTION";
 
 /// The environment variables with which a package changes the default of a flag. The flag's
 /// `ETCD_*` variable cannot do that, because it stops the start if the operator sets the flag too.
-const DEFAULTS: [(&str, &str); 3] = [
+const DEFAULTS: [(&str, &str); 5] = [
     (
         "KEYSTEAD_DEFAULT_AUTO_COMPACTION_RETENTION",
         "auto-compaction-retention",
@@ -30,6 +30,8 @@ const DEFAULTS: [(&str, &str); 3] = [
         "KEYSTEAD_DEFAULT_AUTO_DISARM_NOSPACE",
         "auto-disarm-nospace",
     ),
+    ("KEYSTEAD_DEFAULT_DATA_DIR", "data-dir"),
+    ("KEYSTEAD_DEFAULT_DRAIN_TIMEOUT", "drain-timeout"),
 ];
 
 /// The flags with which other servers take their address.
@@ -391,15 +393,27 @@ mod tests {
     fn the_operator_overrides_the_defaults_of_the_debian_package_and_of_compose() {
         let debian = include_str!("../../../packaging/debian/default-compaction");
         let compose = include_str!("../../../examples/polyglot/compose.yaml").replace('"', "");
-        for (file, separator) in [(debian, "="), (&compose, ": ")] {
+        let unit = include_str!("../../../packaging/keystead.service");
+        assert!(!unit.contains("Environment=ETCD_"));
+        let unit = unit.replace("Environment=", "");
+        let compaction = [
+            ("auto-compaction-retention", "1h", "0"),
+            ("auto-disarm-nospace", "true", "false"),
+        ];
+        let service = [
+            ("data-dir", "/var/lib/keystead", "/data"),
+            ("drain-timeout", "30s", "60s"),
+        ];
+        for (file, separator, settings) in [
+            (debian, "=", compaction),
+            (&compose, ": ", compaction),
+            (&unit, "=", service),
+        ] {
             let lines = file
                 .lines()
                 .filter(|line| line.contains("KEYSTEAD_DEFAULT_"));
             let packaged = Vec::from_iter(lines.filter_map(|it| it.trim().split_once(separator)));
-            for (name, default, own) in [
-                ("auto-compaction-retention", "1h", "0"),
-                ("auto-disarm-nospace", "true", "false"),
-            ] {
+            for (name, default, own) in settings {
                 let check = |args: &[&str], variables: &[(&str, &str)], expected| {
                     // systemd lets an environment file override the variables of a drop-in.
                     let read = flags(args, &[variables, &packaged].concat());

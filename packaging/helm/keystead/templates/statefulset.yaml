@@ -57,21 +57,7 @@ spec:
           {{- include "keystead.initialClusterSources" . | nindent 10 }}
           {{- end }}
           env:
-            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            # An earlier image would refuse the flag.
-            - { name: KEYSTEAD_SKIP_IF_CLUSTER_EXISTS, value: "true" }
-            # The restore asks the other pods, and responds to them, as the member below does.
-            - { name: ETCD_INITIAL_CLUSTER_STATE, value: auto }
-            - { name: ETCD_JOIN_PEER_URLS, value: {{ include "keystead.joinPeerUrls" . | quote }} }
-            - { name: ETCD_LISTEN_PEER_URLS, value: "https://0.0.0.0:2380" }
-            - { name: ETCD_PEER_CERT_FILE, value: /etc/keystead/peer/tls.crt }
-            - { name: ETCD_PEER_KEY_FILE, value: /etc/keystead/peer/tls.key }
-            - { name: ETCD_PEER_TRUSTED_CA_FILE, value: /etc/keystead/peer/ca.crt }
-            - { name: ETCD_PEER_CLIENT_CERT_AUTH, value: "true" }
-            - { name: ETCD_PEER_SKIP_CLIENT_SAN_VERIFICATION, value: "true" }
-            {{- range .Values.restore.env | default list }}
-            - {{ include "keystead.envVar" . }}
-            {{- end }}
+            {{- include "keystead.env" (list (include "keystead.restoreEnv" .) .Values.restore) | trim | nindent 12 }}
           resources: {{ toJson .Values.resources }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/keystead }
@@ -87,26 +73,7 @@ spec:
           args:
             - serve
             {{- include "keystead.memberFlags" . | nindent 12 }}
-            - --initial-cluster-state=auto
-            - --advertise-client-urls=https://$(POD_NAME).{{ include "keystead.domain" . }}:2379
-            - --listen-client-urls=https://0.0.0.0:2379
-            - --listen-peer-urls=https://0.0.0.0:2380
-            # The kubelet has no client certificate.
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --cert-file=/etc/keystead/server/tls.crt
-            - --key-file=/etc/keystead/server/tls.key
-            - --trusted-ca-file=/etc/keystead/server/ca.crt
-            - --client-cert-auth
-            - --require-auth
-            - --peer-cert-file=/etc/keystead/peer/tls.crt
-            - --peer-key-file=/etc/keystead/peer/tls.key
-            - --peer-trusted-ca-file=/etc/keystead/peer/ca.crt
-            - --peer-client-cert-auth
-            # DNS lags behind the address of a new pod. The peer CA signs for members only.
-            - --peer-skip-client-san-verification
-            - --auto-compaction-retention=1h
-            # A browser has no client certificate; `keystead ui` serves the web UI.
-            - --enable-ui=false
+            {{- include "keystead.defaultFlags" (list (include "keystead.serveFlags" .) .Values) | trim | nindent 12 }}
             {{- range .Values.args | default list }}
             - {{ include "keystead.text" . | quote }}
             {{- end }}
@@ -114,21 +81,7 @@ spec:
           {{- include "keystead.initialClusterSources" . | nindent 10 }}
           {{- end }}
           env:
-            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            {{- if not (contains "-auto-disarm-nospace" (join " " .Values.args)) }}
-            # Not a flag, because an image that does not know a flag refuses to start.
-            - { name: ETCD_AUTO_DISARM_NOSPACE, value: "true" }
-            {{- end }}
-            {{- if not (contains "-drain-timeout" (join " " .Values.args)) }}
-            - { name: ETCD_DRAIN_TIMEOUT, value: 30s }
-            {{- end }}
-            # For `kubectl exec`, also while no pod is ready. The peer key in this pod already grants full access.
-            - { name: KEYSTEAD_PROFILE, value: /etc/keystead/admin }
-            - { name: ETCDCTL_ENDPOINTS, value: "https://localhost:2379" }
-            - { name: ETCD_JOIN_PEER_URLS, value: {{ include "keystead.joinPeerUrls" . | quote }} }
-            {{- range .Values.env | default list }}
-            - {{ include "keystead.envVar" . }}
-            {{- end }}
+            {{- include "keystead.env" (list (include "keystead.serveEnv" .) .Values) | trim | nindent 12 }}
           ports:
             - { name: client, containerPort: 2379 }
             - { name: peer, containerPort: 2380 }
