@@ -53,7 +53,18 @@ def install() -> Release:
 
     assert_refused("kubectl exec application -- keystead put other value", "permission denied")
     run("kubectl exec keystead-0 -- keystead container-health")
+    open_web_ui()
     return release
+
+
+def open_web_ui() -> None:
+    serve, forward = guide("Open the web UI")
+    page = run(f"""trap 'kill $(jobs -p)' EXIT
+        {serve.strip()} > link &
+        {forward.strip()} > forwarded &
+        until grep -q http link && grep -q Forwarding forwarded; do sleep 0.2; done
+        busybox wget -q -O - "$(cat link)" """)
+    assert "<title>" in page, page
 
 
 def operate(release: Release) -> None:
