@@ -17,7 +17,7 @@ use crate::terminal::notice;
 /// fit
 #[derive(Args)]
 #[command(after_help = "\
-It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. Nested maps become paths, such as db/hosts[0].
+It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. Nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
 
 Example: keystead import application.yml --prefix config/app/ --prune --dry-run")]
 pub struct Import {

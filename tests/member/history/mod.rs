@@ -3,6 +3,7 @@
 mod atomicity;
 mod authors;
 mod copies;
+mod lists;
 mod prefixes;
 mod round_trips;
 mod transfer;
@@ -35,6 +36,11 @@ fn connect(server: &Server) -> Client {
 async fn revision(client: &Client) -> i64 {
     let read = client.range(Range::new(KeyRange::key("none"))).await;
     read.expect("a read").header.revision
+}
+
+/// Saves a file in the directory in which the commands run.
+fn save_as(server: &Server, name: &str, contents: impl AsRef<[u8]>) {
+    std::fs::write(server.directory().join(name), contents).expect("a file");
 }
 
 /// A command for a server. The line is split at spaces.

@@ -29,6 +29,8 @@ pub(crate) struct Write {
     pub value: Option<Bytes>,
     /// The revision that the key must still have; 0 if it must not exist.
     pub expected: i64,
+    /// A further condition, on other keys.
+    pub guard: Option<Box<Compare>>,
 }
 
 /// Makes the writes, and returns the first and the last revision. Writes that exceed one request
@@ -125,7 +127,8 @@ fn transaction(writes: &[Write]) -> Txn {
         lease: fastrand::i64(..0),
         ..Put::new(writes[0].key.clone(), Bytes::new())
     };
-    Txn::when(writes.iter().map(Write::compare))
+    let guards = writes.iter().filter_map(|it| it.guard.as_deref().cloned());
+    Txn::when(writes.iter().map(Write::compare).chain(guards))
         .then(writes.iter().map(Write::op))
         .otherwise([Op::Put(abort)])
 }

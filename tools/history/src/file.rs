@@ -25,6 +25,7 @@ use serde::{Deserialize, Deserializer};
 use serde_json::Value;
 
 use crate::error::Error;
+use crate::lists::Lists;
 
 const VALUE_FORMS: &str = r#"a string, a list of lines, or {"base64": "..."}"#;
 
@@ -34,6 +35,8 @@ pub struct File {
     /// What all keys begin with, if the file says it.
     pub(crate) prefix: Option<Bytes>,
     pub(crate) keys: BTreeMap<Bytes, Bytes>,
+    /// Only configuration files have lists. The keys of an export or a dump may be any data.
+    pub(crate) lists: Lists,
     pub(crate) origin: Origin,
 }
 
@@ -80,6 +83,7 @@ impl File {
             None => Ok(Self {
                 prefix,
                 keys,
+                lists: Lists::default(),
                 origin: Origin::Export,
             }),
         }
@@ -98,6 +102,9 @@ impl File {
             .map(|(key, value)| (moved(key), value));
         Self {
             keys: keys.collect(),
+            lists: Lists {
+                names: self.lists.names.into_iter().map(moved).collect(),
+            },
             prefix: Some(prefix),
             origin: self.origin,
         }

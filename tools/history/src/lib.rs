@@ -14,6 +14,7 @@ mod error;
 mod file;
 mod formats;
 mod listing;
+mod lists;
 mod plan;
 mod point_in_time;
 mod prefix;

@@ -98,6 +98,7 @@ impl Plan {
                 key: key.clone(),
                 value,
                 expected: now.map_or(0, |kv| kv.mod_revision),
+                guard: None,
             });
         }
         self.report.items.push(Item { key, action });

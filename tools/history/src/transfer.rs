@@ -1,15 +1,20 @@
 //! Writes the keys of a prefix as a [`File`], and plans to bring a cluster to the state of one.
 
+use std::collections::HashSet;
 use std::io::Write;
 
 use bytes::Bytes;
-use keystead_client::{Client, KeyRange, Scan};
+use keystead_client::{Client, KeyRange, Range, Scan};
 
 use crate::error::Error;
 use crate::file::{File, Origin, Writer};
 use crate::plan::{Plan, Wanted};
+use crate::point_in_time::{self, Keys};
 use crate::prefix::Prefix;
-use crate::{batches, point_in_time};
+use crate::{batches, lists};
+
+/// A list with more keys is read in pages, so that the response for a batch of lists stays small.
+const BATCHED_LIST_KEYS: i64 = 100;
 
 /// What an export has written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -76,48 +81,63 @@ pub struct Import {
 }
 
 impl Import {
-    /// Plans to write the keys of a file.
+    /// Plans to write the keys of a file, and to delete the other keys of its lists.
     ///
     /// # Errors
     /// [`Error::NoPrefix`], [`Error::UnknownFormat`], [`Error::UnevenPrefixes`],
     /// [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
-        let File {
-            prefix,
-            mut keys,
-            origin,
-        } = self.moved(file)?;
-        let mut names = Vec::from_iter(keys.keys().cloned());
-        let now = if self.prune {
-            if origin == Origin::Unknown {
-                return Err(Error::UnknownFormat);
-            }
-            let prefix = prefix.filter(|it| origin == Origin::Export || !it.is_empty());
-            let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
-            let mut now = point_in_time::keys(client, &prefix.range(), 0).await?;
-            for kv in now
-                .values()
-                .filter(|kv| kv.lease == 0 && !keys.contains_key(&kv.key))
-            {
-                prefix.check(&kv.key)?;
-            }
-            names.extend(now.keys().cloned());
-            names.sort();
-            names.dedup();
-            names.iter().map(|key| now.remove(key)).collect()
-        } else {
-            batches::read(client, &names, 0).await?
+        let mut file = self.moved(file)?;
+        let stored = match self.prune {
+            true => self.read_prefix(client, &file).await?,
+            false => read_keys_and_lists(client, &file).await?,
         };
+        let replaced = stored
+            .keys()
+            .filter(|key| self.prune || file.lists.owner(key).is_some());
+        let mut names = Vec::from_iter(file.keys.keys().chain(replaced).cloned());
+        names.sort();
+        names.dedup();
+
         let mut plan = Plan::default();
-        for (key, now) in names.into_iter().zip(now) {
+        for key in names {
+            let now = stored.get(&key);
             let wanted = Wanted {
-                value: keys.remove(&key),
+                value: file.keys.remove(&key),
                 key,
                 was_leased: false,
             };
-            plan.add(wanted, now.as_ref(), None);
+            plan.add(wanted, now, None);
+        }
+
+        // Only the first write to a list checks it, because a split plan would conflict with itself.
+        let mut guarded = HashSet::new();
+        for write in &mut plan.writes {
+            let list = file
+                .lists
+                .owner(&write.key)
+                .filter(|it| guarded.insert(&it[..]));
+            write.guard = list.map(|name| Box::new(lists::not_written_since(name, &stored)));
         }
         Ok(plan)
+    }
+
+    /// Reads the keys under the file's prefix, and checks that they may be pruned.
+    async fn read_prefix(&self, client: &Client, file: &File) -> Result<Keys, Error> {
+        if file.origin == Origin::Unknown {
+            return Err(Error::UnknownFormat);
+        }
+        let prefix = file
+            .prefix
+            .clone()
+            .filter(|it| file.origin == Origin::Export || !it.is_empty());
+        let prefix = self.prefix(prefix.ok_or(Error::NoPrefix)?);
+        let stored = point_in_time::keys(client, &prefix.range(), 0).await?;
+        stored
+            .values()
+            .filter(|kv| kv.lease == 0 && !file.keys.contains_key(&kv.key))
+            .try_for_each(|kv| prefix.check(&kv.key))?;
+        Ok(stored)
     }
 
     /// A slash that only one of the prefixes has would turn `staging/db` into `appdb` or `app//db`.
@@ -132,7 +152,10 @@ impl Import {
             ));
         }
         let file = file.moved_to(new.bytes.clone());
-        file.keys.keys().try_for_each(|key| new.check(key))?;
+        file.keys
+            .keys()
+            .chain(&file.lists.names)
+            .try_for_each(|key| new.check(key))?;
         Ok(file)
     }
 
@@ -142,4 +165,26 @@ impl Import {
             is_raw: self.is_prefix_raw,
         }
     }
+}
+
+/// Reads only what the file replaces: its prefix may be empty, or exceed the user's permissions.
+async fn read_keys_and_lists(client: &Client, file: &File) -> Result<Keys, Error> {
+    let names = Vec::from_iter(file.lists.names.iter().cloned());
+    let outside = file.keys.keys().filter(|it| file.lists.owner(it).is_none());
+    let single = Vec::from_iter(outside.chain(&names).cloned());
+    let found = batches::read(client, &single, 0).await?.into_iter();
+    let mut stored = Keys::from_iter(found.flatten().map(|kv| (kv.key.clone(), kv)));
+
+    let request = |name: &Bytes| Range {
+        limit: BATCHED_LIST_KEYS,
+        ..Range::new(lists::items(name))
+    };
+    let found = batches::read_each(client, &names, request, |it| (!it.more).then_some(it.kvs));
+    for (name, items) in names.iter().zip(found.await?) {
+        match items {
+            Some(kvs) => stored.extend(kvs.into_iter().map(|kv| (kv.key.clone(), kv))),
+            None => stored.extend(point_in_time::keys(client, &lists::items(name), 0).await?),
+        }
+    }
+    Ok(stored)
 }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 
 use crate::error::Error;
 use crate::file::{File, Origin};
+use crate::lists::Lists;
 
 /// The size of a file, and of its keys and values. Each item of a list repeats the whole path, so a
 /// small file could otherwise fill the memory.
@@ -15,8 +16,9 @@ pub(super) const MAX_BYTES: usize = 64 << 20;
 pub(super) struct Keys {
     /// The line and the value of each key.
     entries: BTreeMap<Bytes, (usize, Bytes)>,
-    size_bytes: usize,
+    pub size_bytes: usize,
     is_for_spring: bool,
+    pub lists: Lists,
     pub warnings: Vec<String>,
 }
 
@@ -41,12 +43,18 @@ impl Keys {
         if key.is_empty() {
             return Err(Error::syntax(line, "the key is empty"));
         }
-        self.size_bytes += key.len() + value.len();
+        self.charge(line, key.len() + value.len())?;
+        self.entries.insert(key, (line, value));
+        Ok(())
+    }
+
+    /// Counts bytes towards [`MAX_BYTES`].
+    pub(super) fn charge(&mut self, line: usize, bytes: usize) -> Result<(), Error> {
+        self.size_bytes += bytes;
         if self.size_bytes > MAX_BYTES {
             let cause = format!("the keys and values exceed {} MiB", MAX_BYTES >> 20);
             return Err(Error::syntax(line, cause));
         }
-        self.entries.insert(key, (line, value));
         Ok(())
     }
 
@@ -86,6 +94,7 @@ impl Keys {
         let file = File {
             prefix: None,
             keys: keys.collect(),
+            lists: self.lists,
             origin,
         };
         Ok((file, self.warnings))

@@ -38,6 +38,7 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
         let (name, value) = split(&entry);
         let (name, value) = unescape(name).zip(unescape(value)).ok_or_else(invalid)?;
         keys.check_name(number, &name)?;
+        keys.lists.add_implied(&name, &value);
         keys.replace(number, name.into(), value.into())?;
         has_entries = true;
     }

@@ -70,6 +70,7 @@ impl Node {
             Content::List(_) => String::new(),
             Content::Text(text) => text.clone(),
         };
+        keys.lists.add_implied(path, &value);
         keys.insert(self.line, path.clone().into(), value.into())
     }
 }
@@ -93,11 +94,16 @@ fn add_entries(
 }
 
 fn add_items(items: &[Node], path: &mut String, keys: &mut Keys) -> Result<(), Error> {
-    let parent_bytes = path.len();
+    keys.lists.add(path);
+    let (parent_bytes, size_before) = (path.len(), keys.size_bytes);
     for (index, node) in items.iter().enumerate() {
         write!(path, "[{index}]").expect("writing to a String never fails");
         node.add(path, keys)?;
         path.truncate(parent_bytes);
+    }
+    // A list of empty maps has no keys, but its name takes memory.
+    if keys.size_bytes == size_before {
+        keys.charge(items[0].line, parent_bytes)?;
     }
     Ok(())
 }
