@@ -26,7 +26,7 @@ use crate::commands::export::Export;
 use crate::commands::get::Get;
 use crate::commands::hashkv::Hashkv;
 use crate::commands::history::History;
-use crate::commands::import::Import;
+use crate::commands::import::{self, Import};
 use crate::commands::init::Init;
 use crate::commands::lease::Lease;
 use crate::commands::lock::Lock;
@@ -183,6 +183,9 @@ pub fn run(program: &'static str, mut args: Vec<OsString>) -> ExitCode {
     let CommandLine { globals, command } = match read {
         Ok(read) => read,
         Err(error) if expand_help(&mut args, &error) => return run(program, args),
+        Err(error) if import::expand_key(definition(program), &mut args, &error) => {
+            return run(program, args);
+        }
         Err(error) => return run_reordered(program, &args, error),
     };
     match command {
@@ -243,7 +246,10 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         }
         command => command,
     };
-    let context = Context::new(globals).await?;
+    let context = match command {
+        Command::Import(_) => import::context(globals).await?,
+        _ => Context::new(globals).await?,
+    };
     match command {
         Command::Get(get) => get.run(context).await,
         Command::Put(put) => put.run(context).await,

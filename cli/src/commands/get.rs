@@ -53,6 +53,9 @@ pub struct Get {
     /// Print only the values. Needs --write-out=simple
     #[arg(long)]
     print_value_only: bool,
+    /// Print exactly the value of one key, without adding a newline. Fails if the key does not exist
+    #[arg(long, conflicts_with_all = ["prefix", "from_key", "keys_only", "count_only", "stream"])]
+    raw: bool,
     /// Read the keys in chunks, for a range of any size. Allows no other sort order and no revision
     /// filters
     #[arg(long)]
@@ -75,6 +78,9 @@ impl Get {
     pub async fn run(mut self, mut context: Context) -> Result<()> {
         self.look_up_times(&context.client).await?;
         let range = self.range()?;
+        if self.raw {
+            return print_raw(&context, range).await;
+        }
         let is_streamed = self.stream && !self.count_only;
         if is_streamed {
             check_streamable(&range)?;
@@ -192,6 +198,24 @@ impl Get {
                 order: order.unwrap_or(Order::Ascending),
             }),
         })
+    }
+}
+
+async fn print_raw(context: &Context, range: Range) -> Result<()> {
+    let printer = &context.printer;
+    let has_format = context.has_format_option && printer.format != Format::Simple;
+    if !range.keys.end.is_empty() || has_format || printer.hex {
+        return Err(CommandError::arguments(
+            "--raw takes one key, and neither --write-out nor --hex",
+        ));
+    }
+    let missing = format!(
+        "the key {:?} does not exist",
+        String::from_utf8_lossy(&range.keys.key)
+    );
+    match context.client.range(range).await?.kvs.first() {
+        Some(kv) => printer.raw(&kv.value),
+        None => Err(CommandError::new(Exit::Error, missing)),
     }
 }
 

@@ -3,22 +3,26 @@
 use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Read};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::PathBuf;
 
-use clap::Args;
+use clap::error::ErrorKind;
+use clap::{Args, Command};
 use keystead_history::{self as history, File, Format};
 
 use crate::command_error::{CommandError, Exit, Result};
 use crate::commands::plan_options::PlanOptions;
 use crate::context::{Context, bytes};
+use crate::global_options::GlobalOptions;
 use crate::terminal::notice;
 
 /// Imports a configuration file or an export: writes the keys that differ, in one revision if they
 /// fit
 #[derive(Args)]
 #[command(after_help = "\
-It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. Nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
+It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. With --key, the file is one value, which `keystead get KEY --raw` returns. Otherwise nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
 
+Example: keystead import application.yml --key config/application.yml
 Example: keystead import application.yml --prefix config/app/ --prune --dry-run")]
 pub struct Import {
     /// The file, or - for stdin
@@ -27,6 +31,10 @@ pub struct Import {
     /// [default: by the file's name and shape]
     #[arg(long, value_name = "NAME")]
     format: Option<Format>,
+    /// Validate the file, and store it unchanged under this one key. --key KEY means the same,
+    /// unless --cert or ETCDCTL_CERT is set
+    #[arg(long, value_name = "KEY", conflicts_with_all = ["prefix", "prune"])]
+    to_key: Option<OsString>,
     /// Put this before each key. It replaces the prefix in a file of `keystead export`
     #[arg(long, value_name = "PREFIX")]
     prefix: Option<OsString>,
@@ -54,18 +62,55 @@ impl Import {
     }
 
     fn read(&self) -> Result<File, String> {
-        let mut bytes = Vec::new();
+        let mut contents = Vec::new();
         let read = match self.file.as_os_str() == "-" {
-            true => io::stdin().read_to_end(&mut bytes),
-            false => fs::File::open(&self.file).and_then(|mut it| it.read_to_end(&mut bytes)),
+            true => io::stdin().read_to_end(&mut contents),
+            false => fs::File::open(&self.file).and_then(|mut it| it.read_to_end(&mut contents)),
         };
         read.map_err(|error| error.to_string())?;
         let name = self.file.file_name().unwrap_or_default().to_string_lossy();
-        let (file, warnings) =
-            history::read_file(&name, &bytes, self.format).map_err(|it| it.to_string())?;
+        let parsed = match &self.to_key {
+            Some(key) => history::read_whole_file(&name, contents.into(), self.format, bytes(key)),
+            None => history::read_file(&name, &contents, self.format),
+        };
+        let (file, warnings) = parsed.map_err(|it| it.to_string())?;
         for warning in warnings {
             notice(&format!("warning: {}: {warning}", self.file.display()));
         }
         Ok(file)
     }
+}
+
+/// Replaces `--key` by `--to-key` in a line of `import` that failed with `error`, and returns whether
+/// it did. The global `--key` is the private key of `--cert`, and is an error without that option,
+/// so no valid line changes its meaning.
+pub fn expand_key(program: Command, args: &mut Vec<OsString>, error: &clap::Error) -> bool {
+    let expand = |arg: &OsString| match arg.as_bytes().strip_prefix(b"--key") {
+        Some(rest @ ([] | [b'=', ..])) => OsString::from_vec([b"--to-key", rest].concat()),
+        _ => arg.clone(),
+    };
+    let expanded = Vec::from_iter(args.iter().map(expand));
+    if error.kind() != ErrorKind::MissingRequiredArgument || expanded == *args {
+        return false;
+    }
+    let matches = program.ignore_errors(true).try_get_matches_from(&*args);
+    let is_import =
+        matches.is_ok_and(|it| it.subcommand_name() == Some("import") && !it.contains_id("cert"));
+    if is_import {
+        *args = expanded;
+    }
+    is_import
+}
+
+/// Creates the context of `import`, whose user may have meant `--key` as the key to write.
+pub async fn context(globals: GlobalOptions) -> Result<Context> {
+    let key = globals.key.clone();
+    Context::new(globals).await.map_err(|error| {
+        error.map_message(|why| match key {
+            Some(key) if why.contains(&key) => format!(
+                "{why}; with --cert or ETCDCTL_CERT, --key is the private key, and --to-key stores a file whole"
+            ),
+            _ => why.to_owned(),
+        })
+    })
 }

@@ -146,6 +146,16 @@ impl Printer {
         write_line(Output::new(self.terminal), line)
     }
 
+    /// Prints exactly these bytes, except that control characters are escaped on a terminal.
+    ///
+    /// # Errors
+    /// The output could not be written.
+    pub fn raw(&self, bytes: &[u8]) -> Result<()> {
+        let mut out = Output::new(self.terminal);
+        out.write_all(bytes)?;
+        Ok(out.flush()?)
+    }
+
     /// Whether this is the simple format on a terminal.
     pub fn is_interactive(&self) -> bool {
         self.terminal && self.format == Format::Simple

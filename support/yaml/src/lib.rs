@@ -52,6 +52,15 @@ pub fn tree(text: &str) -> Result<Node, Error> {
     }
 }
 
+/// Reads all documents, to validate a text for another application. Any tag is allowed, because
+/// that application may know it.
+///
+/// # Errors
+/// The text is not YAML, or has a duplicate key.
+pub fn documents(text: &str) -> Result<Vec<Node>, Error> {
+    Document::roots(text).map_err(|mistake| mistake.locate(text))
+}
+
 /// Reads a document as etcd reads its configuration file, and returns a warning for each part that
 /// etcd ignores.
 ///

@@ -33,7 +33,7 @@ pub(crate) enum Dialect {
     Etcd,
 }
 
-/// The first document of a text.
+/// One document of a text.
 pub(crate) struct Document {
     pub root: Node,
     /// The parts of the text that are not in the tree.
@@ -68,12 +68,41 @@ impl Document {
 
     fn build(text: &str, dialect: Dialect) -> Result<Document, UnlocatedError> {
         let mut parser = Parser::new(text);
-        let events = first_document(&mut parser)?;
+        let events = next_document(&mut parser)?;
+        let mut document = Document::of_events(&events, dialect, &mut budget_bytes(text))?;
+        document.ignored.extend(expect_end(&mut parser).err());
+        Ok(document)
+    }
+
+    /// The roots of all documents, which share one budget for aliases. Tags are dropped.
+    pub(crate) fn roots(text: &str) -> Result<Vec<Node>, UnlocatedError> {
+        let (mut parser, mut budget_bytes) = (Parser::new(text), budget_bytes(text));
+        let mut roots = Vec::new();
+        loop {
+            // Even an empty document has an event, for its null.
+            let events = next_document(&mut parser)?;
+            if events.is_empty() {
+                return Ok(roots);
+            }
+            let Document { root, ignored } =
+                Document::of_events(&events, Dialect::Standard, &mut budget_bytes)?;
+            match ignored.into_iter().find(|it| it.duplicate_key.is_some()) {
+                Some(duplicate) => return Err(duplicate),
+                None => roots.push(root),
+            }
+        }
+    }
+
+    fn of_events(
+        events: &[Event],
+        dialect: Dialect,
+        budget_bytes: &mut usize,
+    ) -> Result<Document, UnlocatedError> {
         let mut builder = Builder {
-            events: &events,
-            aliases: resolve_aliases(&events)?,
+            events,
+            aliases: resolve_aliases(events)?,
             next: 0,
-            budget_bytes: MAX_ALIAS_BYTES + 2 * NODE_BYTES * text.len(),
+            budget_bytes: *budget_bytes,
             dialect,
             ignored: Vec::new(),
         };
@@ -81,14 +110,18 @@ impl Document {
             line: 1,
             content: Content::Scalar(Scalar::Null, String::new()),
         });
-        let mut ignored = builder.ignored;
-        ignored.extend(expect_end(&mut parser).err());
+        *budget_bytes = builder.budget_bytes;
+        let ignored = builder.ignored;
         Ok(Document { root, ignored })
     }
 }
 
+fn budget_bytes(text: &str) -> usize {
+    MAX_ALIAS_BYTES + 2 * NODE_BYTES * text.len()
+}
+
 /// The events of its nodes. Stops at the depth limit, because each level slows the parser down.
-fn first_document(parser: &mut Parser) -> Result<Vec<Event>, UnlocatedError> {
+fn next_document(parser: &mut Parser) -> Result<Vec<Event>, UnlocatedError> {
     let (mut events, mut depth) = (Vec::new(), 0);
     loop {
         let event = parser.next_event()?;

@@ -8,6 +8,7 @@ mod prefixes;
 mod round_trips;
 mod transfer;
 mod undo;
+mod whole_files;
 
 use std::process::Stdio;
 use std::time::Duration;

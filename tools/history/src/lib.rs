@@ -25,6 +25,7 @@ mod watched;
 
 pub use error::Error;
 pub use file::File;
+pub use formats::whole::read_whole_file;
 pub use formats::{Format, read_file};
 pub use listing::{Authors, Listing, Query, list};
 pub use plan::{Action, Item, Plan, Report};

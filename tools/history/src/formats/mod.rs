@@ -4,6 +4,7 @@
 //! JSON, YAML, TOML ──► tree ──► paths, or the entries of `dumps` ─┐
 //! `dotenv`, `properties` ─────────────────────────────────────────┴─► Keys ─► File
 //! ```
+//! `whole` uses the same parsers only to validate a file.
 //! No error quotes a value, because configuration files hold passwords.
 
 mod dotenv;
@@ -15,6 +16,7 @@ mod properties;
 mod tests;
 mod toml;
 mod tree;
+pub(crate) mod whole;
 
 use std::str::FromStr;
 
@@ -24,6 +26,8 @@ use crate::error::Error;
 use crate::file::{File, Origin};
 use keys::{Keys, MAX_BYTES};
 use tree::Node;
+
+const STORE_WHOLE: &str = "--key KEY stores the file whole, with all its documents";
 
 /// The format of a file to import.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -129,7 +133,15 @@ fn read_text(
     use Origin::{Configuration, Dump, Unknown};
     let root = match syntax {
         Some(Format::Env) => return dotenv::read(text, keys).and(Ok(Configuration)),
-        Some(Format::Properties) => return properties::read(text, keys).and(Ok(Configuration)),
+        Some(Format::Properties) => {
+            let Some(line) = properties::read(text, keys)? else {
+                return Ok(Configuration);
+            };
+            return Err(Error::syntax(
+                line,
+                format!("a second document follows; {STORE_WHOLE}"),
+            ));
+        }
         Some(Format::Toml) => return toml::parse(text)?.flatten(keys).and(Ok(Configuration)),
         _ => json_or_yaml(text, syntax)?,
     };
@@ -195,18 +207,28 @@ fn decode(bytes: &[u8], syntax: Option<Format>, keys: &mut Keys) -> Result<Strin
 }
 
 fn json_or_yaml(text: &str, syntax: Option<Format>) -> Result<Node, Error> {
-    let yaml = || Ok(Node::from(keystead_yaml::tree(text)?));
     let (guess, parsed) = match syntax {
-        Some(Format::Yaml) => return yaml(),
+        Some(Format::Yaml) => return yaml(text),
         Some(_) => return json::parse(text),
         None if text.trim_start().starts_with(['{', '[']) => ("JSON", json::parse(text)),
-        None => ("YAML", yaml().and_then(refuse_assignments)),
+        None => ("YAML", yaml(text).and_then(refuse_assignments)),
     };
     parsed.map_err(|error| {
         Error::Unusable(format!(
             "{error}; the file was read as {guess}, and --format selects another format"
         ))
     })
+}
+
+fn yaml(text: &str) -> Result<Node, Error> {
+    keystead_yaml::tree(text)
+        .map(Node::from)
+        .or_else(|mut error| {
+            if keystead_yaml::documents(text)?.len() > 1 {
+                error.message += &format!("; {STORE_WHOLE}");
+            }
+            Err(error.into())
+        })
 }
 
 /// `GREETING=hello: world` is valid YAML too.

@@ -7,7 +7,9 @@ use crate::error::Error;
 const BLANKS: [char; 3] = [' ', '\t', '\x0c'];
 const SEPARATORS: [char; 2] = ['=', ':'];
 
-pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
+/// Returns the line at which a second document begins, if there is one.
+pub(super) fn read(text: &str, keys: &mut Keys) -> Result<Option<usize>, Error> {
+    let mut second_document = None;
     let mut lines = (1..).zip(text.lines());
     let (mut has_entries, mut document_start, mut previous) = (false, None, "");
     while let Some((number, line)) = lines.next() {
@@ -23,10 +25,7 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
         if matches!(line, "" | "\\") || line.starts_with(['#', '!']) {
             continue;
         }
-        if let Some(start) = document_start {
-            let cause = "a second document follows after `---`, but only one is read";
-            return Err(Error::syntax(start, cause));
-        }
+        second_document = document_start;
 
         let entry = joined(line, lines.by_ref().map(|it| it.1));
         let invalid = || {
@@ -42,7 +41,7 @@ pub(super) fn read(text: &str, keys: &mut Keys) -> Result<(), Error> {
         keys.replace(number, name.into(), value.into())?;
         has_entries = true;
     }
-    Ok(())
+    Ok(second_document)
 }
 
 /// A line that ends with an odd number of backslashes continues on the next.

@@ -96,6 +96,8 @@ fn a_refusal_has_its_cause_and_line_but_no_value() {
         ("a.toml", "[[a]]\nb = 1\n[[a]]\nb = 1\n'b' = 'secret'", "line 5: the key \"b\" occurs twice, first at line 4"),
         ("a.yml", "a: 1\n---\nb: 2", "line 3: a second document"),
         ("a.properties", "a=1\n#---\na=2", "line 2: a second document"),
+        ("a.yml", "a: 1\n---\nb: 2", "--key KEY"),
+        ("a.properties", "a=1\n#---\na=2", "--key KEY"),
         ("a.yml", "[db]\nport = 1", "line 2: did not find expected"),
         ("a.yml", "- a", "line 1: expected a map of keys, but found a list"),
         ("a.toml", "\na = secret", "line 2: "),
@@ -132,5 +134,40 @@ fn a_refusal_has_its_cause_and_line_but_no_value() {
             error.contains(expected) && !error.contains("secret"),
             "{expected}: {error}"
         );
+    }
+}
+
+#[test]
+fn a_whole_file_is_validated_by_the_rules_of_its_format() {
+    #[rustfmt::skip]
+    let table = [
+        ("a.yml", "k", "---\n---\na: !Ref b\n---\n- c\n---\na/b: 1\na: {b: 2}", Ok(0)),
+        ("-", "k.yaml", "prefix: a\nkeys: {a: b}", Ok(0)),
+        ("application.properties", "k", "a/b=1\n#---\na/b=2", Ok(0)),
+        ("a.json", "k.jsonc", "// Note\n[1,]", Ok(0)),
+        ("a.json", "k", "\u{feff}{}", Ok(1)),
+        ("a.yml", "k", "a: 1\n---\n---\nb: secret: c", Err("line 4: ")),
+        ("a.yml", "k", "a: 1\n---\nb: 1\nb: secret", Err("line 4: the key `b` occurs twice")),
+        ("a.yml", "k", "a: &a 1\n---\nb: *a", Err("line 3: unknown anchor")),
+        ("a.yml", "k", "secret", Err("found a single value")),
+        ("a.json", "k", "{\n\"a\": \"secret\",}", Err("line 2: not standard JSON")),
+        ("a.toml", "k", "a = secret", Err("line 1: ")),
+        ("a.env", "k", "A='secret", Err("line 1: ")),
+        ("a.properties", "k", "a=1\n#---\na=\\usecret", Err("line 3: ")),
+        ("a.yml", "k", "\n", Err("empty")),
+        ("a.yml", "k/", "a: 1", Err("a whole key")),
+        ("a.yml", "k.properties", "a: 1", Err("different extensions")),
+        ("-", "k", "a: 1", Err("add --format")),
+    ];
+    for (name, key, text, expected) in table {
+        let read = whole::read_whole_file(name, text.into(), None, key.into());
+        match (read.map_err(|it| it.to_string()), expected) {
+            (Ok((file, warnings)), Ok(warning_count)) => {
+                assert_eq!(file.keys, [(key.into(), text.into())].into());
+                assert_eq!(warnings.len(), warning_count, "{text}");
+            }
+            (Err(error), Err(cause)) if error.contains(cause) && !error.contains("secret") => {}
+            (read, _) => panic!("{text}: {read:?}"),
+        }
     }
 }
