@@ -9,6 +9,7 @@ use keystead_history::{Authors, Error, Listing, Query, enable, list, revision_at
 use crate::command_error::{CommandError, Result};
 use crate::commands::get::{key_range, serializable};
 use crate::context::Context;
+use crate::output::Format;
 use crate::output::response::Response;
 use crate::revision_or_time::RevisionOrTime;
 use crate::terminal::report;
@@ -32,6 +33,9 @@ pub struct History {
     /// Maximum number of changes. 0 means no limit
     #[arg(long, value_name = "N", default_value_t = 100)]
     limit: usize,
+    /// Show the changes of the values as a unified diff. They may contain secrets
+    #[arg(long)]
+    diff: bool,
     /// Consistency: l (linearizable) or s (serializable, from the endpoint's own data, also without
     /// a quorum)
     #[arg(long, value_name = "l|s", default_value = "l")]
@@ -49,6 +53,11 @@ impl History {
             enable(client).await?;
             let done = "The cluster stores the time and the author of each new revision";
             return context.printer.line(done);
+        }
+        if self.diff && context.printer.format == Format::Table {
+            return Err(CommandError::arguments(
+                "--diff needs --write-out=simple or json",
+            ));
         }
         let key = self.name.filter(|key| self.prefix || !key.is_empty());
         let needs_key = || CommandError::arguments("history needs a key, or '' --prefix for all");
@@ -71,6 +80,7 @@ impl History {
                 self.limit
             },
             serializable,
+            with_values: self.diff,
         };
         let listing = list(client, &query).await?;
         context.print(&Response::History(&listing))?;

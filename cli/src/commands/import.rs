@@ -22,7 +22,7 @@ use crate::terminal::notice;
 #[command(after_help = "\
 It reads JSON, YAML, TOML, .env and .properties files, and the output of `keystead export`, `consul kv export` and `etcdctl get -w json`. With --key, the file is one value, which `keystead get KEY --raw` returns. Otherwise nested maps become paths, such as db/hosts[0]. A list replaces the stored list whole.
 
-Example: keystead import application.yml --key config/application.yml
+Example: keystead import application.yml --key config/application.yml --diff
 Example: keystead import application.yml --prefix config/app/ --prune --dry-run")]
 pub struct Import {
     /// The file, or - for stdin
@@ -41,6 +41,9 @@ pub struct Import {
     /// Delete the keys under the prefix that are not in the file, unless they have a lease
     #[arg(long)]
     prune: bool,
+    /// Show the changes of the values as a unified diff. They may contain secrets
+    #[arg(long)]
+    diff: bool,
     #[command(flatten)]
     options: PlanOptions,
 }
@@ -56,6 +59,7 @@ impl Import {
             prefix: self.prefix.as_deref().map(bytes),
             is_prefix_raw: self.options.raw_prefix,
             prune: self.prune,
+            with_values: self.diff,
         };
         let plan = import.plan(&context.client, file).await?;
         self.options.apply(&context, plan).await.map(drop)

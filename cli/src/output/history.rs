@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use unicode_width::UnicodeWidthStr;
 
 use super::coordination::{json_text, text};
+use super::diff;
 use super::member_tables::Table;
 use crate::timestamp;
 
@@ -41,13 +42,31 @@ pub(super) fn lines(out: &mut impl Write, listing: &Listing, hex: bool) -> io::R
     }
     let widest = |column: usize| rows.iter().map(|row| row[column].width()).max();
     let widths = Vec::from_iter((0..columns.len() - 1).filter_map(widest));
-    for row in &rows {
+    // The first row has the headings.
+    let mut diffs = diffs(listing, hex);
+    for (number, row) in rows.iter().enumerate() {
         for (cell, width) in row.iter().zip(&widths) {
             write!(out, "{cell}{:1$}", "", width - cell.width() + 2)?;
         }
         writeln!(out, "{}", row[widths.len()])?;
+        if number > 0
+            && let Some(diff) = diffs.next()
+        {
+            write!(
+                out,
+                "{}",
+                diff.as_deref()
+                    .unwrap_or("(the previous value is compacted)\n")
+            )?;
+        }
     }
     Ok(())
+}
+
+/// The diff of each change, if the listing has values.
+fn diffs(listing: &Listing, hex: bool) -> impl Iterator<Item = Option<String>> {
+    let changes = listing.changes.iter().zip(&listing.values);
+    changes.map(move |(change, values)| Some(diff::unified(&change.key, values.as_ref()?, hex)))
 }
 
 pub(super) fn json(listing: &Listing, hex: bool) -> String {
@@ -67,8 +86,12 @@ pub(super) fn json(listing: &Listing, hex: bool) -> String {
             "lease": (change.lease != 0).then(|| format!("{:016x}", change.lease)),
         })
     });
+    let mut changes = Vec::from_iter(changes);
+    for (change, diff) in changes.iter_mut().zip(diffs(listing, hex)) {
+        change["diff"] = diff.into();
+    }
     let listing = json!({
-        "changes": changes.collect::<Value>(),
+        "changes": changes,
         "more": listing.more,
         "compacted": listing.compacted,
     });
@@ -129,6 +152,9 @@ pub(super) fn written_lines(
             verb(item.action),
             text(&item.key, hex)
         )?;
+        if let Some(values) = &item.values {
+            write!(out, "{}", diff::unified(&item.key, values, hex))?;
+        }
     }
     let changed = report.items.len() - kept;
     let keys = if changed == 1 { "key" } else { "keys" };
@@ -160,12 +186,16 @@ pub(super) fn written_json(report: &Report, dry_run: bool, hex: bool) -> String 
             Action::KeepLeased => (Some("lease"), None),
             Action::Create | Action::Update | Action::Delete => (None, None),
         };
-        json!({
+        let mut fields = json!({
             "key": json_text(&item.key, hex),
             "action": verb(item.action),
             "reason": reason,
             "later_revision": revision,
-        })
+        });
+        if let Some(values) = &item.values {
+            fields["diff"] = diff::unified(&item.key, values, hex).into();
+        }
+        fields
     });
     let report = json!({
         "keys": keys.collect::<Value>(),

@@ -8,6 +8,7 @@
 mod backup;
 mod certificates;
 pub mod coordination;
+mod diff;
 mod fields;
 mod history;
 mod json;

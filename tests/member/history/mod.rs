@@ -3,6 +3,7 @@
 mod atomicity;
 mod authors;
 mod copies;
+mod diffs;
 mod lists;
 mod prefixes;
 mod round_trips;

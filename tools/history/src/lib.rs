@@ -21,6 +21,7 @@ mod prefix;
 mod service;
 mod transfer;
 mod undo;
+mod values;
 mod watched;
 
 pub use error::Error;
@@ -33,3 +34,4 @@ pub use prefix::Prefix;
 pub use service::{enable, revision_at};
 pub use transfer::{Exported, Import, export};
 pub use undo::{Undo, When};
+pub use values::Values;

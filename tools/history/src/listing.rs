@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 
-use keystead_client::{Client, KeyRange};
+use keystead_client::{Client, KeyRange, Kind};
 use keystead_proto::history::{Change, ChangesRequest};
 
 use crate::error::Error;
+use crate::values::Values;
 use crate::{service, watched};
 
 /// Which changes to list.
@@ -20,6 +21,8 @@ pub struct Query {
     pub limit: usize,
     /// Whether a member responds from its local data, even without a quorum.
     pub serializable: bool,
+    /// Whether to read [`Listing::values`], which takes up to two requests per change.
+    pub with_values: bool,
 }
 
 /// The changes that a [`Query`] has found.
@@ -27,6 +30,8 @@ pub struct Query {
 pub struct Listing {
     /// The newest comes first.
     pub changes: Vec<Change>,
+    /// If the query asks for them, the values of each change. `None` if one of them is compacted.
+    pub values: Vec<Option<Values>>,
     /// Whether the limit has left out older ones.
     pub more: bool,
     /// If changes are missing because of a compaction, its revision. Up to there, only the last put
@@ -55,6 +60,7 @@ impl Query {
             revisions,
             limit: usize::MAX,
             serializable: false,
+            with_values: false,
         }
     }
 }
@@ -65,10 +71,21 @@ impl Query {
 /// [`Error::Cluster`] and [`Error::Silent`].
 pub async fn list(client: &Client, query: &Query) -> Result<Listing, Error> {
     let client = &service::for_reads(client, query.serializable);
-    match from_service(client, query).await {
-        Err(Error::Unsupported) => from_watch(client, query).await,
-        listed => listed,
+    let mut listing = match from_service(client, query).await {
+        Err(Error::Unsupported) => from_watch(client, query).await?,
+        listed => listed?,
+    };
+    if query.with_values {
+        let compacted = listing.compacted.unwrap_or(0);
+        for change in &listing.changes {
+            let values = match Values::read(client, change, compacted, query.serializable).await {
+                Err(error) if error.kind == Kind::Compacted => None,
+                read => Some(read?),
+            };
+            listing.values.push(values);
+        }
     }
+    Ok(listing)
 }
 
 async fn from_service(client: &Client, query: &Query) -> Result<Listing, Error> {
@@ -91,6 +108,7 @@ async fn from_service(client: &Client, query: &Query) -> Result<Listing, Error> 
         if !page.more || changes.len() >= query.limit {
             return Ok(Listing {
                 changes,
+                values: Vec::new(),
                 more: page.more,
                 compacted: Some(page.compacted).filter(|it| *it > request.min_revision.max(1)),
                 authors: match page.enabled {
@@ -113,6 +131,7 @@ async fn from_watch(client: &Client, query: &Query) -> Result<Listing, Error> {
     let compacted = watched::replay(client, keys, revisions, query.serializable, add).await?;
     Ok(Listing {
         changes: newest.into(),
+        values: Vec::new(),
         more,
         compacted,
         authors: Authors::Unsupported,

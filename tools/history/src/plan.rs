@@ -10,12 +10,14 @@ use keystead_client::{Client, KeyValue};
 use crate::commit::{Write, commit};
 use crate::error::Error;
 use crate::prefix::Prefix;
+use crate::values::Values;
 
 /// The writes to perform. Nothing is written until the plan is [applied](Self::apply).
 #[derive(Debug, Default)]
 pub struct Plan {
     pub(crate) writes: Vec<Write>,
     report: Report,
+    with_values: bool,
 }
 
 /// What was done with each key, or would be.
@@ -36,6 +38,8 @@ pub struct Item {
     pub key: Bytes,
     /// What was done with it.
     pub action: Action,
+    /// Its values, if it is written and they were requested.
+    pub values: Option<Box<Values>>,
 }
 
 /// What is done with a key.
@@ -75,6 +79,13 @@ impl Wanted {
 }
 
 impl Plan {
+    pub(crate) fn new(with_values: bool) -> Plan {
+        Plan {
+            with_values,
+            ..Plan::default()
+        }
+    }
+
     /// Adds a key that is `now` as given. `obstacle` is done instead of a write.
     pub(crate) fn add(&mut self, wanted: Wanted, now: Option<&KeyValue>, obstacle: Option<Action>) {
         let Wanted {
@@ -93,6 +104,12 @@ impl Plan {
             (Some(_), None) => Action::Create,
             (Some(_), Some(_)) => Action::Update,
         });
+        let values = (self.with_values && obstacle.is_none()).then(|| {
+            Box::new(Values {
+                before: now.map(|kv| kv.value.clone()),
+                after: value.clone(),
+            })
+        });
         if obstacle.is_none() {
             self.writes.push(Write {
                 key: key.clone(),
@@ -101,7 +118,11 @@ impl Plan {
                 guard: None,
             });
         }
-        self.report.items.push(Item { key, action });
+        self.report.items.push(Item {
+            key,
+            action,
+            values,
+        });
     }
 
     /// Refuses a plan that would change a neighbour of the prefix.

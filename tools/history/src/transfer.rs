@@ -78,6 +78,8 @@ pub struct Import {
     pub is_prefix_raw: bool,
     /// Whether the keys with the prefix that the file lacks are deleted.
     pub prune: bool,
+    /// Whether the report has the old and new values.
+    pub with_values: bool,
 }
 
 impl Import {
@@ -99,7 +101,7 @@ impl Import {
         names.sort();
         names.dedup();
 
-        let mut plan = Plan::default();
+        let mut plan = Plan::new(self.with_values);
         for key in names {
             let now = stored.get(&key);
             let wanted = Wanted {
