@@ -22,6 +22,12 @@ impl Client {
         Some(key)
     }
 
+    /// Whether `kv`, which was read with its value, is a foreign key for the lock `name` above it.
+    #[doc(hidden)]
+    pub fn is_foreign_key(name: &[u8], kv: &KeyValue) -> bool {
+        kv.lease == 0 || !is_named_as_entry(&[name, b"/"].concat(), kv)
+    }
+
     /// Logs and remembers the first foreign key among `kvs`, the oldest keys below the prefix
     /// `lock`.
     pub(super) fn record_foreign_key(&self, lock: &Bytes, kvs: &[KeyValue]) {

@@ -12,7 +12,7 @@ use rustix::io::ioctl_fionbio;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::task::spawn_blocking;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::running::Running;
 use super::{command, connect, created, line, on_each, run, told};
@@ -33,6 +33,38 @@ async fn a_held_lock_ends_the_command_with_75_for_those_who_do_not_wait() {
         }
         let left = client.get("locks/x").await.expect("a read");
         assert_eq!(left, None);
+    })
+    .await;
+}
+
+#[tokio::test]
+async fn each_form_of_lock_reports_a_foreign_key() {
+    const KEY: &str = "locks/x/.lock";
+    on_each(async |server| {
+        let client = connect(server);
+        client.put(KEY, "").await.expect("a write");
+        for (arguments, expected) in [
+            ("--try locks/x -- true", 75),
+            ("--timeout 10ms locks/x -- true", 75),
+            ("--list locks/", 0),
+            ("--list locks/x", 0),
+            ("--release locks/x", 0),
+            ("--release locks/x -w json", 0),
+        ] {
+            let (code, output, errors) = run(server, &format!("lock {arguments}")).await;
+            assert_eq!(code, expected, "{arguments}: {errors}");
+            assert!((output + &errors).contains(KEY), "{arguments}");
+        }
+        assert_eq!(run(server, "lock --list").await, line(0, "", ""));
+
+        let mut waiter = command(server, ["lock", "locks/x", "true"]);
+        let mut waiter = waiter.stderr(Stdio::piped()).spawn().expect("it runs");
+        let mut errors = BufReader::new(waiter.stderr.take().expect("a pipe")).lines();
+        let warning = timeout(Duration::from_secs(60), errors.next_line()).await;
+        let warning = warning.expect("in time");
+        assert!(warning.expect("text").is_some_and(|it| it.contains(KEY)));
+        client.delete(KEY).await.expect("a write");
+        assert!(waiter.wait().await.expect("it exits").success());
     })
     .await;
 }

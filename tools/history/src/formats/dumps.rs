@@ -8,6 +8,10 @@ use super::keys::Keys;
 use super::tree::Node;
 use crate::error::Error;
 
+/// The flags with which Consul's clients mark the keys of locks and of semaphores. Without its
+/// session, such a key would block the lock forever.
+const CONSUL_LOCK_FLAGS: [u64; 2] = [0x2ddc_cbc0_58a5_0c18, 0xe0f6_9a2b_aa41_4de0];
+
 pub(super) fn is_consul(root: &Node) -> bool {
     let is_entry = |it: &Node| it.get("key").and(it.get("flags")).is_some();
     root.items()
@@ -33,6 +37,12 @@ pub(super) fn read_consul(root: &Node, keys: &mut Keys) -> Result<(), Error> {
         if key.ends_with('/') && value.is_empty() {
             continue;
         }
+        if is_consul_lock(entry) {
+            keys.warnings.push(format!(
+                "skipped {key:?}, which belongs to a Consul lock or semaphore"
+            ));
+            continue;
+        }
         flagged += usize::from(is_set(entry, "flags"));
         keys.insert(entry.line, key.to_owned().into(), value)?;
     }
@@ -42,6 +52,12 @@ pub(super) fn read_consul(root: &Node, keys: &mut Keys) -> Result<(), Error> {
         ));
     }
     Ok(())
+}
+
+/// Compares floating-point numbers, because jq and JavaScript round the flags of an edited export.
+fn is_consul_lock(entry: &Node) -> bool {
+    let flags = entry.text("flags").and_then(|it| it.parse().ok());
+    flags.is_some_and(|flags| CONSUL_LOCK_FLAGS.map(|it| it as f64).contains(&flags))
 }
 
 pub(super) fn read_etcdctl(root: &Node, keys: &mut Keys) -> Result<(), Error> {

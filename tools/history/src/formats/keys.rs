@@ -85,7 +85,11 @@ impl Keys {
     /// it.
     pub(super) fn finish(self, origin: Origin) -> Result<(File, Vec<String>), Error> {
         if self.entries.is_empty() {
-            return Err(Error::Unusable("the file has no keys to import".to_owned()));
+            let causes = [
+                vec!["the file has no keys to import".to_owned()],
+                self.warnings,
+            ];
+            return Err(Error::Unusable(causes.concat().join("; ")));
         }
         let keys = self
             .entries

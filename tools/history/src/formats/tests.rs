@@ -171,3 +171,19 @@ fn a_whole_file_is_validated_by_the_rules_of_its_format() {
         }
     }
 }
+
+#[test]
+fn the_keys_of_consuls_locks_and_semaphores_are_skipped() {
+    let skipped = r#"skipped "l/.lock", which belongs to a Consul lock or semaphore"#;
+    for flags in [
+        "3304740253564472344",
+        "16210313421097356768",
+        "3304740253564472300",
+    ] {
+        let lock = format!(r#"{{"key": "l/.lock", "flags": {flags}, "value": ""}}"#);
+        let both = format!(r#"[{lock}, {{"key": "data/.lock", "flags": 0, "value": "eA=="}}]"#);
+        assert_eq!(read("-", both, None), Ok(format!("data/.lock=x {skipped}")));
+        let alone = read("-", format!("[{lock}]"), None);
+        assert!(alone.expect_err("no keys").ends_with(skipped));
+    }
+}

@@ -1,6 +1,8 @@
 //! `lock`: holds a lock while a program runs, or until the command is stopped. It also lists locks,
 //! and takes them away.
 
+mod foreign_keys;
+
 use std::ffi::{OsStr, OsString};
 use std::io::{self, IsTerminal};
 use std::os::unix::ffi::OsStrExt;
@@ -8,7 +10,8 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use clap::Args;
-use keystead_client::{KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
+use keystead_client::bytes::Bytes;
+use keystead_client::{Client, KeyRange, Lock as ClientLock, LockClient, LockGuard, Range};
 use keystead_supervisor::{StopSignals, StopTiming, run_while_held};
 use serde_json::json;
 
@@ -63,8 +66,7 @@ impl Lock {
     pub async fn run(self, context: Context) -> Result<()> {
         if self.list {
             let prefix = self.args.first().map(|prefix| bytes(prefix));
-            let locks = context.client.locks(prefix.unwrap_or_default()).await?;
-            return context.print(&Response::Locks(&locks));
+            return list(&context, prefix.unwrap_or_default()).await;
         }
         if self.release {
             let [name] = &self.args[..] else {
@@ -93,6 +95,7 @@ impl Lock {
         let lock = client.lock(bytes(name)).with_ttl(ttl);
         let acquired = tokio::select! {
             acquired = self.acquire(&lock) => acquired,
+            never = foreign_keys::warn_while_waiting(&client, name.as_bytes()) => match never {},
             () = signals.next() => Err(CommandError::new(Exit::Error, "interrupted while waiting for the lock")),
         };
         let guard = match acquired {
@@ -101,7 +104,7 @@ impl Lock {
                 let closed = client.end_sessions().await;
                 not_acquired?;
                 closed?;
-                return Err(not_free(name));
+                return Err(not_free(&client, name));
             }
         };
         let done = match program {
@@ -137,13 +140,25 @@ impl Lock {
 }
 
 /// The error for a lock that is held. It has a message only on a terminal, because cron would send
-/// it by mail.
-fn not_free(name: &OsStr) -> CommandError {
-    let message = match io::stderr().is_terminal() {
-        true => format!("the lock {:?} is not free", name.to_string_lossy()),
-        false => String::new(),
+/// it by mail, or if a foreign key blocks the lock, because that needs an operator.
+fn not_free(client: &Client, name: &OsStr) -> CommandError {
+    let message = match client.foreign_key(name.as_bytes()) {
+        Some(key) => foreign_keys::explain(name.as_bytes(), &key),
+        None if io::stderr().is_terminal() => {
+            format!("the lock {:?} is not free", name.to_string_lossy())
+        }
+        None => String::new(),
     };
     CommandError::new(Exit::NotFree, message)
+}
+
+async fn list(context: &Context, prefix: Bytes) -> Result<()> {
+    let locks = context.client.locks(prefix.clone()).await?;
+    context.print(&Response::Locks(&locks))?;
+    if !prefix.is_empty() {
+        foreign_keys::warn_below(&context.client, prefix, &locks).await?;
+    }
+    Ok(())
 }
 
 /// Takes the lock away from the clients that hold it now, and waits until they are gone.
@@ -167,19 +182,29 @@ async fn release(context: &Context, name: &OsStr, grace: Option<Duration>) -> Re
     for handover in &handovers {
         handover.wait().await?;
     }
-    let name = name.display();
-    let line = match lock.flat_map(|lock| &lock.blockers).next() {
-        _ if !handovers.is_empty() => format!("released {name}"),
-        None => format!("{name} is not held"),
-        Some(key) => format!(
-            "{name} has no holder; its waiters are blocked by the key {}, which is below its name",
+
+    let blocker = match lock.flat_map(|lock| &lock.blockers).next() {
+        Some(key) => Some(key.clone()),
+        None => foreign_keys::first(client, name.as_bytes()).await?,
+    };
+    let shown = name.display();
+    let line = match (handovers.is_empty(), &blocker) {
+        (false, None) => format!("released {shown}"),
+        (false, Some(key)) => format!(
+            "released {shown}, but {}",
+            foreign_keys::explain(name.as_bytes(), key)
+        ),
+        (true, None) => format!("{shown} is not held"),
+        (true, Some(key)) => format!(
+            "{shown} has no holder; its waiters are blocked by the key {}, which is below its name",
             text(key, false)
         ),
     };
-    printer.text_or_json(
-        &line,
-        &json!({"name": name.to_string(), "released": handovers.len()}),
-    )
+    let mut fields = json!({"name": shown.to_string(), "released": handovers.len()});
+    if let Some(key) = blocker {
+        fields["blocker"] = String::from_utf8_lossy(&key).into();
+    }
+    printer.text_or_json(&line, &fields)
 }
 
 fn describe(holder: &LockClient) -> String {
