@@ -246,10 +246,10 @@ async fn run_command(program: &str, globals: GlobalOptions, command: Command) ->
         }
         command => command,
     };
-    let context = match command {
-        Command::Import(_) => import::context(globals).await?,
-        _ => Context::new(globals).await?,
-    };
+    if let Command::Import(import) = &command {
+        import.check_private_key(&globals)?;
+    }
+    let context = Context::new(globals).await?;
     match command {
         Command::Get(get) => get.run(context).await,
         Command::Put(put) => put.run(context).await,

@@ -4,10 +4,11 @@ use std::ffi::OsString;
 use std::fs;
 use std::io::{self, Read};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use clap::error::ErrorKind;
 use clap::{Args, Command};
+use keystead_client::text_file;
 use keystead_history::{self as history, File, Format};
 
 use crate::command_error::{CommandError, Exit, Result};
@@ -49,6 +50,22 @@ pub struct Import {
 }
 
 impl Import {
+    /// Refuses a `--key` that belongs to a certificate, but was evidently meant as `--to-key`.
+    /// Without TLS nothing would read it, and the file would be flattened instead.
+    pub fn check_private_key(&self, globals: &GlobalOptions) -> Result<()> {
+        let has_target = self.to_key.is_some() || self.prefix.is_some();
+        match globals.explicit_key().map(Path::new) {
+            Some(key) if !has_target && is_no_private_key(key) => {
+                Err(CommandError::arguments(format!(
+                    "with --cert or ETCDCTL_CERT, --key is a file with a private key, which {} is not; \
+                 --to-key KEY stores a file whole",
+                    key.display()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub async fn run(self, context: Context) -> Result<()> {
         let invalid = |why| {
             let message = format!("{}: {why}", self.file.display());
@@ -85,6 +102,16 @@ impl Import {
     }
 }
 
+/// A pipe is not checked, because it can be read only once.
+fn is_no_private_key(path: &Path) -> bool {
+    let lacks_key =
+        |bytes: Vec<u8>| text_file::decode(&bytes).is_some_and(|it| !it.contains("PRIVATE KEY"));
+    match fs::metadata(path) {
+        Ok(metadata) => metadata.is_file() && fs::read(path).is_ok_and(lacks_key),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
 /// Replaces `--key` by `--to-key` in a line of `import` that failed with `error`, and returns whether
 /// it did. The global `--key` is the private key of `--cert`, and is an error without that option,
 /// so no valid line changes its meaning.
@@ -104,17 +131,4 @@ pub fn expand_key(program: Command, args: &mut Vec<OsString>, error: &clap::Erro
         *args = expanded;
     }
     is_import
-}
-
-/// Creates the context of `import`, whose user may have meant `--key` as the key to write.
-pub async fn context(globals: GlobalOptions) -> Result<Context> {
-    let key = globals.key.clone();
-    Context::new(globals).await.map_err(|error| {
-        error.map_message(|why| match key {
-            Some(key) if why.contains(&key) => format!(
-                "{why}; with --cert or ETCDCTL_CERT, --key is the private key, and --to-key stores a file whole"
-            ),
-            _ => why.to_owned(),
-        })
-    })
 }

@@ -40,6 +40,8 @@ async fn a_refused_file_changes_nothing() {
             ("import large.yml --key new", "too large"),
             ("import good.yml --key k --prune", "cannot be used with"),
             ("import good.yml --key k --prefix a/", "cannot be used with"),
+            ("import good.yml --cert c --key k", "--to-key"),
+            ("import good.yml --cert c --key good.yml", "--to-key"),
             ("put a b --key k", "--cert"),
             ("get new --raw", "does not exist"),
             ("get a z --raw", "one key"),
