@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Bindable;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 import org.springframework.boot.convert.DurationUnit;
@@ -83,6 +84,11 @@ public record KeysteadProperties(
     /** Not a component of the record, whose constructor is public. */
     static boolean startsOffline(Environment environment) {
         return Binder.get(environment).bind(PREFIX + ".offline-start", Boolean.class).orElse(false);
+    }
+
+    /** The keys that hold whole files. Not a component of {@link Config}, whose constructor is public. */
+    static List<String> configFiles(Environment environment) {
+        return Binder.get(environment).bind(PREFIX + ".config.files", Bindable.listOf(String.class)).orElse(List.of());
     }
 
     /** A new client. It connects with its first call. */

@@ -1,7 +1,6 @@
 package io.keystead.spring;
 
 import io.keystead.CacheEvent;
-import io.keystead.Keys;
 import io.keystead.async.Cache;
 import io.keystead.blocking.Client;
 import java.lang.System.Logger.Level;
@@ -45,10 +44,10 @@ final class PropertyRefresher implements SmartLifecycle {
     public void start() {
         client = settings.connect(context.getEnvironment());
         try {
-            for (var prefix : properties.prefixes()) {
-                var cache = client.async().cache(Keys.prefix(prefix)).join();
+            for (var location : properties.locations()) {
+                var cache = client.async().cache(location.keys()).join();
                 caches.add(cache);
-                cache.subscribe(event -> refresh(prefix, event));
+                cache.subscribe(event -> refresh(location, event));
             }
         } catch (RuntimeException failure) {
             stop();
@@ -75,11 +74,15 @@ final class PropertyRefresher implements SmartLifecycle {
         return 0;
     }
 
-    /** Each prefix has a listener, and they must not bind one bean at the same time. */
-    private synchronized void refresh(String prefix, CacheEvent event) {
-        var stored = event instanceof CacheEvent.State state
-                ? properties.replace(prefix, state.getView().getKvs())
-                : properties.apply(prefix, ((CacheEvent.Changes) event).getChanges());
+    /** Each location has a listener, and they must not bind one bean at the same time. */
+    private synchronized void refresh(StoredLocation location, CacheEvent event) {
+        Set<String> stored;
+        try {
+            stored = properties.update(location, event);
+        } catch (StoredLocation.InvalidException failure) {
+            LOG.log(Level.ERROR, failure.getMessage() + "; keeping the last valid values");
+            return;
+        }
         if (stored.isEmpty()) return;
         var changed = Placeholders.withDependents(context.getEnvironment(), stored);
         LOG.log(Level.INFO, "Properties have changed in the store: " + changed);

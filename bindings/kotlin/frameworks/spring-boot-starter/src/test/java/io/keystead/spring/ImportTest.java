@@ -11,7 +11,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -62,11 +61,11 @@ class ImportTest {
         ProfileTest.run("--endpoints=" + server.getEndpoint(), "import", file.toString(), "--prefix", prefix);
         var kvs = new ArrayList<KeyValue>();
         client.scan(Keys.prefix(prefix), kvs::add);
-        var stored = new StoredProperties(List.of(prefix));
-        stored.replace(prefix, kvs);
+        var stored = new StoredPrefix(prefix);
+        stored.replace(kvs);
 
         var loaded = loader.load("file", new FileSystemResource(file)).get(0);
-        assertEquals(texts((EnumerablePropertySource<?>) loaded), texts(stored));
+        assertEquals(texts((EnumerablePropertySource<?>) loaded), texts(stored.documents().get(0)));
     }
 
     /** By the names that Spring binds, among which {@code pages[404]} equals {@code pages.404}. */

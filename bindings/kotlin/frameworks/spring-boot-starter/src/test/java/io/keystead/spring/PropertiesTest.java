@@ -171,6 +171,22 @@ class PropertiesTest {
     }
 
     @Test
+    void a_list_comes_from_one_prefix(Server server, Client client) throws Exception {
+        client.put("config/all/mail.limits.blocked[0]", "a");
+        client.put("config/all/mail.limits.blocked[1]", "b");
+        try (var application = Applications.of(server, PREFIXES).sources(Shop.class, MailConfiguration.class).run()) {
+            var changes = application.getBean(Shop.class).changes;
+            var limits = application.getBean(Mail.class).getLimits();
+            client.put("config/shop/mail.limits.blocked[0]", "a");
+            changes.take();
+            assertEquals(List.of("a"), limits.getBlocked());
+            client.delete("config/shop/mail.limits.blocked[0]");
+            changes.take();
+            assertEquals(List.of("a", "b"), limits.getBlocked());
+        }
+    }
+
+    @Test
     void a_validated_bean_follows_a_chain_of_placeholders(Server server, Client client) throws Exception {
         var application = Applications.of(server, PREFIXES, "mail.host=${relay}", "relay=${shared.host:old}", "id=${random.uuid}");
         try (var running = application.sources(Shop.class, MailConfiguration.class).run()) {
