@@ -1,4 +1,4 @@
-"""The README, the tutorial and the guide for Consul work as they are printed. `bindings/python/check` runs these tests.
+"""The README, the tutorial and the introductory guides work as they are printed. `bindings/python/check` runs these tests.
 
 A `python`, `yaml` or `jinja` block is saved under the name in its first line. A `console` block is typed and compared in
 the terminal that its first line names. `sh` blocks install what these tests use; tests/install runs them.
@@ -110,6 +110,12 @@ def test_the_readme_shows_what_happens(reader: Reader) -> None:
     reader.terminal("job").follow("keystead: withdrew 10.0.0.1:8080")
     reader.terminal("terminal 1").follow("^C")
     reader.finish()
+
+
+def test_the_configuration_guide_shows_what_happens(reader: Reader) -> None:
+    start_member(reader)
+    reader.follow((REPOSITORY / "docs/configuration.md").read_text())
+    reader.terminal("").wait_for_prompt()
 
 
 @pytest.mark.skipif(not shutil.which("dig"), reason="dig is missing")
