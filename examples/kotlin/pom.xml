@@ -28,6 +28,11 @@
       <artifactId>kotlinx-coroutines-core-jvm</artifactId>
       <version>1.11.0</version>
     </dependency>
+    <dependency>
+      <groupId>org.jetbrains.kotlinx</groupId>
+      <artifactId>kotlinx-serialization-json-jvm</artifactId>
+      <version>1.9.0</version>
+    </dependency>
     <!-- Only for compiling a snippet of the API reference. -->
     <dependency>
       <groupId>io.ktor</groupId>
@@ -48,7 +53,15 @@
           <jvmTarget>17</jvmTarget>
           <!-- examples/run puts the manual's snippets here, which saves a second start of the compiler. -->
           <sourceDirs><sourceDir>target/manual</sourceDir></sourceDirs>
+          <compilerPlugins><plugin>kotlinx-serialization</plugin></compilerPlugins>
         </configuration>
+        <dependencies>
+          <dependency>
+            <groupId>org.jetbrains.kotlin</groupId>
+            <artifactId>kotlin-maven-serialization</artifactId>
+            <version>${kotlin.version}</version>
+          </dependency>
+        </dependencies>
         <executions>
           <execution>
             <id>compile</id>

@@ -18,7 +18,12 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 }
 
 /// A program or a test gets a module and a thread, so that it has only its own imports and runtime.
+/// The configuration snippet gets its key, and a test of its reloading.
 fn statement(block: &str) -> String {
+    if block.contains("config/app.json") {
+        let check = "check_reloading(&client, || config.borrow().workers).await?;";
+        return format!("{{ edit(&client, EDITS.lines().take(1)).await?; {block} {check} }}\n");
+    }
     let function = block.split_once("async fn ");
     let Some((name, _)) = function.and_then(|(_, rest)| rest.split_once('(')) else {
         return format!("{{ {block} }}\n");

@@ -6,12 +6,16 @@
 
 A snippet is a whole program, or statements that use `client`. The right column of a "Coming from" table is one more.
 The program deletes all keys at `ETCDCTL_ENDPOINTS` before each snippet. test_language_pages.py runs Python's snippets.
+Snippets that include the header in the environment variable `MISSING_HEADER` are left out.
 """
 
+import os
 import re
 import sys
 import textwrap
 from pathlib import Path
+
+from reloading import with_edits
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 PAGES = {"python": "python", "c": "c", "cpp": "c", "kotlin": "kotlin", "java": "kotlin"}
@@ -87,7 +91,9 @@ def code_blocks(language: str, pages: str) -> list[str]:
 
 def snippets(language: str) -> list[str]:
     pages = (REPOSITORY / "README.md").read_text() + (REPOSITORY / f"docs/{PAGES[language]}.md").read_text()
-    found = code_blocks(language, pages)
+    found = [with_edits(language, code) for code in code_blocks(language, pages)]
+    if header := os.environ.get("MISSING_HEADER"):
+        found = [code for code in found if header not in code]
     if language in TABLE_LANGUAGES:
         calls = re.findall(r"^\| `.*? \| `(.*?)`", pages.partition("\n## Coming from ")[2], re.MULTILINE)
         assert len(calls) == 10, calls

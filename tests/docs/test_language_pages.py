@@ -10,7 +10,9 @@ from snippets import REPOSITORY, SHOWN_ENDPOINT, code_blocks, promised_output, s
 
 import keystead
 
-SECTIONS = "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Lock,Election,Discovery,Errors,Testing"
+SECTIONS = (
+    "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Configuration,Lock,Election,Discovery,Errors,Testing"
+)
 LANGUAGES = ["rust", "python", "kotlin", "c"]
 
 
