@@ -418,6 +418,7 @@ pub use recipes::queue::item::{ClaimedItem, Delivery};
 pub use recipes::rwlock::RwLock;
 pub use recipes::semaphore::Semaphore;
 pub use registry::check::{Check, Probe};
+pub use registry::dial_target::DialTarget;
 pub use registry::endpoint::Endpoint;
 pub use registry::entry::{CheckFailure, RegistryEntry};
 #[doc(hidden)]

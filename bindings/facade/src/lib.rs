@@ -83,7 +83,7 @@ pub use keystead_client::{
     Resolve, Role, Roles, SavedSnapshot, Scan, Service, SessionState, Sort, SortBy, Status,
     TimeToLive, Tls, Txn, TxnResult, User, Users, Watch,
 };
-pub use keystead_client::{Granted, RawEndpoint as Endpoint, Tick, mutex, serde_json};
+pub use keystead_client::{DialTarget, Granted, RawEndpoint as Endpoint, Tick, mutex, serde_json};
 pub use lock::{Guard, Lock};
 pub use prefetch::Reservation;
 pub use recipes::{Barrier, Delivery, Queue, RwLock, Semaphore};

@@ -1,8 +1,8 @@
 //! Service discovery. Metadata crosses as JSON text.
 
 use keystead_facade::{
-    Client, Endpoint, Error, Register, Registration, RegistrationState, Resolver, ResolverUpdate,
-    Result, arguments,
+    Client, DialTarget, Endpoint, Error, Register, Registration, RegistrationState, Resolver,
+    ResolverUpdate, Result, arguments,
 };
 
 use crate::arguments::Arguments;
@@ -14,6 +14,14 @@ impl Output for Registration {
     fn write(&self, reply: &mut Reply<'_>) {
         reply.object(self.clone());
         reply.bytes(self.key());
+    }
+}
+
+impl Output for DialTarget {
+    fn write(&self, reply: &mut Reply<'_>) {
+        self.host.write(reply);
+        i64::from(self.port).write(reply);
+        self.is_secure.write(reply);
     }
 }
 
@@ -57,6 +65,7 @@ pub(crate) fn method(method: &str, args: &mut Arguments<'_>) -> Result<Option<Me
             let tags: Vec<_> = endpoint(args)?.parse()?.tags().map(str::to_owned).collect();
             Ok(Some(Method::now(tags)))
         }
+        "Registry.dialTarget" => Ok(Some(Method::now(endpoint(args)?.parse()?.dial_target()))),
         "Registration.state" => Ok(Some(Method::now(args.object::<Registration>()?.state()))),
         "Registration.failure" => Ok(Some(Method::now(args.object::<Registration>()?.failure()))),
         "Registration.changed" => {

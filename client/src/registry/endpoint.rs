@@ -3,6 +3,7 @@
 
 use serde_json::Value;
 
+use super::dial_target::DialTarget;
 use super::location::{BadAddress, Location};
 use crate::error::{Error, Result};
 
@@ -97,7 +98,30 @@ impl Endpoint {
     /// # Errors
     /// The address names no host that others can reach.
     pub fn location(&self) -> Result<Location, BadAddress> {
-        self.address.parse()
+        let mut location: Location = self.address.parse()?;
+        location.is_https |= self.is_marked_secure();
+        Ok(location)
+    }
+
+    /// Where a caller connects, and whether with TLS. `None` if the address has no host or no port.
+    ///
+    /// ```
+    /// let endpoint = keystead_client::Endpoint::new("https://10.0.0.1/v1");
+    /// let target = endpoint.dial_target().expect("the scheme implies a port");
+    /// assert_eq!((&*target.host, target.port, target.is_secure), ("10.0.0.1", 443, true));
+    /// ```
+    pub fn dial_target(&self) -> Option<DialTarget> {
+        let mut target = DialTarget::parse(&self.address)?;
+        target.is_secure |= self.is_marked_secure();
+        Some(target)
+    }
+
+    /// Spring registers all metadata as strings.
+    fn is_marked_secure(&self) -> bool {
+        match &self.metadata["secure"] {
+            Value::String(text) => text.eq_ignore_ascii_case("true"),
+            other => other == true,
+        }
     }
 }
 
@@ -106,6 +130,45 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    /// The callers in the other languages, and the xDS server, run the same cases.
+    #[test]
+    fn a_registration_has_one_dial_target() {
+        let table = include_str!("../../tests/endpoints.tsv");
+        for case in table.lines().filter(|it| !it.starts_with('#')) {
+            let fields = Vec::from_iter(case.split('\t'));
+            let endpoint = Endpoint {
+                metadata: fields[1].parse().expect("the metadata is JSON"),
+                ..Endpoint::new(fields[0])
+            };
+            let target = endpoint.dial_target();
+            if let (Some(target), Ok(location)) = (&target, endpoint.location()) {
+                assert_eq!(location.is_https, target.is_secure, "{case}");
+            }
+            assert_eq!(
+                target.map_or("-".into(), |it| it.to_string()),
+                fields[2],
+                "{case}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_host_that_only_the_callers_system_understands_is_dialled() {
+        for address in [
+            "0.0.0.0:80",
+            "[::]:80",
+            "[fe80::1%enP1]:80",
+            "_api:80",
+            "büro:80",
+        ] {
+            let target = Endpoint::new(address).dial_target();
+            assert_eq!(
+                target.map(|it| it.to_string()),
+                Some(format!("http://{address}"))
+            );
+        }
+    }
 
     #[test]
     fn tags_are_added_once_and_never_replace_other_metadata() {

@@ -4,7 +4,7 @@ use std::fmt;
 
 /// DNS's limit for a name without its final dot.
 pub const MAX_NAME_BYTES: usize = 253;
-const MAX_LABEL_BYTES: usize = 63;
+pub(super) const MAX_LABEL_BYTES: usize = 63;
 
 /// Why DNS cannot spell a name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -15,7 +15,8 @@ pub struct Location {
     pub host: Host,
     /// The port of the address, or else the usual one of HTTP or WebSocket if it is such a URL.
     pub port: Option<u16>,
-    /// Whether the address is a URL of HTTPS.
+    /// Whether the address is an `https`, `wss` or `grpcs` URL. From
+    /// [`Endpoint::location`](crate::Endpoint::location), also whether the metadata has `secure`.
     pub is_https: bool,
 }
 
@@ -67,6 +68,21 @@ impl Parts<'_> {
         };
         Parts { scheme, host, port }
     }
+
+    /// The scheme must be in lower case.
+    pub(super) fn port(&self) -> Result<Option<u16>, BadAddress> {
+        Ok(match (self.port, self.scheme) {
+            (Some(port), _) => Some(parse_port(self.host, port)?),
+            (None, "http" | "ws") => Some(80),
+            (None, "https" | "wss") => Some(443),
+            (None, _) => None,
+        })
+    }
+
+    /// The scheme must be in lower case.
+    pub(super) fn has_tls_scheme(&self) -> bool {
+        matches!(self.scheme, "https" | "wss" | "grpcs")
+    }
 }
 
 impl FromStr for Location {
@@ -77,17 +93,11 @@ impl FromStr for Location {
         if address.starts_with("unix:") || address.starts_with("unix-abstract:") {
             return Err(BadAddress::UnixSocket);
         }
-        let Parts { scheme, host, port } = Parts::of(&address);
-        let port = match (port, scheme) {
-            (Some(port), _) => Some(parse_port(host, port)?),
-            (None, "http" | "ws") => Some(80),
-            (None, "https" | "wss") => Some(443),
-            (None, _) => None,
-        };
+        let parts = Parts::of(&address);
         Ok(Location {
-            host: parse_host(host)?,
-            port,
-            is_https: scheme == "https",
+            port: parts.port()?,
+            host: parse_host(parts.host)?,
+            is_https: parts.has_tls_scheme(),
         })
     }
 }

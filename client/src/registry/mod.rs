@@ -14,6 +14,7 @@
 pub(crate) mod check;
 mod claim;
 mod departures;
+pub(crate) mod dial_target;
 pub(crate) mod endpoint;
 pub(crate) mod entry;
 pub(crate) mod fallback;

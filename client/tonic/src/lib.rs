@@ -49,7 +49,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 #[derive(Clone)]
 pub struct BalancedChannel(Arc<Shared>);
 
-type Configure = dyn Fn(&Endpoint) -> Result<transport::Endpoint, transport::Error> + Send + Sync;
+type BoxError = Box<dyn Error + Send + Sync>;
+type Configure = dyn Fn(&Endpoint) -> Result<transport::Endpoint, BoxError> + Send + Sync;
 
 struct Shared {
     resolver: Resolver,
@@ -82,16 +83,15 @@ struct FailedAttempt {
 }
 
 impl BalancedChannel {
-    /// Picks endpoints by their weights, and connects to their addresses, `HOST:PORT`, without TLS.
+    /// Picks endpoints by their weights, and connects to their
+    /// [dial targets](Endpoint::dial_target) without TLS. It skips endpoints that require TLS; use
+    /// [`BalancedChannel::with_keepalives`] for those.
     ///
     /// Keepalives fail the calls to a backend that has been frozen for 15 s. While calls are
     /// running, the backend also receives a `grpc.health.v1.Health/Check` every 20 s, which it need
     /// not implement. Without that call, most gRPC servers would reject the pings.
     pub fn new(resolver: Resolver) -> BalancedChannel {
-        BalancedChannel::with_keepalives(resolver, Pick::Weighted, |endpoint| {
-            let target = transport::Endpoint::from_shared(format!("http://{}", endpoint.address))?;
-            Ok(target.connect_timeout(CONNECT_TIMEOUT))
-        })
+        BalancedChannel::create(resolver, Pick::Weighted, Box::new(plaintext), true)
     }
 
     /// Like [`BalancedChannel::new`], with another way to pick. `configure` returns tonic's options
@@ -104,7 +104,7 @@ impl BalancedChannel {
         + Sync
         + 'static,
     ) -> BalancedChannel {
-        BalancedChannel::create(resolver, pick, Box::new(configure), true)
+        BalancedChannel::create(resolver, pick, Box::new(move |it| Ok(configure(it)?)), true)
     }
 
     /// Like [`BalancedChannel::with_keepalives`], but leaves keepalives to `configure`. tonic has
@@ -117,7 +117,12 @@ impl BalancedChannel {
         + Sync
         + 'static,
     ) -> BalancedChannel {
-        BalancedChannel::create(resolver, pick, Box::new(configure), false)
+        BalancedChannel::create(
+            resolver,
+            pick,
+            Box::new(move |it| Ok(configure(it)?)),
+            false,
+        )
     }
 
     fn create(
@@ -229,7 +234,7 @@ impl Shared {
         fail(Status::from_error(error.into()), body_slot.take())
     }
 
-    fn connection(&self, endpoint: &Endpoint) -> Result<Connection, transport::Error> {
+    fn connection(&self, endpoint: &Endpoint) -> Result<Connection, BoxError> {
         let mut connections = self.connections.lock();
         if let Some(connection) = connections.by_address.get(&endpoint.address) {
             return Ok(connection.clone());
@@ -267,6 +272,26 @@ impl Shared {
     }
 }
 
+fn plaintext(endpoint: &Endpoint) -> Result<transport::Endpoint, BoxError> {
+    let target = endpoint.dial_target().or_else(|| {
+        // A host alone means port 80.
+        let address = format!("{}:80", endpoint.address);
+        let is_url = address.contains('/');
+        Endpoint {
+            address,
+            ..endpoint.clone()
+        }
+        .dial_target()
+        .filter(|_| !is_url)
+    });
+    let target = target.ok_or("the address has no host and port")?;
+    // Without its TLS features, tonic would connect to an `https` URL in plain text.
+    if target.is_secure {
+        return Err("it requires TLS, which BalancedChannel::with_keepalives can configure".into());
+    }
+    Ok(transport::Endpoint::from_shared(target.to_string())?.connect_timeout(CONNECT_TIMEOUT))
+}
+
 /// Returns a body that owns `guard`.
 fn attach(body: Body, guard: impl Send + 'static) -> Body {
     Body::new(body.map_err(move |status| {
@@ -285,5 +310,30 @@ impl fmt::Debug for BalancedChannel {
         f.debug_struct("BalancedChannel")
             .field("prefix", &keys.key)
             .finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_channel_connects_where_other_callers_do_but_never_downgrades_tls() {
+        let table = include_str!("../../tests/endpoints.tsv");
+        for case in table.lines().filter(|it| !it.starts_with('#')) {
+            let fields = Vec::from_iter(case.split('\t'));
+            let endpoint = Endpoint {
+                metadata: fields[1].parse().expect("the metadata is JSON"),
+                ..Endpoint::new(fields[0])
+            };
+            let expected = match fields[0] {
+                "127.0.0.1" => Some("http://127.0.0.1:80/".into()),
+                _ => fields[2]
+                    .starts_with("http:")
+                    .then(|| format!("{}/", fields[2])),
+            };
+            let uri = plaintext(&endpoint).map(|it| it.uri().to_string());
+            assert_eq!(uri.ok(), expected, "{case}");
+        }
     }
 }

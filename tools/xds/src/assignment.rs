@@ -161,6 +161,20 @@ mod tests {
     }
 
     #[test]
+    fn a_registration_means_the_same_as_to_other_callers() {
+        let table = include_str!("../../../client/tests/endpoints.tsv");
+        for case in table.lines().filter(|it| !it.starts_with('#')) {
+            // Nothing looks up names here.
+            let case = case.replace("localhost", "127.0.0.1");
+            let fields = Vec::from_iter(case.split('\t'));
+            let instance = Instance::new(&keystead_client::Endpoint::new(fields[0]), true, 1);
+            let served = addresses(&instance, &Hosts::default()).map(|it| it[0].to_string());
+            let expected = fields[2].split_once("://").map(|(_, address)| address);
+            assert_eq!(served.as_deref().ok(), expected, "{case}");
+        }
+    }
+
+    #[test]
     fn extreme_weights_stay_valid() {
         let all = [("", f64::MAX), ("", f64::MAX), ("", 1.0), ("", 1e-300)];
         assert_eq!(localities("", &all), [(0, 2), (0, 500_000_000)]);

@@ -24,12 +24,21 @@ public data class Endpoint @JvmOverloads constructor(val address: String, val me
     /** The strings in the metadata's array `tags`. */
     public fun tags(): List<String> = write(Request("Registry.tags")).now { list { text() } }
 
+    /** Where a caller connects, for an address such as `HOST:PORT` or a URL. Null if it has no host or no port. */
+    public fun dialTarget(): DialTarget? {
+        if (address.isEmpty()) return null
+        return write(Request("Registry.dialTarget")).now { optional { DialTarget(text(), long().toInt(), flag()) } }
+    }
+
     internal fun write(request: Request) = request.text(address).text(metadata)
 
     internal companion object {
         fun read(reply: Reply) = Endpoint(reply.text(), reply.text())
     }
 }
+
+/** Where a caller connects. An IPv6 [host] has brackets. [isSecure] if the endpoint's scheme or its metadata's `secure` requires TLS. */
+public data class DialTarget(val host: String, val port: Int, val isSecure: Boolean)
 
 /** A registered endpoint. It stays registered until it or its client is closed. */
 public class Registration internal constructor(reply: Reply) : AutoCloseable {

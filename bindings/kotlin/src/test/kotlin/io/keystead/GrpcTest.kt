@@ -15,12 +15,15 @@ import io.grpc.protobuf.services.HealthStatusManager
 import io.grpc.stub.ClientCalls
 import io.grpc.stub.ServerCalls
 import io.keystead.grpc.RegistryNameResolverProvider
+import io.keystead.grpc.socketAddresses
 import org.junit.jupiter.api.Assertions.assertEquals
 import org.junit.jupiter.api.Assertions.assertThrows
 import org.junit.jupiter.api.Assertions.assertTrue
 import org.junit.jupiter.api.Test
+import java.io.File
 import java.io.InputStream
 import java.net.InetSocketAddress
+import java.net.URI
 import java.util.concurrent.TimeUnit.SECONDS
 
 /** Channels of grpc-java find real servers in the registry. */
@@ -81,6 +84,15 @@ class GrpcTest(kind: Kind) : Scenarios(kind) {
         channel.reaches("a", "b")
         first.withdraw()
         channel.reaches("b")
+    }
+
+    @Test
+    fun a_registration_means_the_same_as_to_other_callers() {
+        for (case in File("../../client/tests/endpoints.tsv").readLines().filterNot { it.startsWith('#') }) {
+            val (address, metadata, target) = case.split('\t')
+            val expected = if (target == "-") null else URI(target).run { InetSocketAddress(host, port) }
+            assertEquals(expected, socketAddresses(Endpoint(address, metadata)).firstOrNull(), case)
+        }
     }
 
     @Test

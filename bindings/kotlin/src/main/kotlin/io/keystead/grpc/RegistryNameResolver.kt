@@ -84,11 +84,11 @@ internal class RegistryNameResolver(private val client: Client, private val serv
 
     /** Blocks while it looks up host names. */
     private fun servers(endpoints: List<Endpoint>): List<EquivalentAddressGroup> {
-        val (usable, useless) = endpoints.map { it.address to socketAddresses(it.address) }.partition { it.second.isNotEmpty() }
+        val (usable, useless) = endpoints.map { it.address to socketAddresses(it) }.partition { it.second.isNotEmpty() }
         val before = skipped
         skipped = useless.map { it.first }.toSet()
         for (address in skipped - before) {
-            Log.warn("gRPC cannot use the endpoint \"$address\" of \"$service\": it is not HOST:PORT, or its host is unknown.")
+            Log.warn("gRPC cannot use the endpoint \"$address\" of \"$service\": it is not HOST:PORT or a URL, or its host is unknown.")
         }
         return usable.map { EquivalentAddressGroup(it.second) }
     }
@@ -100,11 +100,10 @@ internal class RegistryNameResolver(private val client: Client, private val serv
 
 private val REFUSALS = setOf(ErrorKind.PERMISSION_DENIED, ErrorKind.UNAUTHENTICATED)
 
-private fun socketAddresses(address: String): List<InetSocketAddress> {
-    val host = address.substringBeforeLast(':', "").ifEmpty { return emptyList() }
-    val port = address.substringAfterLast(':').toUShortOrNull() ?: return emptyList()
+internal fun socketAddresses(endpoint: Endpoint): List<InetSocketAddress> {
+    val (host, port) = endpoint.dialTarget() ?: return emptyList()
     return try {
-        InetAddress.getAllByName(host).map { InetSocketAddress(it, port.toInt()) }
+        InetAddress.getAllByName(host).map { InetSocketAddress(it, port) }
     } catch (_: UnknownHostException) {
         emptyList()
     }

@@ -2,34 +2,30 @@ package io.keystead.spring;
 
 import static java.util.stream.Collectors.joining;
 
+import io.keystead.DialTarget;
 import io.keystead.Endpoint;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.regex.Pattern;
 import org.springframework.boot.json.JsonParseException;
 import org.springframework.boot.json.JsonParser;
 import org.springframework.boot.json.JsonParserFactory;
 import org.springframework.cloud.client.DefaultServiceInstance;
 import org.springframework.cloud.client.ServiceInstance;
 
-/** An endpoint as Spring Cloud sees it. Its instance id is its address. */
+/** An endpoint as Spring Cloud sees it. Its instance id is HOST:PORT. */
 final class KeysteadServiceInstance extends DefaultServiceInstance {
-    private static final Pattern HOST_AND_PORT = Pattern.compile("([\\w.-]+|\\[[\\p{XDigit}:.]+]):(\\d{1,5})");
     private static final JsonParser JSON = JsonParserFactory.getJsonParser();
 
-    private KeysteadServiceInstance(String serviceId, String host, int port, Map<String, String> metadata) {
-        super(host + ":" + port, serviceId, host, port, Boolean.parseBoolean(metadata.get("secure")), metadata);
+    private KeysteadServiceInstance(String serviceId, DialTarget target, Map<String, String> metadata) {
+        super(target.getHost() + ":" + target.getPort(), serviceId, target.getHost(), target.getPort(), target.isSecure(), metadata);
     }
 
-    /** Empty unless the address is HOST:PORT. */
+    /** Empty unless the address has a host and a port. */
     static Optional<ServiceInstance> of(String serviceId, Endpoint endpoint) {
-        var address = HOST_AND_PORT.matcher(endpoint.getAddress());
-        if (!address.matches()) return Optional.empty();
-        int port = Integer.parseInt(address.group(2));
-        if (port == 0 || port > 65535) return Optional.empty();
-        return Optional.of(new KeysteadServiceInstance(serviceId, address.group(1), port, fields(endpoint.getMetadata())));
+        return Optional.ofNullable(endpoint.dialTarget())
+                .map(target -> new KeysteadServiceInstance(serviceId, target, fields(endpoint.getMetadata())));
     }
 
     /** The request keeps its own scheme, so that https://api never becomes plain HTTP. */
