@@ -78,6 +78,12 @@ impl<T> ProcessLocal<T> {
         self.value.as_ref().filter(|_| self.is_here())
     }
 
+    /// The value, even in a forked child. The caller may read only what never changes, or what is
+    /// behind a lock that it gets without waiting.
+    pub(crate) fn inherited(&self) -> Option<&T> {
+        self.value.as_ref()
+    }
+
     /// Takes the value out. `None` in a forked child.
     pub fn take(mut self) -> Option<T> {
         if self.is_here() {

@@ -93,6 +93,17 @@ impl Client {
             ))))
         })
     }
+
+    /// Opens a resolver of the parent process again. While the cluster is unavailable, it has the
+    /// parent's endpoints.
+    pub fn resolve_after_fork(&self, parent: Resolver) -> Call<Resolver> {
+        let this = self.clone();
+        Call::new(async move {
+            let parent = parent.0.inherited().ok_or_else(Error::forked)?;
+            let resolver = this.get()?.resolve_after_fork(parent).await?;
+            Ok(Resolver(Arc::new(ProcessLocal::new(resolver))))
+        })
+    }
 }
 
 impl Registration {
@@ -206,6 +217,13 @@ impl Resolver {
     pub fn report_failure(&self, address: &str) {
         if let Some(resolver) = self.0.get() {
             resolver.report_failure(address);
+        }
+    }
+
+    /// Like [`Resolver::report_failure`], but excludes at most half of the endpoints.
+    pub fn report_timeout(&self, address: &str) {
+        if let Some(resolver) = self.0.get() {
+            resolver.report_timeout(address);
         }
     }
 

@@ -147,6 +147,14 @@ mod _native {
         super::notices::changes(notice)
     }
 
+    /// The host and port of an endpoint, and whether it requires TLS. None if its address has no host or no port.
+    #[pyfunction]
+    fn dial_target(address: String, metadata: String) -> Option<(String, u16, bool)> {
+        let endpoint = keystead_facade::Endpoint { address, metadata };
+        let target = endpoint.parse().ok()?.dial_target()?;
+        Some((target.host, target.port, target.is_secure))
+    }
+
     /// Converts any accepted form of a duration to seconds.
     #[pyfunction]
     fn seconds(length: super::args::DurationArg) -> f64 {

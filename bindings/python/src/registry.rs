@@ -47,6 +47,10 @@ impl Client {
         let tags = arguments::tags(tags).map_err(refused)?;
         Ok(self.0.resolve_with(resolve.map_err(refused)?, tags).into())
     }
+
+    fn resolve_after_fork(&self, parent: &Resolver) -> Call {
+        self.0.resolve_after_fork(parent.0.clone()).into()
+    }
 }
 
 pub(crate) fn register(
@@ -108,6 +112,10 @@ impl Resolver {
 
     fn report_failure(&self, address: &str) {
         self.0.report_failure(address);
+    }
+
+    fn report_timeout(&self, address: &str) {
+        self.0.report_timeout(address);
     }
 
     fn error(&self, py: Python<'_>) -> Option<Py<PyBaseException>> {

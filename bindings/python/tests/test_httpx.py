@@ -2,6 +2,7 @@
 
 import contextlib
 import http.server
+import json
 import ssl
 import subprocess
 import threading
@@ -13,7 +14,7 @@ import httpx
 import pytest
 import testbed
 from faces import Asyncio, Sync
-from servers import KEYSTEAD
+from servers import KEYSTEAD, REPOSITORY
 from testbed import until
 
 import keystead
@@ -160,6 +161,44 @@ def test_each_endpoint_is_tried_once_even_if_all_are_reported(
             with pytest.raises(httpx.ConnectError, match='tried these endpoints of "api": 127'):
                 post()
             assert len(network.tried) == len(set(network.tried)) == attempts
+
+
+def test_a_registration_means_the_same_as_to_other_callers(other: keystead.Client) -> None:
+    network = httpx.MockTransport(lambda request: httpx.Response(200, text=str(request.url)))
+    lines = (REPOSITORY / "client/tests/endpoints.tsv").read_text().splitlines()
+    for address, metadata, target in (line.split("\t") for line in lines if not line.startswith("#")):
+        other.put("api/case", json.dumps({"Addr": address, "Metadata": json.loads(metadata)}))
+        with other.resolve("api") as resolver, calling(Sync(), resolver, transport=network) as post:
+            if target == "-":
+                with pytest.raises(httpx.ConnectError, match="is not HOST:PORT"):
+                    post()
+            else:
+                assert post("http://api/a").text == httpx.URL(f"{target}/a")
+                assert post("https://api/").text.startswith("https:")
+
+
+@pytest.mark.parametrize(("error", "left"), [(httpx.ReadTimeout, 2), (httpx.WriteTimeout, 2), (httpx.ReadError, 1)])
+def test_timeouts_exclude_at_most_half_of_the_endpoints(
+    other: keystead.Client, error: type[httpx.TransportError], left: int
+) -> None:
+    network = Failing(error, 1, 2, 3, 4)
+    addresses = [f"127.0.0.1:{port}" for port in network.ports]
+    with service(other, *addresses) as resolver, calling(Sync(), resolver, transport=network) as post:
+        for _ in range(3):
+            with pytest.raises(error):
+                post()
+        assert len({resolver.pick().address for _ in range(8)}) == left
+
+
+def test_connections_to_more_than_twenty_endpoints_stay_open(
+    face: Face, other: keystead.Client, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    # On a busy machine, idle connections would expire.
+    monkeypatch.setattr("keystead.httpx._LIMITS.keepalive_expiry", None)
+    with contextlib.ExitStack() as stack:
+        stack.enter_context(service(other, *(stack.enter_context(backend()) for _ in range(21))))
+        post = stack.enter_context(calling(face, stack.enter_context(other.resolve("api"))))
+        assert len({post().extensions["network_stream"] for _ in range(42)}) == 21
 
 
 def test_a_transport_can_pick_by_weight(face: Face, other: keystead.Client) -> None:

@@ -300,6 +300,40 @@ def test_a_forked_child_opens_the_caches_and_resolvers_of_its_parent_again(keyst
     assert told == ["green", "10.0.0.1:80", "red", "closed", "red"]
 
 
+@pytest.mark.parametrize("outage", ["refuse", "hold"])
+def test_a_forked_child_uses_the_endpoints_of_its_parent_during_an_outage(keystead_member, prefix, outage):
+    program = """
+        import os, sys, httpx, keystead, testbed
+        from keystead.httpx import Transport
+        direct, relay = keystead.Client(sys.argv[1], namespace=sys.argv[2]), testbed.Relay(sys.argv[1].split("//")[-1])
+        # A wait for this deadline would outlast the test.
+        api = keystead.Client(relay.address, namespace=sys.argv[2], deadline=600).resolve("api", tags="a")
+        network = httpx.MockTransport(lambda request: httpx.Response(200, text=request.url.host))
+        http = httpx.Client(transport=Transport(api, transport=network))
+        old, untagged = direct.register("api", "old:80", tags="a"), direct.register("api", "untagged:80")
+        api.sync()
+        relay.set(sys.argv[3])
+        reader, writer = os.pipe()
+        if (child := os.fork()) == 0:
+            print(http.get("http://api").text, len(api.endpoints()), api.error is not None, flush=True)
+            if (grandchild := os.fork()) == 0:
+                print(http.get("http://api").text, flush=True)
+                os._exit(0)
+            os.waitpid(grandchild, 0)
+            inherited = api.endpoints()
+            os.close(writer)
+            print(len(api.changed(inherited)), http.get("http://api").text, flush=True)
+            os._exit(0)
+        os.close(writer)
+        os.read(reader, 1)
+        old.withdraw()
+        with direct.register("api", "new:80", tags="a"):
+            relay.heal()
+            assert os.waitpid(child, 0)[1] == 0
+        """
+    assert run(program, keystead_member.endpoint, prefix, outage) == ["old", "1", "True", "old", "1", "new"]
+
+
 def test_a_spawned_worker_works(keystead_member, prefix, tmp_path):
     (tmp_path / "spawned.py").write_text(
         textwrap.dedent("""

@@ -123,12 +123,27 @@ impl Contents {
         })?
     }
 
-    /// Records why the keys are missing, unless they have just arrived.
-    pub(super) fn start_offline(&self, cause: Error) {
+    /// Records why the keys are missing, unless they have just arrived. The observer will see the
+    /// first load as a change from the `inherited` keys.
+    pub(super) fn start_offline(&self, cause: Error, inherited: &[KeyValue]) {
         let mut state = self.state.write();
         if state.revision == 0 {
             state.interruption.get_or_insert(cause);
+            for kv in inherited {
+                state.keys.put(kv.clone());
+            }
         }
+    }
+
+    /// The loaded or inherited keys, for a forked child. `None` if there are neither, or if the fork
+    /// interrupted a change.
+    pub(super) fn keys_at_fork(&self) -> Option<CacheView> {
+        let state = self.state.try_read()?;
+        let has_keys = state.revision > 0 || !state.keys.by_key.is_empty();
+        (has_keys && state.ended.is_none()).then(|| CacheView {
+            revision: state.revision,
+            kvs: state.keys.by_key.values().cloned().collect(),
+        })
     }
 
     pub(super) fn position(&self) -> Position {

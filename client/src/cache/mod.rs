@@ -44,6 +44,9 @@ const DEFAULT_MAX_BYTES: usize = 256 << 20;
 const FIRST_PROGRESS_REQUEST: Duration = Duration::from_millis(10);
 /// How long it waits before it asks again. A member that lags does not respond.
 const PROGRESS_REQUEST_INTERVAL: Duration = Duration::from_millis(100);
+/// How long a forked child waits for current keys before it uses its parent's. Its first request
+/// waits meanwhile, so this is below the usual timeouts of requests.
+const LOAD_AFTER_FORK: Duration = Duration::from_millis(500);
 
 /// Which keys to cache, and the size limit.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -141,6 +144,44 @@ impl Client {
     /// # Errors
     /// See [`Client::cache`]; the size limit is the one in `options`.
     pub async fn cache_with(&self, options: CacheOptions) -> Result<Cache> {
+        let cache = self.start_cache(options).await?;
+        if let Err(cause) = self.unless_offline(cache.first_load()).await {
+            cache.reflector().watcher().start_offline(cause.clone())?;
+            cache.reflector().contents().start_offline(cause, &[]);
+        }
+        Ok(cache)
+    }
+
+    /// Opens a cache of the parent process again. If it is not loaded soon, this also returns the
+    /// parent's keys, and the cache loads in the background.
+    pub(crate) async fn cache_after_fork(
+        &self,
+        parent: &Cache,
+    ) -> Result<(Cache, Option<CacheView>)> {
+        let options = CacheOptions::new(parent.keys().clone());
+        let Some(inherited) = parent.reflector().contents().keys_at_fork() else {
+            return Ok((self.cache_with(options).await?, None));
+        };
+
+        let cache = self.start_cache(options).await?;
+        if let Ok(loaded) = timeout(LOAD_AFTER_FORK, cache.version()).await {
+            return loaded.map(|_| (cache, None));
+        }
+        let why = "the cluster has not responded since the fork";
+        let cause = Error {
+            retryable: true,
+            ..Error::local(Kind::Unavailable, Code::Unavailable, why)
+        };
+        cache.reflector().watcher().keep_retrying(&cause)?;
+        cache
+            .reflector()
+            .contents()
+            .start_offline(cause, &inherited.kvs);
+        Ok((cache, Some(inherited)))
+    }
+
+    /// Does not wait for the keys.
+    async fn start_cache(&self, options: CacheOptions) -> Result<Cache> {
         let watch = Watch {
             state_first: true,
             progress: true,
@@ -151,18 +192,12 @@ impl Client {
             bytes => bytes,
         };
         let reflector = Reflector::new(self.watch_dedicated(watch).await?, max_bytes);
-        let cache = Cache(Arc::new(Inner {
+        Ok(Cache(Arc::new(Inner {
             client: self.clone(),
             task: self.tasks().spawn(reflector.clone().run()).abort_handle(),
             read_index: ReadIndex::default(),
             reflector,
-        }));
-
-        if let Err(cause) = self.unless_offline(cache.first_load()).await {
-            cache.reflector().watcher().start_offline(cause.clone())?;
-            cache.reflector().contents().start_offline(cause);
-        }
-        Ok(cache)
+        })))
     }
 }
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::entry::RegistryEntry;
 use super::fallback::Fallback;
-use crate::cache::{CacheView, Observer};
+use crate::cache::{Cache, CacheView, Observer};
 use crate::mutex::Mutex;
 use crate::watch::notice::Event;
 
@@ -23,12 +23,14 @@ struct State {
 }
 
 impl Departures {
-    pub(super) fn new() -> Departures {
-        let fallback = Fallback::new(Instant::now());
-        Departures(Mutex::new(State {
-            fallback,
+    /// Becomes the observer of `cache`.
+    pub(super) fn of(cache: &Cache) -> Arc<Departures> {
+        let departures = Arc::new(Departures(Mutex::new(State {
+            fallback: Fallback::new(Instant::now()),
             keys: None,
-        }))
+        })));
+        cache.observe(departures.clone());
+        departures
     }
 
     /// Returns the same allocation until the keys change.

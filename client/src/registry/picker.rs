@@ -89,13 +89,17 @@ impl Picker {
         self.set_reported(address, Some(now));
     }
 
+    /// Like [`Picker::avoid`], unless more than half of the addresses would then be avoided.
+    pub(super) fn avoid_up_to_half(&mut self, address: &str, now: Instant) {
+        self.expire_reports(now);
+        if self.reports.len() < self.candidates.len() / 2 {
+            self.avoid(address, now);
+        }
+    }
+
     /// The key of the chosen endpoint.
     pub(super) fn pick(&mut self, pick: Pick, now: Instant) -> Option<&Bytes> {
-        while let Some((reported, address)) = self.reports.first()
-            && now.duration_since(*reported) >= self.avoid_for
-        {
-            self.set_reported(&address.clone(), None);
-        }
+        self.expire_reports(now);
         let random = || self.uniform.values().find_map(WeightedSet::draw);
         match pick {
             Pick::Random => random(),
@@ -113,6 +117,14 @@ impl Picker {
                 self.turn = next.cloned();
                 next
             }
+        }
+    }
+
+    fn expire_reports(&mut self, now: Instant) {
+        while let Some((reported, address)) = self.reports.first()
+            && now.duration_since(*reported) >= self.avoid_for
+        {
+            self.set_reported(&address.clone(), None);
         }
     }
 
@@ -217,6 +229,20 @@ mod tests {
             picker.avoid("b", start + AVOID_FOR);
             assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR * 3 / 2), "a");
             assert_eq!(chosen(&mut picker, pick, start + AVOID_FOR * 2), "ab");
+        }
+    }
+
+    #[test]
+    fn timeouts_exclude_at_most_half_of_the_addresses() {
+        for (count, left) in [(2, "b"), (3, "bc"), (4, "cd"), (5, "cde")] {
+            let mut picker = picker(None, &vec![Value::Null; count]);
+            let start = Instant::now();
+            for now in [start, start + AVOID_FOR] {
+                for address in ["a", "a", "b", "c"] {
+                    picker.avoid_up_to_half(address, now);
+                }
+                assert_eq!(chosen(&mut picker, Pick::RoundRobin, now), left);
+            }
         }
     }
 

@@ -81,6 +81,8 @@ struct Shared {
     /// An endpoint counts only if it has all of these.
     tags: Vec<String>,
     changes: Subscription,
+    /// The endpoints of the parent process are used until the cache is loaded.
+    is_inherited: bool,
     decoded: Mutex<Decoded>,
     departures: Arc<Departures>,
     /// The keys that were last taken from `departures`, and their endpoints.
@@ -130,9 +132,19 @@ impl Client {
     /// See [`Client::cache`].
     pub async fn resolve_with(&self, resolve: Resolve) -> Result<Resolver> {
         let keys = KeyRange::prefix(entry::prefix(&resolve.service));
-        let (cache, departures) = (self.cache(keys).await?, Arc::new(Departures::new()));
-        cache.observe(departures.clone());
-        Ok(Resolver::new(cache, departures, resolve, Vec::new()))
+        let cache = self.cache(keys).await?;
+        let departures = Departures::of(&cache);
+        Ok(Resolver::new(cache, departures, resolve, Vec::new(), None))
+    }
+
+    /// Opens a resolver of the parent process again. While the cluster is unavailable, it has the
+    /// endpoints that `parent` had at the fork. It waits for no lock of `parent`.
+    #[doc(hidden)]
+    pub async fn resolve_after_fork(&self, parent: &Resolver) -> Result<Resolver> {
+        let (resolve, tags) = (parent.shared.resolve.clone(), parent.shared.tags.clone());
+        let (cache, inherited) = self.cache_after_fork(&parent.cache).await?;
+        let departures = Departures::of(&cache);
+        Ok(Resolver::new(cache, departures, resolve, tags, inherited))
     }
 }
 
@@ -142,15 +154,20 @@ impl Resolver {
         departures: Arc<Departures>,
         resolve: Resolve,
         tags: Vec<String>,
+        inherited: Option<CacheView>,
     ) -> Resolver {
         let shared = Arc::new(Shared {
             changes: cache.subscribe(),
+            is_inherited: inherited.is_some(),
             decoded: Mutex::new(Decoded::new(&resolve)),
             departures,
             fallback: Mutex::new((Arc::default(), Decoded::new(&resolve))),
             resolve,
             tags,
         });
+        if let Some(keys) = inherited {
+            shared.replace(&mut shared.decoded.lock(), &keys);
+        }
         Resolver { cache, shared }
     }
 
@@ -174,6 +191,7 @@ impl Resolver {
             departures,
             self.shared.resolve.clone(),
             all,
+            None,
         )
     }
 
@@ -267,6 +285,13 @@ impl Resolver {
         let _ = self.with_candidates(|it| it.picker.avoid(address, Instant::now()));
     }
 
+    /// Like [`Resolver::report_failure`], for a request that was sent and timed out. The cause may be
+    /// the request, so such reports exclude at most half of the endpoints.
+    #[doc(hidden)]
+    pub fn report_timeout(&self, address: &str) {
+        let _ = self.with_candidates(|it| it.picker.avoid_up_to_half(address, Instant::now()));
+    }
+
     /// Closes the resolver and its clones. Later calls fail with `Closed`. Closing it again has no
     /// effect. Never waits.
     pub fn close(&self) {
@@ -303,7 +328,9 @@ impl Resolver {
     fn with_decoded<T>(&self, read: impl FnOnce(&mut Decoded) -> T) -> Result<T> {
         // This fails while the keys are not loaded, which must not look like a service without
         // endpoints.
-        self.cache.len()?;
+        if !self.shared.is_inherited {
+            self.cache.len()?;
+        }
 
         let shared = &*self.shared;
         let mut decoded = shared.decoded.lock();

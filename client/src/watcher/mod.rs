@@ -281,11 +281,18 @@ impl Watcher {
         if !self.client.starts_offline {
             return Err(cause);
         }
-        self.feed
-            .start_offline(&cause)
-            .map_err(|error| self.explain(error))?;
+        self.keep_retrying(&cause)?;
         self.client.channel().report_offline_start(&cause);
         Ok(())
+    }
+
+    /// Treats the watch as started, although no server has accepted it.
+    ///
+    /// # Errors
+    /// The watch has ended.
+    pub(crate) fn keep_retrying(&self, cause: &Error) -> Result<()> {
+        let kept = self.feed.start_offline(cause);
+        kept.map_err(|error| self.explain(error))
     }
 
     fn explain(&self, error: Error) -> Error {

@@ -352,8 +352,8 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
         ...     if endpoint := api.pick():
         ...         print("ask", endpoint.address)
         """
-        opening = functools.partial(self._native.resolve, service, exact, zone, avoid_for, tag_list(tags))
-        return self._open(opening(), functools.partial(self._Resolver, opening=opening))
+        call = self._native.resolve(service, exact, zone, avoid_for, tag_list(tags))
+        return self._open(call, functools.partial(self._Resolver, opening=self._native.resolve_after_fork))
 
     def services(self, prefix: Data = "") -> Returns[list[Service]]:
         """The services whose names begin with `prefix`, with their healthy and failing addresses: a list of `Service`.
@@ -395,7 +395,7 @@ class ClientMethods(KvMethods, ClientJobs, PickledAsOrigin, SuggestsOwnNames):
         """
         max_bytes = max_bytes if most_bytes is None else most_bytes
         opening = functools.partial(self._native.cache, key, end, prefix, from_key, max_bytes)
-        return self._open(opening(), functools.partial(self._Cache, opening=opening))
+        return self._open(opening(), functools.partial(self._Cache, opening=lambda _: opening()))
 
     # The client itself.
 

@@ -362,5 +362,8 @@ def shut_down_at_exit() -> None:
 def changes(notice: object) -> list[Event | Reset]:
     """The single changes of a watch's notice, or the notice itself if it is a `Reset` that stands for missing changes."""
 
+def dial_target(address: str, metadata: str) -> tuple[str, int, bool] | None:
+    """The host and port of an endpoint, and whether it requires TLS. None if its address has no host or no port."""
+
 def seconds(length: Any) -> float:
     """Converts any accepted form of a duration to seconds."""

@@ -157,7 +157,7 @@ class ResolverMethods(ReopenedAfterFork):
     """The healthy addresses of a service, kept up to date in memory.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
-    child, its first use waits until the addresses are loaded again.
+    child, its first use waits up to 0.5 s for the addresses, and those of the parent apply until they are loaded.
     """
 
     def endpoints(self) -> list[Endpoint]:

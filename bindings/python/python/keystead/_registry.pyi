@@ -82,9 +82,9 @@ class Resolver:
     """The healthy addresses of a service, kept up to date in memory.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
-    child, its first use waits until the addresses are loaded again.
+    child, its first use waits up to 0.5 s for the addresses, and those of the parent apply until they are loaded.
     """
-    def __init__(self, native: Any, opening: Callable[[], Call]) -> None: ...
+    def __init__(self, native: Any, opening: Callable[[Any], Call]) -> None: ...
     def endpoints(self) -> list[Endpoint]:
         """All healthy endpoints, in the order of their keys: a list of `Endpoint`. Sends no request."""
     def pick(self, how: Literal["round_robin", "random", "weighted"] = "round_robin") -> Endpoint | None:
@@ -119,9 +119,9 @@ class AsyncResolver:
     """The healthy addresses of a service, kept up to date in memory.
 
     As a context manager it closes at the end of the block. It also closes when it is garbage-collected. In a forked
-    child, its first use waits until the addresses are loaded again.
+    child, its first use waits up to 0.5 s for the addresses, and those of the parent apply until they are loaded.
     """
-    def __init__(self, native: Any, opening: Callable[[], Call]) -> None: ...
+    def __init__(self, native: Any, opening: Callable[[Any], Call]) -> None: ...
     def endpoints(self) -> list[Endpoint]:
         """All healthy endpoints, in the order of their keys: a list of `Endpoint`. Sends no request."""
     def pick(self, how: Literal["round_robin", "random", "weighted"] = "round_robin") -> Endpoint | None:

@@ -12,7 +12,8 @@ from ._native import Call, forks
 class ReopenedAfterFork:
     """A copy of keys in memory. A forked child loads a copy of its own when it first uses this object."""
 
-    def __init__(self, native: Any, opening: Callable[[], Call]) -> None:
+    def __init__(self, native: Any, opening: Callable[[Any], Call]) -> None:
+        # In a child, `opening` gets the copy of the parent.
         self._copy, self._opening = native, opening
         self._forks = forks()
         self._closed = False
@@ -31,7 +32,7 @@ class ReopenedAfterFork:
                 return
             if self._closed:
                 raise Closed(f"the {type(self).__name__} was closed")
-            self._copy = wait(self._opening())
+            self._copy = wait(self._opening(self._copy))
             self._forks = forks()
             if self._closed:
                 self._copy.close()

@@ -7,13 +7,13 @@
 from __future__ import annotations
 
 import contextlib
-import re
 from collections.abc import Iterator
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, Any, Literal, cast
 
 import httpx
 
 from ._errors import Unavailable
+from ._native import dial_target
 from ._registry import AsyncResolver, Resolver
 
 __all__ = ["AsyncTransport", "NoEndpoint", "Transport"]
@@ -22,10 +22,12 @@ __all__ = ["AsyncTransport", "NoEndpoint", "Transport"]
 _MAX_ATTEMPTS = 8
 
 _NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout)
+_TIMED_OUT = (httpx.ReadTimeout, httpx.WriteTimeout)
 # Other errors, such as a full connection pool, are not the endpoint's fault.
-_NO_RESPONSE = (httpx.NetworkError, httpx.ReadTimeout, httpx.WriteTimeout, httpx.RemoteProtocolError)
+_BROKEN = (httpx.NetworkError, httpx.RemoteProtocolError)
 
-_HOST_AND_PORT = re.compile(r"((?:[\w-]{1,63}\.)*[\w-]{1,63}\.?|\[[0-9a-fA-F:.]+\]):([0-9]{1,5})")
+# httpx opens up to 100 connections, but keeps only 20. Round robin over more endpoints would reuse none.
+_LIMITS = httpx.Limits(max_connections=100, max_keepalive_connections=None)
 
 if TYPE_CHECKING:
     _Pick = Literal["round_robin", "random", "weighted"]
@@ -36,11 +38,13 @@ class NoEndpoint(httpx.ConnectError):
 
 
 class Transport(httpx.BaseTransport):
-    """Sends each request to the `HOST:PORT` endpoint that `resolver.pick(pick)` returns. The URL's host remains the
-    `Host` header and the name that TLS verifies. `response.extensions["keystead_address"]` is the endpoint's address.
+    """Sends each request to the endpoint that `resolver.pick(pick)` returns, with TLS if the URL or the endpoint asks
+    for it. The URL's host remains the `Host` header and the name that TLS verifies.
+    `response.extensions["keystead_address"]` is the endpoint's address.
 
-    An endpoint that does not respond is reported to the resolver. The request goes to another one only if connecting
-    failed, so it is never sent twice. After 8 endpoints, or all of them, the last error is raised.
+    An endpoint that does not respond is reported to the resolver, but read and write timeouts exclude at most half of
+    the endpoints. The request goes to another one only if connecting failed, so it is never sent twice. After 8
+    endpoints, or all of them, the last error is raised.
 
     `transport` makes the connections, and has the options for TLS, HTTP/2 and the pool. It is closed with this
     transport, whereas the resolver stays open.
@@ -52,13 +56,14 @@ class Transport(httpx.BaseTransport):
         _check_resolver(resolver)
         self._resolver = resolver
         self._pick: _Pick = pick
-        self._transport = transport or httpx.HTTPTransport()
+        self._transport = transport or httpx.HTTPTransport(limits=_LIMITS)
 
     def handle_request(self, request: httpx.Request) -> httpx.Response:
         attempts = _Attempts(self._resolver, self._pick, request)
         while True:
-            with attempts.next() as address:
-                return _served_by(address, self._transport.handle_request(_addressed(request, address)))
+            with attempts.next() as (address, metadata):
+                addressed = _addressed(request, address, metadata)
+                return _served_by(address, self._transport.handle_request(addressed))
 
     def close(self) -> None:
         self._transport.close()
@@ -77,13 +82,14 @@ class AsyncTransport(httpx.AsyncBaseTransport):
         _check_resolver(resolver)
         self._resolver = resolver
         self._pick: _Pick = pick
-        self._transport = transport or httpx.AsyncHTTPTransport()
+        self._transport = transport or httpx.AsyncHTTPTransport(limits=_LIMITS)
 
     async def handle_async_request(self, request: httpx.Request) -> httpx.Response:
         attempts = _Attempts(self._resolver, self._pick, request)
         while True:
-            with attempts.next() as address:
-                return _served_by(address, await self._transport.handle_async_request(_addressed(request, address)))
+            with attempts.next() as (address, metadata):
+                addressed = _addressed(request, address, metadata)
+                return _served_by(address, await self._transport.handle_async_request(addressed))
 
     async def aclose(self) -> None:
         await self._transport.aclose()
@@ -98,51 +104,56 @@ class _Attempts:
     """Decides where one request goes, and whether it may go elsewhere after a failure."""
 
     def __init__(self, resolver: AsyncResolver | Resolver, pick: _Pick, request: httpx.Request) -> None:
-        self._resolver = resolver
         self._pick: _Pick = pick
         self._host = request.url.host
         self._tried: list[str] = []
         try:
-            first = resolver.pick(pick)
+            # Its endpoints are pairs of an address and JSON text, as `dial_target` takes them.
+            self._native = cast(Any, resolver)._native
+            first = self._native.pick(pick)
         except Unavailable as error:
             raise NoEndpoint(f'the service "{self._host}" cannot be resolved: {error}') from error
         if first is None:
             raise NoEndpoint(f'the service "{self._host}" has no healthy endpoint') from resolver.error
-        self._address = first.address
+        self._endpoint: tuple[str, str] = first
 
     @contextlib.contextmanager
-    def next(self) -> Iterator[str]:
-        """Yields the address to try. Suppresses the block's error if another attempt should follow."""
-        self._tried.append(self._address)
+    def next(self) -> Iterator[tuple[str, str]]:
+        """Yields the endpoint to try. Suppresses the block's error if another attempt should follow."""
+        address, _ = self._endpoint
+        self._tried.append(address)
         try:
-            yield self._address
-        except (*_NOT_SENT, *_NO_RESPONSE) as error:
-            self._resolver.report_failure(self._address)
+            yield self._endpoint
+        except (*_NOT_SENT, *_TIMED_OUT, *_BROKEN) as error:
+            report = self._native.report_timeout if isinstance(error, _TIMED_OUT) else self._native.report_failure
+            report(address)
             may_retry = isinstance(error, _NOT_SENT) and len(self._tried) < _MAX_ATTEMPTS
             if not may_retry or (other := self._untried()) is None:
                 error.add_note(f'tried these endpoints of "{self._host}": {", ".join(self._tried)}')
                 raise
-            self._address = other
+            self._endpoint = other
 
-    def _untried(self) -> str | None:
-        if (picked := self._resolver.pick(self._pick)) and picked.address not in self._tried:
-            return picked.address
+    def _untried(self) -> tuple[str, str] | None:
+        picked: tuple[str, str] | None = self._native.pick(self._pick)
+        if picked and picked[0] not in self._tried:
+            return picked
         # Once all endpoints are reported, `pick` no longer avoids any. One of the others may have recovered.
-        return next((each.address for each in self._resolver.endpoints() if each.address not in self._tried), None)
+        return next((each for each in self._native.endpoints() if each[0] not in self._tried), None)
 
 
-def _addressed(request: httpx.Request, address: str) -> httpx.Request:
+def _addressed(request: httpx.Request, address: str, metadata: str) -> httpx.Request:
     """A copy of `request` for an endpoint. The original keeps its URL, which cookies and redirects depend on."""
     extensions = {"sni_hostname": request.url.raw_host.decode("ascii"), **request.extensions}
-    url = _with_address(request.url, address)
+    url = _with_endpoint(request.url, address, metadata)
     return httpx.Request(request.method, url, headers=request.headers, stream=request.stream, extensions=extensions)
 
 
-def _with_address(url: httpx.URL, address: str) -> httpx.URL:
-    if (parts := _HOST_AND_PORT.fullmatch(address)) and (port := int(parts[2])) in range(1, 65536):
+def _with_endpoint(url: httpx.URL, address: str, metadata: str) -> httpx.URL:
+    if target := dial_target(address, metadata):
+        host, port, is_secure = target
         with contextlib.suppress(httpx.InvalidURL):
-            return url.copy_with(host=parts[1], port=port)
-    raise httpx.ConnectError(f'the endpoint "{address}" is not HOST:PORT')
+            return url.copy_with(scheme="https" if is_secure else url.scheme, host=host, port=port)
+    raise httpx.ConnectError(f'the endpoint "{address}" is not HOST:PORT or a URL')
 
 
 def _served_by(address: str, response: httpx.Response) -> httpx.Response:
