@@ -30,7 +30,10 @@ const ANSWERS: &[(&str, &[&str])] = &[
     ("new.admin.db.keystead", &[FOUND, "new.admin.db.keystead. 0 A 10.0.1.1"]),
     ("new.db.keystead", NO_NAME),
     ("v2.primary.db.keystead", NO_NAME),
-    ("a.b.db.keystead", NO_NAME),
+    ("a.b.db.keystead", &[FOUND, "a.b.db.keystead. 0 A 10.0.0.1"]),
+    ("b.db.keystead", &[FOUND, "^keystead. 0 SOA"]),
+    ("a.db.keystead", NO_NAME),
+    ("b.a.db.keystead", NO_NAME),
     ("primary.keystead", NO_NAME),
 ];
 

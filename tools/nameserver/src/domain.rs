@@ -153,6 +153,22 @@ pub(crate) fn split_path(path: &str) -> (&str, &str) {
     path.split_at(path.rfind('.').map_or(0, |dot| dot + 1))
 }
 
+/// Each way to read a path as that of a service and that of its tag, the longest service first.
+pub(crate) fn tag_splits(path: &str) -> impl Iterator<Item = (&str, &str)> {
+    let dots = path.rmatch_indices('.').skip(1);
+    dots.map(|(dot, _)| path.split_at(dot + 1))
+}
+
+/// What a tag adds to the path of its service: `2.v1.` for `v1.2`. `None` if DNS cannot spell it.
+pub(crate) fn tag_path(tag: &str) -> Option<String> {
+    check_name(tag, MAX_NAME_BYTES).ok()?;
+    Some(
+        tag.rsplit('.')
+            .map(|it| it.to_ascii_lowercase() + ".")
+            .collect(),
+    )
+}
+
 /// Whether the names of addresses lie directly below `path`.
 pub(crate) fn has_addresses_below(path: &str) -> bool {
     path.strip_suffix('.') == Some(ADDRESSES)

@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 
 use super::records::Records;
 use super::service::Service;
-use crate::domain::{Domain, split_path};
+use crate::domain::{Domain, tag_splits};
 
 pub(crate) type SharedCatalog = Arc<RwLock<Catalog>>;
 
@@ -40,14 +40,13 @@ impl Catalog {
         }
     }
 
-    /// The records of the service at `path`. If there is no such service, its last label may be a
-    /// tag.
+    /// The records of the service at `path`. If there is no such service, its last labels may be
+    /// a tag.
     pub(crate) fn records(&self, path: &str) -> Option<&Records> {
         if self.paths.contains_key(path) {
             return self.at(path).map(|it| &it.records);
         }
-        let (parent, tag) = split_path(path);
-        self.at(parent)?.tagged.get(tag)
+        tag_splits(path).find_map(|(parent, tag)| self.at(parent)?.tagged.get(tag))
     }
 
     /// The service that DNS serves at `path`. Of several, it is the one with the plain name, or
@@ -62,11 +61,14 @@ impl Catalog {
         }
     }
 
-    /// Whether a service lies at `path` or below it.
+    /// Whether a service or a tag lies at `path` or below it. Resolvers ask for `2.web` before
+    /// `v1.2.web`, and stop if it does not exist.
     pub(crate) fn has_path(&self, path: &str) -> bool {
-        let from = (Bound::Included(path), Bound::Unbounded);
-        let first = self.paths.range::<str, _>(from).next();
-        first.is_some_and(|(first, _)| first.starts_with(path))
+        let has_tag = |(parent, tag)| {
+            self.at(parent)
+                .is_some_and(|it| has_prefix(&it.tagged, tag))
+        };
+        has_prefix(&self.paths, path) || tag_splits(path).any(has_tag)
     }
 
     /// All services in the order of their names, also those that DNS cannot serve.
@@ -116,9 +118,10 @@ impl Catalog {
                 self.paths.insert(path.clone(), affected.clone());
             }
             // The service may take the name of its parent's tag, or give it back.
-            let (parent, tag) = split_path(path);
-            let parents = self.paths.get(parent).into_iter().flatten();
-            affected.extend(parents.filter(|it| it.tagged.contains_key(tag)).cloned());
+            for (parent, tag) in tag_splits(path) {
+                let parents = self.paths.get(parent).into_iter().flatten();
+                affected.extend(parents.filter(|it| it.tagged.contains_key(tag)).cloned());
+            }
         }
         affected.iter().flat_map(|it| self.review(it)).collect()
     }
@@ -168,8 +171,9 @@ impl Catalog {
 
     fn tag_problems(&self, service: &Service) -> Vec<String> {
         let problem = |tag: &String| {
-            let path = format!("{}{tag}.", service.path.as_ref().ok()?);
+            let path = format!("{}{tag}", service.path.as_ref().ok()?);
             let nested = &self.paths.get(&path)?.first()?.name;
+            let tag = Vec::from_iter(tag.rsplit_terminator('.')).join(".");
             Some(format!(
                 "the service {nested} has the DNS name of the tag {tag}"
             ))
@@ -207,6 +211,12 @@ impl keystead_catalog::Catalog for Catalog {
             }
         }
     }
+}
+
+fn has_prefix<T>(by_path: &BTreeMap<String, T>, prefix: &str) -> bool {
+    let from = (Bound::Included(prefix), Bound::Unbounded);
+    let first = by_path.range::<str, _>(from).next();
+    first.is_some_and(|(first, _)| first.starts_with(prefix))
 }
 
 #[cfg(test)]
@@ -256,6 +266,32 @@ mod tests {
         assert_eq!(catalog.problems().count(), 1);
         set(catalog, "my api", &[]);
         assert_eq!(catalog.problems().count() + catalog.services().len(), 0);
+    }
+
+    #[test]
+    fn a_nested_service_takes_the_name_of_a_tag_with_dots() {
+        let catalog = &mut catalog();
+        let endpoint = Endpoint::new("10.0.0.1:1")
+            .with_tags(["V1.2"])
+            .expect("a tag");
+        let instance = Arc::new(Instance::new(&endpoint, true, 1));
+        catalog.update(RegisteredService::new(
+            "web".into(),
+            [instance].into_iter().collect(),
+        ));
+        let port = |catalog: &Catalog| catalog.records("web.2.v1.").map(|it| it.targets[0].port);
+
+        assert!(set(catalog, "web/2", &["10.0.0.1:2"]).is_empty());
+        assert_eq!(port(catalog), Some(1));
+        assert_eq!(set(catalog, "web/2/v1", &["10.0.0.1:3"]), ["web"]);
+        assert_eq!(port(catalog), Some(3));
+        assert!(
+            catalog
+                .problems()
+                .all(|it| it.reason.ends_with("the tag v1.2"))
+        );
+        set(catalog, "web/2/v1", &[]);
+        assert_eq!((port(catalog), catalog.problems().count()), (Some(1), 0));
     }
 
     #[test]

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use keystead_catalog::{Instance, RegisteredService};
-use keystead_client::host_name::{BadName, check_label};
+use keystead_client::host_name::BadName;
 
 use super::records::Records;
-use crate::domain::Domain;
+use crate::domain::{Domain, tag_path};
 
 /// A service. Only its usable endpoints have records.
 #[derive(Debug)]
@@ -20,8 +20,7 @@ pub(crate) struct Service {
     /// One registration of each address, in the order of the addresses.
     pub instances: Box<[Arc<Instance>]>,
     pub records: Records,
-    /// The records for each tag that is a label, in lower case. A tag of failing endpoints has
-    /// empty ones.
+    /// The records by [`tag_path`]. A tag of failing endpoints has empty ones.
     pub tagged: BTreeMap<String, Records>,
     /// The host names outside the domain, without a final dot. Those of failing endpoints are among
     /// them, so that their addresses are known when they recover.
@@ -52,9 +51,8 @@ impl Service {
 fn tagged(service: &RegisteredService) -> BTreeMap<String, Records> {
     let mut by_tag = BTreeMap::<String, Vec<&Instance>>::new();
     for instance in service.known() {
-        for tag in instance.tags.iter().filter(|it| check_label(it).is_ok()) {
-            let group = by_tag.entry(tag.to_ascii_lowercase()).or_default();
-            group.push(instance);
+        for tag in instance.tags.iter().filter_map(|it| tag_path(it)) {
+            by_tag.entry(tag).or_default().push(instance);
         }
     }
     let groups = by_tag.into_iter();
