@@ -1,31 +1,38 @@
-"""The gRPC libraries in the arguments lose no call while backends, `keystead xds` and the cluster come and go.
+"""The callers in the arguments lose no call while backends, `keystead xds` and the cluster come and go.
 
-The cluster is from `keystead init`. The callers use the printed bootstrap with a zone, and neither retry nor wait for
-a ready channel.
+The cluster is from `keystead init`. gRPC libraries use the printed bootstrap with a zone, and neither retry nor wait
+for a ready channel. Envoy uses the manual's file, with other ports and another CA.
 """
 
 import json
 import os
+import socket
 import subprocess
 import sys
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from tempfile import TemporaryDirectory
 from threading import Thread
 
 import grpc
 from google.protobuf.wrappers_pb2 import StringValue
-from processes import KEYSTEAD, Xds, keystead, spawn
+from processes import KEYSTEAD, Xds, keystead, printed, spawn
 from testbed import Relay, free_port, until
 
+CALLERS = Path(__file__).resolve().parent / "callers"
 COMMANDS = {
-    "grpcio": [sys.executable, "-B", f"{Path(__file__).resolve().parent}/callers/caller.py"],
+    "grpcio": [sys.executable, "-B", f"{CALLERS}/caller.py"],
+    "node": ["node", f"{CALLERS}/caller.js"],
     "go": ["go-caller"],
     "java": ["java", "-XX:TieredStopAtLevel=1", "-XX:-UsePerfData", "-Djavax.net.ssl.trustStore=ca.jks", "Caller"],
 }
-API, CANARY = "xds:///services/api", "xds:///services/api;tag=canary"
+CANARY = "xds:///services/api;tag=canary"
+TARGETS = ["xds:///api", "xds:///orders", CANARY]
+# gRPC, gRPC over TLS, and HTTP.
+SERVICES = ["services/api", "services/orders", "services/web"]
 
 
 class Cluster:
@@ -54,39 +61,64 @@ class Cluster:
 
 
 class Backend:
-    """A registered server that responds with its name."""
+    """An instance of all `SERVICES` that responds with its name. The one named "killed" is only registered."""
 
-    def __init__(self, stack: ExitStack, options: list[str], name: str, **metadata: object) -> None:
-        self.address = f"127.0.0.1:{free_port()}"
+    def __init__(self, stack: ExitStack, options: list[str], pki: Path, name: str, **metadata: object) -> None:
+        ports = [free_port() for _ in SERVICES]
+        self.addresses = {service: f"127.0.0.1:{port}" for service, port in zip(SERVICES, ports, strict=True)}
+        self.servers = stack.enter_context(ExitStack())
+        if name != "killed":
+            self._serve_grpc(name, pki)
+            self._serve_http(name, ports[-1])
+
+        entries = [{"name": it, "address": address, "metadata": metadata} for it, address in self.addresses.items()]
+        file = pki.with_name(f"{name}.yaml")
+        file.write_text(json.dumps({"services": entries}))
+        self.registration = spawn(stack, KEYSTEAD, "register", *options, "--file", file)
+
+    def _serve_grpc(self, name: str, pki: Path) -> None:
         method = grpc.unary_unary_rpc_method_handler(lambda *_: StringValue(value=name).SerializeToString())
         service = grpc.method_handlers_generic_handler("test.Backend", {"Name": method})
-        self.server = grpc.server(ThreadPoolExecutor(1), [service])
-        self.server.add_insecure_port(self.address)
-        self.server.start()
-        stack.callback(self.server.stop, 0)
-        endpoint = ["services/api", self.address, f"--metadata={json.dumps(metadata)}"]
-        self.registration = spawn(stack, KEYSTEAD, "register", *options, *endpoint)
+        identity = (pki / "m1/server.key").read_bytes(), (pki / "m1/server.crt").read_bytes()
+        server = grpc.server(ThreadPoolExecutor(1), [service])
+        server.add_insecure_port(self.addresses["services/api"])
+        server.add_secure_port(self.addresses["services/orders"], grpc.ssl_server_credentials([identity]))
+        server.start()
+        self.servers.callback(server.stop, 0)
+
+    def _serve_http(self, name: str, port: int) -> None:
+        class Handler(BaseHTTPRequestHandler):
+            def do_GET(self) -> None:
+                self.wfile.write(f"HTTP/1.1 200 OK\r\nConnection: close\r\n\r\n{name}".encode())
+
+        server = self.servers.enter_context(ThreadingHTTPServer(("127.0.0.1", port), Handler))
+        Thread(target=server.serve_forever, args=[0.05], daemon=True).start()
+        self.servers.callback(server.shutdown)
 
 
 class Callers:
     def __init__(self, stack: ExitStack, xds: Xds, profile: Path) -> None:
         self.results: dict[tuple[str, str], list[str]] = {}
-        xds.bootstrap["node"]["locality"] = {"zone": "near"}
+        xds.bootstrap["node"]["locality"]["zone"] = "a"
         environment = os.environ | {"GRPC_XDS_BOOTSTRAP_CONFIG": json.dumps(xds.bootstrap)}
         for library in sys.argv[1:]:
-            self.results |= {(library, API): [], (library, CANARY): []}
-            command = [*COMMANDS[library], API, CANARY]
+            if library == "envoy":
+                targets = ["web", "orders"]
+                command = [sys.executable, "-B", f"{CALLERS}/through_envoy.py", start_envoy(stack, xds, profile)]
+            else:
+                targets, command = TARGETS, [*COMMANDS[library], *TARGETS]
+            self.results |= {(library, target): [] for target in targets}
             process = spawn(stack, *command, cwd=profile, env=environment, stdout=subprocess.PIPE)
             Thread(target=self._collect, args=[library, process.stdout], daemon=True).start()
 
-    def use(self, *backends: str, target: str = API, calls: int = 30) -> None:
+    def use(self, *backends: str, canary: bool = False, calls: int = 30) -> None:
         """Waits until so many consecutive new calls of every library reach exactly these backends."""
-        selected = [(it, len(it)) for (_, own), it in self.results.items() if own == target]
+        selected = [(it, len(it)) for (_, target), it in self.results.items() if (target == CANARY) == canary]
 
         def have_moved() -> bool:
-            for library in sys.argv[1:]:
-                lost = {it for it in self.results[library, API] if it.startswith("failed")}
-                assert not lost, f"{library}: {lost}"
+            for (library, target), results in self.results.items():
+                lost = {it for it in results if it.startswith("failed")}
+                assert target == CANARY or not lost, f"{library}, {target}: {lost}"
             return all(len(it) >= old + calls and set(it[-calls:]) == set(backends) for it, old in selected)
 
         until(have_moved, f"calls to {backends}", 90, pause_secs=0.1)
@@ -100,49 +132,61 @@ class Callers:
 def main(stack: ExitStack) -> None:
     cluster = Cluster(stack)
     (backend_link, as_backend), (xds_link, as_reader) = cluster.link("backend"), cluster.link("reader")
-    xds = start_with_tls(stack, as_reader, cluster.files)
+    xds = start_xds(stack, [*as_reader, f"--service-config={printed('json')}"], cluster.files)
+    pki = cluster.files.with_name("orders")
+    assert keystead("init", pki, "orders")
+    (cluster.files / "reader/orders.crt").symlink_to(pki / "admin/ca.crt")
 
     def endpoints_become(count: int) -> None:
-        until(lambda: xds.metric('endpoints{health="healthy"}') == count, f"{count} endpoints")
+        until(lambda: xds.metric('endpoints{health="healthy"}') == count * len(SERVICES), f"{count} endpoints")
 
-    a, b = (Backend(stack, as_backend, name) for name in "ab")
+    a, b = (Backend(stack, as_backend, pki, name) for name in "ab")
     endpoints_become(2)
     callers = Callers(stack, xds, cluster.files / "reader")
     callers.use("a", "b")
 
     print("a rolling deployment, and a tag that no endpoint had", flush=True)
-    Backend(stack, as_backend, "c", tags=["canary"])
-    callers.use("c", target=CANARY)
+    Backend(stack, as_backend, pki, "c", tags=["canary"])
+    callers.use("c", canary=True)
     a.registration.terminate()
     callers.use("b", "c")
-    a.server.stop(0)
+    a.servers.close()
 
     print("a restart of keystead xds during the deployment", flush=True)
     xds.restart()
-    Backend(stack, as_backend, "d")
+    Backend(stack, as_backend, pki, "d")
     b.registration.terminate()
     callers.use("c", "d")
-    b.server.stop(0)
+    b.servers.close()
 
     print("a cluster outage, and a restart of keystead xds during it", flush=True)
     cluster.members.close()
     callers.use("c", "d")
     xds.restart()
-    until(lambda: xds.metric("streams") == len(callers.results), "the callers to reconnect")
+    with socket.create_connection(("127.0.0.1", int(xds.address.split(":")[1])), timeout=60) as connection:
+        assert connection.recv(1) == b""
     callers.use("c", "d")
     assert xds.metric("responses_total") == 0
     cluster.start()
     endpoints_become(2)
 
     print("the caller's zone, maintenance and weights", flush=True)
-    near = Backend(stack, as_backend, "near", zone="near")
+    near = Backend(stack, as_backend, pki, "near", zone="a")
     callers.use("near")
-    assert cluster.admin("maintenance", "start", "services/api", near.address)
+    for service, address in near.addresses.items():
+        assert cluster.admin("maintenance", "start", service, address)
     callers.use("c", "d")
-    heavy = Backend(stack, as_backend, "heavy", weight=1000)
+    heavy = Backend(stack, as_backend, pki, "heavy", weight=1000)
     callers.use("heavy")
     heavy.registration.terminate()
     callers.use("c", "d")
+
+    print("a killed backend that is still registered, alone in the caller's zone", flush=True)
+    killed = Backend(stack, as_backend, pki, "killed", zone="a")
+    endpoints_become(3)
+    callers.use("c", "d")
+    killed.registration.terminate()
+    endpoints_become(2)
 
     print("a network outage in which all leases expire, and after which keystead xds returns first", flush=True)
     xds_link.set("refuse")
@@ -158,12 +202,30 @@ def main(stack: ExitStack) -> None:
     callers.use("c", "d")
 
     assert "rejected" not in xds.log()
-    for library in sys.argv[1:]:
-        print(f"{library} lost none of {len(callers.results[library, API])} calls")
+    for (library, target), results in callers.results.items():
+        if target != CANARY:
+            print(f"{library} lost none of {len(results)} calls to {target}")
 
 
-def start_with_tls(stack: ExitStack, options: list[str], files: Path) -> Xds:
-    """With client certificates, except for grpc-java, which ignores the files in the bootstrap."""
+def start_envoy(stack: ExitStack, xds: Xds, directory: Path) -> str:
+    """Returns the address of its listener."""
+    port, log = free_port(), directory / "envoy.log"
+    config = printed("yaml").replace("port_value: 8000", f"port_value: {port}")
+    config = config.replace("port_value: 8602", f"port_value: {xds.address.split(':')[1]}")
+    config = config.replace("/etc/ssl/certs/ca-certificates.crt", f"{directory}/orders.crt")
+    command = [os.environ["KEYSTEAD_ENVOY"], "--config-yaml", config, "--disable-hot-restart"]
+    envoy = spawn(stack, *command, stderr=stack.enter_context(log.open("w")))
+    until(lambda: envoy.poll() is not None or "starting workers" in log.read_text(), "Envoy's start")
+    assert envoy.poll() is None, log.read_text()
+    assert "initial fetch timed out" not in log.read_text(), log.read_text()
+    return f"127.0.0.1:{port}"
+
+
+def start_xds(stack: ExitStack, options: list[str], files: Path) -> Xds:
+    """With mTLS, unless a caller lacks it: grpc-java sends no certificate, and Node and Envoy's file have no TLS."""
+    if {"node", "envoy"} & set(sys.argv):
+        return Xds(stack, *options)
+
     ca = files / "m1/ca.crt"
     options = [*options, f"--cert-file={files}/m1/server.crt", f"--key-file={files}/m1/server.key"]
     if "java" in sys.argv:
@@ -172,6 +234,7 @@ def start_with_tls(stack: ExitStack, options: list[str], files: Path) -> Xds:
         return Xds(stack, *options)
 
     xds = Xds(stack, *options, f"--trusted-ca-file={ca}")
+    until(lambda: xds.metric("revision"), "the registry")
     with grpc.secure_channel(xds.address, grpc.ssl_channel_credentials(ca.read_bytes())) as channel:
         assert channel.unary_unary("/any/Method").future(b"", timeout=60).code() == grpc.StatusCode.UNAVAILABLE
     until(lambda: "a TLS handshake failed" in xds.log(), "the refusal of a client without a certificate")

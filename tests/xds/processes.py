@@ -12,6 +12,12 @@ from urllib.request import urlopen
 from testbed import free_port
 
 KEYSTEAD = os.environ["KEYSTEAD_BIN"]
+REPOSITORY = Path(__file__).resolve().parents[2]
+
+
+def printed(language: str) -> str:
+    """The manual's code block in this language."""
+    return (REPOSITORY / "docs/xds.md").read_text().split(f"```{language}\n")[1].split("```")[0]
 
 
 def keystead(*arguments: str | Path) -> bool:

@@ -23,6 +23,7 @@ def request(kind: Any, *names: str, **fields: object) -> Any:
 def main(stack: ExitStack) -> None:
     endpoints = f"--endpoints={stack.enter_context(Members(etcd=True)).endpoints[0]}"
     xds = Xds(stack, endpoints)
+    until(lambda: xds.metric("revision"), "the registry")
     stub = AggregatedDiscoveryServiceStub(stack.enter_context(grpc.insecure_channel(xds.address)))
     requests = SimpleQueue[Any]()
     responses = stub.StreamAggregatedResources(iter(requests.get, None), timeout=180)
@@ -37,6 +38,19 @@ def main(stack: ExitStack) -> None:
     (cluster,) = MessageToDict(next(responses))["resources"]
     assert (cluster["name"], cluster["type"]) == ("services/api", "EDS")
     assert cluster["edsClusterConfig"] == {"edsConfig": {"ads": {}, "resourceApiVersion": "V3"}}
+    limits = ["maxConnections", "maxPendingRequests", "maxRequests", "maxRetries"]
+    assert cluster["circuitBreakers"] == {"thresholds": [dict.fromkeys(limits, 2**31 - 1)]}
+    assert cluster["outlierDetection"] == {
+        "interval": "1s",
+        "baseEjectionTime": "10s",
+        "maxEjectionTime": "10s",
+        "maxEjectionPercent": 100,
+        "splitExternalLocalOriginErrors": True,
+        "consecutiveLocalOriginFailure": 2,
+        "enforcingConsecutive5xx": 0,
+        "enforcingSuccessRate": 0,
+        "enforcingLocalOriginSuccessRate": 0,
+    }
 
     requests.put(request(ClusterLoadAssignment, "services/api"))
     first = next(responses)

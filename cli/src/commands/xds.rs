@@ -4,8 +4,9 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use clap::Args;
+use keystead_client::{Location, text_file};
 use keystead_supervisor::StopSignals;
-use keystead_xds::{Error, Options, Tls, XdsServer};
+use keystead_xds::{Error, Options, ServiceConfig, Tls, XdsServer};
 
 use super::dns::upstream;
 use crate::command_error::{CommandError, Exit, Result};
@@ -15,14 +16,22 @@ use crate::service_log;
 /// Serves the service registry to gRPC clients and Envoy over xDS
 #[derive(Args)]
 #[command(after_help = "\
-It prints the bootstrap configuration for gRPC clients, which then dial xds:///services/api.
+It prints the bootstrap configuration for gRPC clients, which then dial xds:///api for services/api.
 
 Example: keystead xds > xds.json & export GRPC_XDS_BOOTSTRAP=$PWD/xds.json")]
 pub struct Xds {
     /// The IP address and port for xDS
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:8602")]
     listen: SocketAddr,
-    /// Serve the services under this prefix. Their xDS names include the prefix
+    /// The address in the bootstrap configuration. Clients try several in their order
+    /// [default: that of --listen, or this host's name]
+    #[arg(long, value_name = "HOST[:PORT]", value_parser = advertised, value_delimiter = ',')]
+    advertise: Vec<Location>,
+    /// Timeouts and retries for gRPC clients, which ignore their own: a gRPC service config, as JSON
+    /// or a file, for one service or for all others. Repeatable
+    #[arg(long, value_name = "[SERVICE=]CONFIG", value_parser = service_config)]
+    service_config: Vec<(Option<String>, ServiceConfig)>,
+    /// Serve the services under this prefix. A gRPC target may omit it
     #[arg(long, default_value = "services/")]
     prefix: String,
     /// Serve xDS over TLS with this certificate
@@ -49,6 +58,8 @@ impl Xds {
         let options = Options {
             prefix: self.prefix,
             listen: self.listen,
+            advertise: self.advertise,
+            service_configs: self.service_config,
             tls: identity.map(|(certificate, key)| Tls {
                 certificate,
                 key,
@@ -72,11 +83,37 @@ impl Xds {
     }
 }
 
+fn advertised(text: &str) -> std::result::Result<Location, String> {
+    if text.contains(['/', '@', '?', '#']) {
+        return Err("expected HOST or HOST:PORT, not a URL".into());
+    }
+    text.parse::<Location>().map_err(|it| it.to_string())
+}
+
+fn service_config(text: &str) -> std::result::Result<(Option<String>, ServiceConfig), String> {
+    let is_json = |text: &str| text.trim_start().starts_with('{');
+    let (service, source) = match text.split_once('=').filter(|_| !is_json(text)) {
+        Some((service, _)) if service.is_empty() || service.contains(';') => {
+            return Err("expected the name of a service, without tags, before `=`".into());
+        }
+        Some((service, source)) => (Some(service.into()), source),
+        None => (None, text),
+    };
+    let json = match is_json(source) {
+        true => source.into(),
+        false => {
+            text_file::read(source.as_ref()).map_err(|it| format!("cannot read {source}: {it}"))?
+        }
+    };
+    Ok((service, json.parse()?))
+}
+
 impl From<Error> for CommandError {
     fn from(error: Error) -> CommandError {
         match error {
             Error::Registry(refusal) => CommandError::from(refusal)
                 .map_message(|cause| format!("cannot read the registry: {cause}")),
+            Error::DuplicateServiceConfig(_) => CommandError::arguments(error.to_string()),
             _ => CommandError::new(Exit::Error, error.to_string()),
         }
     }

@@ -5,8 +5,11 @@ import io.grpc.Grpc;
 import io.grpc.InsecureChannelCredentials;
 import io.grpc.MethodDescriptor;
 import io.grpc.StatusRuntimeException;
+import io.grpc.TlsChannelCredentials;
 import io.grpc.protobuf.ProtoUtils;
 import io.grpc.stub.ClientCalls;
+import java.io.File;
+import java.io.IOException;
 import java.util.HashMap;
 import java.util.concurrent.TimeUnit;
 
@@ -19,10 +22,12 @@ public class Caller {
             .setFullMethodName("test.Backend/Name")
             .build();
 
-    public static void main(String[] targets) throws InterruptedException {
+    public static void main(String[] targets) throws InterruptedException, IOException {
+        var tls = TlsChannelCredentials.newBuilder().trustManager(new File("orders.crt")).build();
         var channels = new HashMap<String, Channel>();
         for (var target : targets) {
-            channels.put(target, Grpc.newChannelBuilder(target, InsecureChannelCredentials.create()).build());
+            var credentials = target.equals("xds:///orders") ? tls : InsecureChannelCredentials.create();
+            channels.put(target, Grpc.newChannelBuilder(target, credentials).build());
         }
         while (true) {
             for (var target : targets) {

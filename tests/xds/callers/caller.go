@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	_ "google.golang.org/grpc/xds"
 	"google.golang.org/protobuf/types/known/wrapperspb"
@@ -17,7 +18,7 @@ import (
 func main() {
 	channels := map[string]*grpc.ClientConn{}
 	for _, target := range os.Args[1:] {
-		channel, err := grpc.NewClient(target, grpc.WithTransportCredentials(insecure.NewCredentials()))
+		channel, err := grpc.NewClient(target, grpc.WithTransportCredentials(security(target)))
 		if err != nil {
 			log.Fatal(err)
 		}
@@ -29,6 +30,17 @@ func main() {
 			time.Sleep(10 * time.Millisecond)
 		}
 	}
+}
+
+func security(target string) credentials.TransportCredentials {
+	if target != "xds:///orders" {
+		return insecure.NewCredentials()
+	}
+	tls, err := credentials.NewClientTLSFromFile("orders.crt", "")
+	if err != nil {
+		log.Fatal(err)
+	}
+	return tls
 }
 
 func call(channel *grpc.ClientConn) string {

@@ -20,6 +20,9 @@ pub enum Error {
     /// A certificate or the key cannot be used.
     #[error("cannot set up TLS for xDS: {0}")]
     Tls(io::Error),
+    /// The options have two service configs for this service, or for all services.
+    #[error("there are two service configs for {}", .0.as_deref().unwrap_or("all services"))]
+    DuplicateServiceConfig(Option<String>),
     /// The cluster refused the first read of the registry.
     #[error("cannot read the registry: {0}")]
     Registry(keystead_client::Error),

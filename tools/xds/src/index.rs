@@ -73,12 +73,22 @@ impl Index {
             .insert(Arc::as_ptr(outbox).addr(), outbox.clone());
         match &topic.assignment {
             Some(assignment) => outbox.put(&selection, assignment),
-            None if self.status.freshness.is_loading() => {}
             None => topic.refresh(
                 &selection,
                 self.services.get(&selection.service),
                 &self.hosts,
             ),
+        }
+    }
+
+    /// Puts the current assignment into the outbox of a subscriber again.
+    pub(crate) fn resend(&self, selection: &Selection, outbox: &Outbox) {
+        if let Some(assignment) = self
+            .topics
+            .get(selection)
+            .and_then(|it| it.assignment.as_ref())
+        {
+            outbox.put(selection, assignment);
         }
     }
 
@@ -154,16 +164,8 @@ impl Catalog for Index {
 
     fn replace(&mut self, changed: Vec<RegisteredService>) {
         changed.into_iter().for_each(|it| self.update(it));
-        // The first read also shows which services do not exist.
         if self.updates == 0 {
             self.listing.send_replace(());
-            for (selection, topic) in &mut self.topics {
-                topic.refresh(
-                    selection,
-                    self.services.get(&selection.service),
-                    &self.hosts,
-                );
-            }
         }
         self.updates += 1;
     }

@@ -1,6 +1,6 @@
 //! The messages of xDS v3, with only the fields that this server uses. Names and tags are those of
-//! Envoy's `.proto` files, with which `tests/xds` decodes them. A `oneof` appears as its one used
-//! field, and a message of type `u32` is a `google.protobuf.UInt32Value`.
+//! Envoy's `.proto` files, with which `tests/xds` decodes them. A `oneof` appears as its used
+//! fields, and a message of type `u32` is a `google.protobuf.UInt32Value`.
 
 use bytes::Bytes;
 use prost::Message;
@@ -114,7 +114,7 @@ pub(crate) struct VirtualHost {
     pub routes: Vec<Route>,
 }
 
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(crate) struct Route {
     #[prost(message, required, tag = "1")]
     pub r#match: RouteMatch,
@@ -122,16 +122,55 @@ pub(crate) struct Route {
     pub route: RouteAction,
 }
 
-#[derive(Message)]
+#[derive(Clone, PartialEq, Message)]
 pub(crate) struct RouteMatch {
     #[prost(string, tag = "1")]
     pub prefix: String,
+    #[prost(string, tag = "2")]
+    pub path: String,
 }
 
-#[derive(Message)]
+#[derive(Clone, Message)]
 pub(crate) struct RouteAction {
     #[prost(string, tag = "1")]
     pub cluster: String,
+    #[prost(message, optional, tag = "9")]
+    pub retry_policy: Option<RetryPolicy>,
+    #[prost(message, optional, tag = "36")]
+    pub max_stream_duration: Option<MaxStreamDuration>,
+}
+
+#[derive(Clone, Message)]
+pub(crate) struct RetryPolicy {
+    #[prost(string, tag = "1")]
+    pub retry_on: String,
+    #[prost(message, required, tag = "2")]
+    pub num_retries: u32,
+    #[prost(message, required, tag = "8")]
+    pub retry_back_off: RetryBackOff,
+}
+
+#[derive(Clone, Message)]
+pub(crate) struct RetryBackOff {
+    #[prost(message, required, tag = "1")]
+    pub base_interval: Duration,
+    #[prost(message, required, tag = "2")]
+    pub max_interval: Duration,
+}
+
+#[derive(Clone, Message)]
+pub(crate) struct MaxStreamDuration {
+    #[prost(message, required, tag = "1")]
+    pub max_stream_duration: Duration,
+}
+
+/// A `google.protobuf.Duration` that is not negative.
+#[derive(Clone, Copy, PartialEq, PartialOrd, Message)]
+pub(crate) struct Duration {
+    #[prost(uint64, tag = "1")]
+    pub seconds: u64,
+    #[prost(uint32, tag = "2")]
+    pub nanos: u32,
 }
 
 #[derive(Message)]
@@ -142,6 +181,50 @@ pub(crate) struct Cluster {
     pub r#type: i32,
     #[prost(message, required, tag = "3")]
     pub eds_cluster_config: EdsClusterConfig,
+    #[prost(message, required, tag = "10")]
+    pub circuit_breakers: CircuitBreakers,
+    #[prost(message, optional, tag = "19")]
+    pub outlier_detection: Option<OutlierDetection>,
+}
+
+#[derive(Message)]
+pub(crate) struct CircuitBreakers {
+    #[prost(message, repeated, tag = "1")]
+    pub thresholds: Vec<Thresholds>,
+}
+
+#[derive(Message)]
+pub(crate) struct Thresholds {
+    #[prost(message, required, tag = "2")]
+    pub max_connections: u32,
+    #[prost(message, required, tag = "3")]
+    pub max_pending_requests: u32,
+    #[prost(message, required, tag = "4")]
+    pub max_requests: u32,
+    #[prost(message, required, tag = "5")]
+    pub max_retries: u32,
+}
+
+#[derive(Message)]
+pub(crate) struct OutlierDetection {
+    #[prost(message, required, tag = "2")]
+    pub interval: Duration,
+    #[prost(message, required, tag = "3")]
+    pub base_ejection_time: Duration,
+    #[prost(message, required, tag = "4")]
+    pub max_ejection_percent: u32,
+    #[prost(message, required, tag = "5")]
+    pub enforcing_consecutive_5xx: u32,
+    #[prost(message, required, tag = "6")]
+    pub enforcing_success_rate: u32,
+    #[prost(bool, tag = "12")]
+    pub split_external_local_origin_errors: bool,
+    #[prost(message, required, tag = "13")]
+    pub consecutive_local_origin_failure: u32,
+    #[prost(message, required, tag = "15")]
+    pub enforcing_local_origin_success_rate: u32,
+    #[prost(message, required, tag = "21")]
+    pub max_ejection_time: Duration,
 }
 
 #[derive(Message)]

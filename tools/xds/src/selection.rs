@@ -22,7 +22,7 @@ impl Selection {
     /// `None` if the name is not below `prefix`.
     pub(crate) fn parse(prefix: &str, name: &Arc<str>, zone: &Arc<str>) -> Option<Selection> {
         Some(Selection {
-            service: name.strip_prefix(prefix)?.split(BEFORE_TAG).next()?.into(),
+            service: without_tags(name.strip_prefix(prefix)?).into(),
             name: name.clone(),
             zone: zone.clone(),
         })
@@ -32,4 +32,15 @@ impl Selection {
         let mut tags = self.name.split(BEFORE_TAG).skip(1);
         tags.all(|tag| instance.tags.iter().any(|it| **it == *tag))
     }
+}
+
+/// A gRPC target may omit the prefix. gRPC uses the target as the authority of its calls, and only
+/// one without a slash can match a certificate.
+pub(crate) fn full_name(prefix: &str, name: &str) -> String {
+    format!("{prefix}{}", name.strip_prefix(prefix).unwrap_or(name))
+}
+
+pub(crate) fn without_tags(name: &str) -> &str {
+    name.split_once(BEFORE_TAG)
+        .map_or(name, |(service, _)| service)
 }

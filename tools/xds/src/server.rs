@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use keystead_catalog::{CatalogUpdater, Lookups, http};
-use keystead_client::Client;
+use keystead_client::{Client, Location};
 use keystead_tls::{Acceptor, Handshakes, KeyPair, Settings};
 use parking_lot::RwLock;
 use serde_json::{Value, json};
@@ -15,12 +15,14 @@ use tokio::net::TcpListener;
 
 use crate::error::Error;
 use crate::index::Index;
+use crate::service_config::{ServiceConfig, ServiceConfigs};
 use crate::session::Shared;
 use crate::{monitoring, transport};
 
 /// A server whose sockets are bound. It does not respond until `run` is called.
 pub struct XdsServer {
     options: Options,
+    service_configs: ServiceConfigs,
     listener: TcpListener,
     address: SocketAddr,
     handshakes: Option<Handshakes>,
@@ -34,6 +36,11 @@ pub struct Options {
     pub prefix: String,
     /// The address for xDS. With port 0 the system chooses one.
     pub listen: SocketAddr,
+    /// The servers in the bootstrap, in the order in which clients try them. A missing port is this
+    /// server's. If it is empty, the bootstrap has the address `listen`, or the name of this host.
+    pub advertise: Vec<Location>,
+    /// Timeouts and retries, each for one service or, with `None`, for all others.
+    pub service_configs: Vec<(Option<String>, ServiceConfig)>,
     /// `None` serves xDS without encryption.
     pub tls: Option<Tls>,
     /// The address for the metrics and the health.
@@ -57,11 +64,12 @@ impl XdsServer {
     /// Opens the sockets.
     ///
     /// # Errors
-    /// [`Error::Tls`], [`Error::Listen`]. No socket stays open.
+    /// [`Error::DuplicateServiceConfig`], [`Error::Tls`], [`Error::Listen`]. No socket stays open.
     pub async fn bind(mut options: Options) -> Result<XdsServer, Error> {
         if !options.prefix.is_empty() && !options.prefix.ends_with('/') {
             options.prefix.push('/');
         }
+        let service_configs = ServiceConfigs::new(&options.prefix, &options.service_configs)?;
         let handshakes = options.tls.clone().map(handshakes);
         let handshakes = handshakes.transpose().map_err(Error::Tls)?;
         let (listener, address) = listen("xDS", options.listen).await?;
@@ -71,6 +79,7 @@ impl XdsServer {
         };
         Ok(XdsServer {
             options,
+            service_configs,
             listener,
             address,
             handshakes,
@@ -89,24 +98,31 @@ impl XdsServer {
                 "private_key_file": "client.key",
             }}),
         };
-        let address = if self.address.ip().is_unspecified() {
-            let system = rustix::system::uname();
-            format!(
-                "{}:{}",
-                system.nodename().to_string_lossy(),
-                self.address.port()
-            )
-        } else {
-            self.address.to_string()
-        };
-        json!({
-            "xds_servers": [{
+        let servers = self.advertised().into_iter().map(|address| {
+            json!({
                 "server_uri": address,
                 "channel_creds": [credentials],
                 "server_features": ["xds_v3"],
-            }],
-            "node": {"id": "client"},
-        })
+            })
+        });
+        // Node's gRPC requires a locality.
+        json!({"xds_servers": Vec::from_iter(servers), "node": {"id": "client", "locality": {}}})
+    }
+
+    fn advertised(&self) -> Vec<String> {
+        let port = self.address.port();
+        let with_port = |server: &Location| match server.port {
+            Some(_) => server.to_string(),
+            None => format!("{server}:{port}"),
+        };
+        match &self.options.advertise[..] {
+            [] if self.address.ip().is_unspecified() => {
+                let system = rustix::system::uname();
+                vec![format!("{}:{port}", system.nodename().to_string_lossy())]
+            }
+            [] => vec![self.address.to_string()],
+            servers => servers.iter().map(with_port).collect(),
+        }
     }
 
     /// Watches the registry and serves it, until the future is dropped or the client is closed. The
@@ -122,6 +138,7 @@ impl XdsServer {
         let lookups = Lookups::new(self.options.upstreams, index.clone());
         let shared = Arc::new(Shared {
             index,
+            service_configs: self.service_configs,
             ..Shared::default()
         });
 

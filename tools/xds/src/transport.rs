@@ -13,11 +13,13 @@ use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use keystead_catalog::Freshness;
 use keystead_listener::accept;
 use keystead_tls::{Handshakes, Socket};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
+use tokio::time::timeout_at;
 use tonic::body::Body;
 use tonic::server::Grpc;
 use tonic::{Code, Status, Streaming};
@@ -36,6 +38,9 @@ const MAX_CONNECTION_STREAMS: u32 = 100;
 const MAX_REQUEST_BYTES: usize = 1 << 20;
 /// The silence before a ping, and the wait for its response. Pings free the streams of dead hosts.
 const KEEPALIVE: Duration = Duration::from_secs(30);
+/// For how long after the start connections wait for the registry. A client that starts together
+/// with the server would otherwise fail its first calls.
+const STARTUP_GRACE: Duration = Duration::from_secs(5);
 
 /// One type for both kinds of connections, so that HTTP/2 is compiled once.
 trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -49,6 +54,11 @@ pub(crate) async fn serve(
     shared: &Arc<Shared>,
 ) -> Infallible {
     let serve = |stream, client| async move {
+        // A closed connection, unlike a failed stream, also takes a client to another address or
+        // through its load balancer again. The client keeps the resources that it has.
+        if !has_registry(shared).await {
+            return;
+        }
         match handshake(stream, tls).await {
             Ok(io) => {
                 // Connections that share a task also share tokio's budget, and a change would poll
@@ -63,6 +73,16 @@ pub(crate) async fn serve(
         }
     };
     accept(listener, MAX_CONNECTIONS, &shared.evictions, serve).await
+}
+
+async fn has_registry(shared: &Shared) -> bool {
+    let mut listing = shared.index.read().listing.subscribe();
+    let Freshness::Loading(start) = shared.index.read().status.freshness else {
+        return true;
+    };
+    timeout_at((start + STARTUP_GRACE).into(), listing.changed())
+        .await
+        .is_ok()
 }
 
 async fn handshake(stream: TcpStream, tls: Option<&Handshakes>) -> io::Result<Box<dyn Io>> {

@@ -23,7 +23,8 @@ use crate::index::{Index, Outbox};
 use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::quota::Quotas;
 use crate::resources::{self, Kind};
-use crate::selection::Selection;
+use crate::selection::{Selection, full_name};
+use crate::service_config::ServiceConfigs;
 
 /// The names of one kind in a stream. An Envoy may subscribe to every service of a large registry.
 const MAX_NAMES: usize = 20_000;
@@ -37,13 +38,14 @@ const WILDCARD: &str = "*";
 #[derive(Default)]
 pub(crate) struct Shared {
     pub index: Arc<RwLock<Index>>,
+    pub service_configs: ServiceConfigs,
     pub quotas: Quotas,
     pub responses: SharedCounter,
     pub rejections: SharedCounter,
     pub evictions: SharedCounter,
 }
 
-/// Dropping it ends its subscriptions.
+/// It exists only after the registry has been read. Dropping it ends its subscriptions.
 pub(crate) struct Session {
     shared: Arc<Shared>,
     client: SocketAddr,
@@ -52,6 +54,8 @@ pub(crate) struct Session {
     zone: Arc<str>,
     /// By [`Kind`].
     subscriptions: [Subscription; 3],
+    /// The names in the last response with clusters.
+    clusters: BTreeSet<Arc<str>>,
     outbox: Arc<Outbox>,
     listing: watch::Receiver<()>,
     responses: u64,
@@ -85,6 +89,7 @@ impl Session {
             node: None,
             zone: Arc::default(),
             subscriptions: Default::default(),
+            clusters: BTreeSet::new(),
             outbox: Arc::default(),
             listing,
             responses: 0,
@@ -140,14 +145,10 @@ impl Session {
         Ok(())
     }
 
-    /// The next response that is due. There is none until the registry has been read, so clients
-    /// keep what an earlier server has sent.
+    /// The next response that is due.
     pub(crate) fn take_response(&mut self) -> Option<DiscoveryResponse> {
         let shared = self.shared.clone();
         let index = shared.index.read();
-        if index.status.freshness.is_loading() {
-            return None;
-        }
         let due = |kind| Some((kind, self.take_resources(kind, &index)?));
         let (kind, values) = Kind::ALL.into_iter().find_map(due)?;
 
@@ -169,9 +170,7 @@ impl Session {
         let wants_all = clusters.names.contains(WILDCARD);
         tokio::select! {
             () = self.outbox.filled.notified() => {}
-            _ = self.listing.changed(), if wants_all || self.responses == 0 => {
-                clusters.is_due |= wants_all;
-            }
+            _ = self.listing.changed(), if wants_all => clusters.is_due = true,
         }
     }
 
@@ -185,7 +184,7 @@ impl Session {
                 Some(selection) if kind == Kind::Assignment => {
                     index.subscribe(selection, &self.outbox)
                 }
-                None if **name != *WILDCARD => {
+                None if kind != Kind::Listener && **name != *WILDCARD => {
                     let (client, name, prefix) = (self.client, &**name, &index.prefix);
                     tracing::warn!(%client, name, prefix, "a requested name lacks the prefix");
                 }
@@ -204,16 +203,29 @@ impl Session {
     /// A response has all subscribed listeners or clusters, because a client deletes the others.
     fn take_resources(&mut self, kind: Kind, index: &Index) -> Option<Vec<Bytes>> {
         let subscription = &mut self.subscriptions[kind as usize];
-        let encode = match kind {
-            _ if subscription.is_stale => return None,
-            Kind::Assignment => return self.take_assignments(),
-            _ if !mem::take(&mut subscription.is_due) => return None,
-            Kind::Cluster => resources::cluster,
-            Kind::Listener => resources::listener,
-        };
-        let mut names = subscription.names.clone();
+        match kind {
+            _ if subscription.is_stale => None,
+            Kind::Assignment => self.take_assignments(),
+            _ if !mem::take(&mut subscription.is_due) => None,
+            Kind::Cluster => Some(self.take_clusters(index)),
+            Kind::Listener => Some(self.listeners(&index.prefix)),
+        }
+    }
+
+    fn listeners(&self, prefix: &str) -> Vec<Bytes> {
+        let names = self.subscriptions[Kind::Listener as usize].names.iter();
+        let routes = |name| self.shared.service_configs.routes(&full_name(prefix, name));
         // Only Envoy asks for all listeners, and it cannot use those of gRPC.
-        if names.remove(WILDCARD) && kind == Kind::Cluster {
+        let names = names.map(Arc::as_ref).filter(|it| *it != WILDCARD);
+        names
+            .map(|it| resources::listener(it, routes(it)))
+            .collect()
+    }
+
+    fn take_clusters(&mut self, index: &Index) -> Vec<Bytes> {
+        let mut names = self.subscriptions[Kind::Cluster as usize].names.clone();
+        let is_envoy = names.remove(WILDCARD);
+        if is_envoy {
             self.listing.mark_unchanged();
             let all = index
                 .services()
@@ -224,7 +236,23 @@ impl Session {
             );
         }
         names.retain(|it| it.starts_with(&index.prefix));
-        Some(names.iter().map(|it| encode(it)).collect())
+
+        // A new cluster stays "warming" until an assignment follows it, even if the client already
+        // has that assignment for another cluster.
+        let subscribed = &self.subscriptions[Kind::Assignment as usize].names;
+        for name in names
+            .difference(&self.clusters)
+            .filter(|it| subscribed.contains(*it))
+        {
+            if let Some(selection) = Selection::parse(&index.prefix, name, &self.zone) {
+                index.resend(&selection, &self.outbox);
+            }
+        }
+        self.clusters = names;
+        self.clusters
+            .iter()
+            .map(|it| resources::cluster(it, is_envoy))
+            .collect()
     }
 
     fn take_assignments(&self) -> Option<Vec<Bytes>> {

@@ -72,12 +72,22 @@ fn check(script: &[(&str, &str)]) {
 }
 
 #[test]
-fn nothing_is_sent_before_the_registry_and_the_host_names_are_known() {
-    check(&[("Listener - s/a", ""), ("set none", "1 s/a")]);
+fn no_assignment_is_sent_before_its_host_names_are_known() {
     check(&[
-        ("Assignment - s/named s/unknown", ""),
-        ("set named host:1", "1 s/unknown=0"),
+        ("set named host:1", ""),
+        ("Assignment - s/named s/unknown", "1 s/unknown=0"),
         ("set unknown 10.0.0.1:1", "2 s/unknown=1"),
+    ]);
+}
+
+#[test]
+fn a_new_cluster_is_followed_by_the_assignment_that_the_client_has_already() {
+    check(&[
+        ("set a 10.0.0.1:1", ""),
+        ("Assignment - s/a s/c", "1 s/a=1 s/c=0"),
+        ("Cluster -", "2 s/a 3 s/a=1"),
+        ("set b 10.0.0.1:1", "4 s/a s/b"),
+        ("set c no-port", "5 s/a s/b s/c 6 s/c=0"),
     ]);
 }
 
@@ -114,7 +124,7 @@ fn listeners_and_clusters_are_sent_whole() {
     check(&[
         ("set a 10.0.0.1:1", ""),
         ("Listener -", "1"),
-        ("Listener 1 s/a outside", "2 s/a"),
+        ("Listener 1 s/a short", "2 s/a short"),
         ("Listener 2 s/a s/b", "3 s/a s/b"),
         ("Cluster -", "4 s/a"),
         ("set a 10.0.0.2:1", ""),
