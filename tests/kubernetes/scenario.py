@@ -18,6 +18,7 @@ from pathlib import Path
 from typing import Any
 
 from application import acknowledged_writes, start_application, step
+from discovery import discovery
 from release import CHART, ROOT, Release, assert_refused, get, run, wait_until
 
 WORK = Path(os.environ["WORK"])
@@ -330,7 +331,7 @@ def print_diagnostics() -> None:
         subprocess.run(["kubectl", "logs", pod, "--all-containers", "--tail=40"], check=False)
 
 
-PARTS = {part.__name__: part for part in [lifecycle, snapshots, unguarded_scaling, aliases, renaming]}
+PARTS = {part.__name__: part for part in [lifecycle, snapshots, unguarded_scaling, aliases, renaming, discovery]}
 
 if __name__ == "__main__":
     try:

@@ -82,7 +82,7 @@ service:
   dnsNames: []
 
 # Restricts incoming connections: the peer port to this cluster's pods, and the other ports to the lists below. Each is
-# the `from` of an ingress rule; an empty one means all pods in the namespace.
+# the `from` of an ingress rule; an empty one means all pods in the namespace. `clients` includes DNS and xDS.
 networkPolicy:
   enabled: false
   clients: []
@@ -117,6 +117,28 @@ backup:
   env: []
   volumes: []
   volumeMounts: []
+  resources: {}
+
+# Runs `keystead dns ARGS...` behind the Service RELEASE-dns, with DNS on port 53 and Prometheus targets on port 2381.
+dns:
+  enabled: false
+  replicas: 2
+  # One of `users`, with read access to the services. Defaults to root.
+  user: ""
+  # A fixed address for the Service, for a nameserver that forwards to it.
+  clusterIP: ""
+  args: []
+  resources: {}
+
+# Runs `keystead xds ARGS...` behind the Service RELEASE-xds, on port 8602 without TLS. The ConfigMap of the same name
+# has gRPC's bootstrap.json. The settings are those of `dns`.
+xds:
+  enabled: false
+  replicas: 2
+  user: ""
+  clusterIP: ""
+  # Such as '--service-config={"methodConfig": [{"name": [{}], "timeout": "10s"}]}'.
+  args: []
   resources: {}
 
 # Fills the volumes from one of two sources, if all pods report that no cluster exists.

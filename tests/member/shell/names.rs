@@ -150,6 +150,20 @@ async fn only_the_second_debian_package_takes_the_place_of_etcd() {
         let compacts = root.join("etc/default/keystead-compaction").exists();
         assert_eq!(compacts, earlier_version.is_empty());
     }
+    // Each unit has its user and its settings, and stops when the package is removed.
+    let read = |file: &str| std::fs::read_to_string(root.join(file)).expect(file);
+    let (_, prerm, _) = finish(Command::new("dpkg-deb").args(["-I", own, "prerm"])).await;
+    for name in ["backup", "dns", "register", "xds"].map(|it| format!("keystead-{it}")) {
+        let unit = read(&format!("lib/systemd/system/{name}.service"));
+        let value = |key| unit.lines().find_map(|it| it.strip_prefix(key)).expect(key);
+        let user = format!("u {} ", value("User="));
+        assert!(
+            read("usr/lib/sysusers.d/keystead.conf").contains(&user),
+            "{name}"
+        );
+        assert!(root.join(value("EnvironmentFile=-/")).is_file(), "{name}");
+        assert!(prerm.contains(&name), "{name}");
+    }
     // The service that registers finds a valid file where it looks for one.
     let unit = std::fs::read_to_string(root.join("lib/systemd/system/keystead-register.service"));
     let unit = unit.expect("the package has the service");

@@ -158,20 +158,24 @@ user-{{ $user }}: { ca: client, commonName: {{ quote $user }}, usages: [digital 
 {{- end -}}
 
 {{- define "keystead.adminVolume" -}}
-{{- $name := include "keystead.name" . -}}
 - name: admin
-  projected:
-    sources:
-      - secret:
-          name: {{ include "keystead.secret" (list . "admin") }}
-          {{- if ne (include "keystead.issuer" .) "helm" }}
-          items:
-            - { key: ca.crt, path: ca.crt }
-            - { key: tls.crt, path: client.crt }
-            - { key: tls.key, path: client.key }
-      - configMap:
-          name: {{ $name }}-endpoints
-          {{- end }}
+  {{- include "keystead.profileSource" (list . "admin") | nindent 2 }}
+{{- end -}}
+
+{{/* Takes (list ROOT SUFFIX). The source of a volume with the profile of that certificate. */}}
+{{- define "keystead.profileSource" -}}
+projected:
+  sources:
+    - secret:
+        name: {{ include "keystead.secret" . }}
+        {{- if ne (include "keystead.issuer" (first .)) "helm" }}
+        items:
+          - { key: ca.crt, path: ca.crt }
+          - { key: tls.crt, path: client.crt }
+          - { key: tls.key, path: client.key }
+    - configMap:
+        name: {{ include "keystead.name" (first .) }}-endpoints
+        {{- end }}
 {{- end -}}
 
 {{/* Takes (list ROOT COMPONENT). */}}

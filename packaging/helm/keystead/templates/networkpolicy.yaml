@@ -15,7 +15,15 @@ spec:
     - from: [{ podSelector: {{ toJson $own }} }]
       ports: [{ port: 2379 }, { port: 2380 }]
     - from: {{ .Values.networkPolicy.clients | default $namespace | toJson }}
-      ports: [{ port: 2379 }]
+      ports:
+        - { port: 2379 }
+        {{- if (.Values.dns).enabled }}
+        - { port: 8600, protocol: UDP }
+        - { port: 8600, protocol: TCP }
+        {{- end }}
+        {{- if (.Values.xds).enabled }}
+        - { port: 8602 }
+        {{- end }}
     - from: {{ .Values.networkPolicy.metrics | default $namespace | toJson }}
       ports: [{ port: 2381 }]
 {{- end }}

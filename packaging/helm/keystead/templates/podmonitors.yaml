@@ -1,6 +1,9 @@
 {{- if .Values.podMonitor.enabled }}
 {{- /* etcd's dashboard and alerts, and those in packaging/, select these job names. */}}
-{{- range $component, $job := dict "member" "etcd" "backup" "keystead-backup" }}
+{{- $jobs := dict "member" "etcd" "backup" "keystead-backup" }}
+{{- if (.Values.dns).enabled }}{{ $_ := set $jobs "dns" "keystead-dns" }}{{ end }}
+{{- if (.Values.xds).enabled }}{{ $_ := set $jobs "xds" "keystead-xds" }}{{ end }}
+{{- range $component, $job := $jobs }}
 {{- $labels := include "keystead.labels" (list $ $component) }}
 ---
 apiVersion: monitoring.coreos.com/v1
