@@ -9,14 +9,19 @@ import io.keystead.blocking.Client;
 import io.keystead.blocking.Registration;
 import java.io.IOException;
 import java.net.InetSocketAddress;
+import java.util.Collections;
 import java.util.HashSet;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.boot.builder.SpringApplicationBuilder;
+import org.springframework.web.client.HttpClientErrorException;
+import org.springframework.web.client.RestTemplate;
 
 @Timeout(300)
 class DeploymentTest {
@@ -54,6 +59,40 @@ class DeploymentTest {
         }
     }
 
+    @Test
+    void the_gateway_finds_a_later_service_obeys_its_weights_and_retries_a_killed_instance() throws Exception {
+        var gateway = "--spring.cloud.gateway.server.webflux.";
+        try (var server = new Server().start();
+                var client = new Client(server.getEndpoint());
+                var application = new SpringApplicationBuilder(Caller.class).run(
+                        "--keystead.endpoints=" + server.getEndpoint(),
+                        "--keystead.discovery.enabled=true",
+                        "--spring.cloud.loadbalancer.configurations=weighted",
+                        gateway + "routes=",
+                        gateway + "discovery.locator.enabled=true",
+                        gateway + "default-filters[0]=Retry=3");
+                var light = new Backend("light");
+                var heavy = new Backend("heavy")) {
+            var url = "http://127.0.0.1:" + application.getEnvironment().getProperty("local.server.port") + "/api/";
+            assertEquals("no route", get(url));
+            light.register(client);
+            client.register("services/api", new Endpoint("http://" + heavy.address(), "{\"weight\":3}"));
+            while (!get(url).equals("heavy")) Thread.sleep(10);
+            assertEquals(6, Collections.frequency(Stream.generate(() -> get(url)).limit(8).toList(), "heavy"));
+
+            light.close();
+            for (int request = 0; request < 8; request++) assertEquals("heavy", get(url));
+        }
+    }
+
+    private static String get(String url) {
+        try {
+            return new RestTemplate().getForObject(url, String.class);
+        } catch (HttpClientErrorException.NotFound missing) {
+            return "no route";
+        }
+    }
+
     /** Any request that fails meanwhile fails the test. */
     private static void untilServedBy(List<Callable<String>> calls, String... names) throws Exception {
         for (var call : calls) {
@@ -81,8 +120,12 @@ class DeploymentTest {
             server.start();
         }
 
+        String address() {
+            return "127.0.0.1:" + server.getAddress().getPort();
+        }
+
         Registration register(Client client) {
-            return client.register("services/api", new Endpoint("127.0.0.1:" + server.getAddress().getPort()));
+            return client.register("services/api", new Endpoint(address()));
         }
 
         @Override

@@ -7,6 +7,7 @@ import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.cloud.client.ConditionalOnBlockingDiscoveryEnabled;
 import org.springframework.cloud.client.ConditionalOnDiscoveryEnabled;
 import org.springframework.cloud.client.ConditionalOnReactiveDiscoveryEnabled;
+import org.springframework.context.ApplicationEventPublisher;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.core.env.Environment;
@@ -24,6 +25,11 @@ class DiscoveryConfiguration {
         @Bean
         ServiceCatalog keysteadServiceCatalog(Client client, Environment environment) {
             return new ServiceCatalog(client.async(), environment.getProperty("keystead.discovery.prefix", "services/"));
+        }
+
+        @Bean
+        DiscoveryEvents keysteadDiscoveryEvents(ServiceCatalog catalog, ApplicationEventPublisher publisher) {
+            return new DiscoveryEvents(catalog, publisher);
         }
 
         @Configuration(proxyBeanMethods = false)

@@ -15,6 +15,7 @@ final class FollowedService implements AutoCloseable {
     private final String serviceId;
     private final Resolver resolver;
 
+    private boolean wasLookedUp;
     private List<Endpoint> converted = List.of();
     private List<ServiceInstance> instances = List.of();
 
@@ -24,6 +25,7 @@ final class FollowedService implements AutoCloseable {
     }
 
     synchronized List<ServiceInstance> instances() {
+        wasLookedUp = true;
         var endpoints = resolver.getEndpoints();
         // After an outage, `pick` still has the last endpoints while their services register again.
         if (endpoints.isEmpty()) endpoints = Stream.ofNullable(resolver.pick()).toList();
@@ -35,15 +37,26 @@ final class FollowedService implements AutoCloseable {
         return new ArrayList<>(instances);
     }
 
+    /** Runs {@code listener} whenever the endpoints differ from those of the last lookup. */
+    void onChange(Runnable listener) {
+        resolver.follow(endpoints -> {
+            if (isOutdatedBy(endpoints)) listener.run();
+        });
+    }
+
     @Override
     public void close() {
         resolver.close();
     }
 
+    private synchronized boolean isOutdatedBy(List<Endpoint> endpoints) {
+        return wasLookedUp && !endpoints.equals(converted);
+    }
+
     private Stream<ServiceInstance> convert(Endpoint endpoint) {
         var instance = KeysteadServiceInstance.of(serviceId, endpoint);
         if (instance.isEmpty() && !converted.contains(endpoint)) {
-            LOG.log(Level.WARNING, "Skipping the endpoint \"" + endpoint.getAddress() + "\" of \"" + serviceId + "\": it is not HOST:PORT");
+            LOG.log(Level.WARNING, "Skipping the endpoint \"" + endpoint.getAddress() + "\" of \"" + serviceId + "\": it is not HOST:PORT or a URL");
         }
         return instance.stream();
     }

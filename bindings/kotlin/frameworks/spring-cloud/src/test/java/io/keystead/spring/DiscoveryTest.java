@@ -12,16 +12,21 @@ import static org.mockito.Mockito.verify;
 import static org.mockito.Mockito.when;
 import static org.springframework.cloud.loadbalancer.core.CachingServiceInstanceListSupplier.SERVICE_INSTANCE_CACHE_NAME;
 
+import io.keystead.Access;
 import io.keystead.Endpoint;
+import io.keystead.Keys;
 import io.keystead.KeysteadException;
 import io.keystead.Server;
 import io.keystead.async.Resolver;
 import io.keystead.blocking.Client;
 import io.keystead.junit.KeysteadExtension;
 import java.net.URI;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.CountDownLatch;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.extension.ExtendWith;
@@ -31,6 +36,8 @@ import org.springframework.boot.builder.SpringApplicationBuilder;
 import org.springframework.cloud.client.ServiceInstance;
 import org.springframework.cloud.client.discovery.DiscoveryClient;
 import org.springframework.cloud.client.discovery.ReactiveDiscoveryClient;
+import org.springframework.cloud.client.discovery.event.HeartbeatEvent;
+import org.springframework.cloud.client.discovery.health.DiscoveryClientHealthIndicator;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerClient;
 import org.springframework.cloud.client.loadbalancer.LoadBalancerUriTools;
 import org.springframework.cloud.loadbalancer.cache.LoadBalancerCacheManager;
@@ -86,6 +93,45 @@ class DiscoveryTest {
             assertEquals(List.of(1), ports(new KeysteadDiscoveryClient(catalog).getInstances("api")));
             assertEquals(List.of("api", "api/admin"), new KeysteadDiscoveryClient(catalog).getServices());
             assertEquals(List.of("api", "api/admin"), new KeysteadReactiveDiscoveryClient(catalog).getServices().collectList().block());
+        }
+    }
+
+    @Test
+    void a_registration_means_the_same_as_to_other_callers() throws Exception {
+        for (var line : Files.readAllLines(Path.of("../../../../client/tests/endpoints.tsv"))) {
+            if (line.startsWith("#")) continue;
+            var fields = line.split("\t");
+            var uri = KeysteadServiceInstance.of("api", new Endpoint(fields[0], fields[1]))
+                    .map(instance -> LoadBalancerUriTools.reconstructURI(instance, URI.create("http://api")).toString());
+            assertEquals(fields[2], uri.orElse("-"), line);
+        }
+    }
+
+    @Test
+    void a_user_who_may_not_list_the_services_is_healthy_and_gets_heartbeats() throws Exception {
+        try (var server = new Server().start(); var admin = new Client(server.getEndpoint())) {
+            var auth = admin.async().getAuth();
+            for (var name : List.of("root", "shop")) {
+                auth.addRole(name).join();
+                auth.addUser(name, "secret").join();
+                auth.grantRole(name, name).join();
+            }
+            auth.grantPermission("shop", Access.READ_WRITE, Keys.prefix("services/api/")).join();
+            auth.enable().join();
+
+            try (var application = start(server, "keystead.discovery.enabled=true", "keystead.user=shop", "keystead.password=secret")) {
+                var discovery = application.getBean(DiscoveryClient.class);
+                assertEquals(List.of(), discovery.getInstances("api"));
+                var heartbeat = new CountDownLatch(1);
+                application.addApplicationListener(event -> {
+                    if (event instanceof HeartbeatEvent) heartbeat.countDown();
+                });
+                application.getBean(Client.class).register("services/api", new Endpoint("127.0.0.1:1"));
+                heartbeat.await();
+
+                assertEquals(List.of("api"), discovery.getServices());
+                assertEquals("UP", application.getBean(DiscoveryClientHealthIndicator.class).health().getStatus().getCode());
+            }
         }
     }
 
