@@ -49,10 +49,15 @@ impl Process {
     /// This process, now.
     pub(crate) fn current(program: &str) -> Process {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        let (host, pid) = match cfg!(test) {
+            // The simulations must send the same bytes in every process.
+            true => ("test-host".to_owned(), 4711),
+            false => (platform::host_name(), std::process::id()),
+        };
         Process {
-            host: platform::host_name(),
+            host,
             program: program.to_owned(),
-            pid: std::process::id(),
+            pid,
             since: UNIX_EPOCH + Duration::from_secs(now.unwrap_or_default().as_secs()),
         }
     }

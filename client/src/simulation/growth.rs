@@ -12,7 +12,7 @@ use super::cluster::{Cluster, HOSTS};
 use super::line::blocked_queue;
 use super::queues::{delay_key, item_key};
 use super::server::Traffic;
-use super::{secs, together, without_faults};
+use super::{replay, secs, together, without_faults};
 use crate::client::Client;
 use crate::lease::session_source::SessionSource;
 use crate::txn::stm::{Isolation, Stm};
@@ -69,6 +69,9 @@ const OFFSETS: [f64; 5] = [2.0, 2.0, 2.0, 150.0, 2.0];
 
 #[test]
 fn the_cost_of_an_operation_does_not_grow() {
+    if replay::delegate() {
+        return;
+    }
     let mut growing = Vec::new();
     for (name, size, factor, workload) in RECIPES {
         let costs = [1, 10, 100].map(|times| cost(workload, size * times));
@@ -87,6 +90,9 @@ fn the_cost_of_an_operation_does_not_grow() {
 
 #[test]
 fn a_waiting_consumer_checks_the_queue_at_most_once_per_second() {
+    if replay::delegate() {
+        return;
+    }
     // A check follows an item by one second. If the next item arrived just then, the check would
     // race with its claim, and the number of requests would depend on the winner.
     const INTERVAL: Duration = Duration::from_millis(400);

@@ -3,8 +3,7 @@
 //! at every await. The file of each recipe lists its invariants, and tests/failpoints/run has a
 //! planted bug for each.
 //!
-//! `KEYSTEAD_SEED` repeats the faults and calls of one seed, although tokio may schedule them in
-//! another order.
+//! `KEYSTEAD_SEED` repeats a test exactly: see [`replay`].
 
 mod availability;
 mod barriers;
@@ -17,6 +16,7 @@ mod locks;
 mod offline_start;
 mod outages;
 mod queues;
+mod replay;
 mod resolvers;
 mod retries;
 mod server;
@@ -36,6 +36,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::error::{Error, Kind};
 use cluster::{Cluster, Faults};
+use replay::with_seed;
 
 /// How long a run injects faults and starts calls.
 const RUN: Duration = Duration::from_secs(120);
@@ -72,13 +73,6 @@ fn without_faults(workload: impl AsyncFnOnce(&Cluster)) {
 
 fn in_virtual_time(test: impl Future<Output = ()>) {
     with_seed(seed(), test);
-}
-
-fn with_seed(seed: u64, test: impl Future<Output = ()>) {
-    fastrand::seed(seed);
-    let mut runtime = tokio::runtime::Builder::new_current_thread();
-    let runtime = runtime.enable_time().start_paused(true).build();
-    runtime.expect("a runtime").block_on(test);
 }
 
 /// Runs all of `tasks`. Each is polled only when it was woken, which [`cancellable`] counts.

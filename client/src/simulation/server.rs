@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 use tonic::Code;
 
 use super::grpc::{self, Rpc, decode, framed};
+use super::replay::trace;
 use super::store::{Refusal, Store};
 use super::{millis, one_in};
 use crate::mutex::Mutex;
@@ -65,8 +66,11 @@ pub(super) async fn serve(shared: Arc<Shared>, host: usize, socket: DuplexStream
 
 pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
     let (method, traffic) = (stream.method.clone(), shared.traffic.clone());
-    stream.count_bytes = Box::new(move |bytes| traffic.lock().bytes += bytes);
-    match method.as_str() {
+    stream.observe = Box::new(move |data| {
+        traffic.lock().bytes += data.len();
+        trace::record(&method, data);
+    });
+    match stream.method.as_str() {
         "Watch" => watches(shared, host, stream).await,
         "LeaseKeepAlive" => loop {
             let LeaseKeepAliveRequest { id } = decode(stream.next().await?);
@@ -76,7 +80,7 @@ pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Optio
             let request = stream.next().await?;
             shared.traffic.lock().requests += 1;
             sleep(millis(10)).await;
-            let result = shared.write(|store| unary(store, &method, request));
+            let result = shared.write(|store| unary(store, &stream.method, request));
             sleep(millis(10)).await;
             if *shared.loses_responses.lock() && one_in(20) {
                 return stream.reset();

@@ -87,23 +87,23 @@ pub async fn serve_until<F: Future>(
     let (mut connection, mut calls) = (handshake.await.ok()?, FuturesUnordered::new());
     loop {
         tokio::select! {
-                    accepted = connection.accept() => {
-                        let (request, respond) = accepted?.ok()?;
-                        let (head, body) = request.into_parts();
-                        calls.push(handle(Rpc {
-                            method: head.uri.path().rsplit('/').next()?.to_owned(),
-                            headers: head.headers,
-                            count_bytes: Box::new(drop),
-        suffix: Vec::new(),
-                            body,
-                            received: BytesMut::new(),
-                            respond,
-                            response: None,
-                        }));
-                    }
-                    Some(_) = calls.next() => {}
-                    () = &mut go_away => connection.graceful_shutdown(),
-                }
+            accepted = connection.accept() => {
+                let (request, respond) = accepted?.ok()?;
+                let (head, body) = request.into_parts();
+                calls.push(handle(Rpc {
+                    method: head.uri.path().rsplit('/').next()?.to_owned(),
+                    headers: head.headers,
+                    observe: Box::new(|_| ()),
+                    suffix: Vec::new(),
+                    body,
+                    received: BytesMut::new(),
+                    respond,
+                    response: None,
+                }));
+            }
+            Some(_) = calls.next() => {}
+            () = &mut go_away => connection.graceful_shutdown(),
+        }
     }
 }
 
@@ -112,8 +112,8 @@ pub struct Rpc {
     /// Without its service.
     pub method: String,
     pub headers: HeaderMap,
-    /// Gets the sizes of the data in both directions.
-    pub count_bytes: Box<dyn Fn(usize) + Send>,
+    /// Gets the data in both directions.
+    pub observe: Box<dyn Fn(&Bytes) + Send>,
     /// Encoded fields that are appended to the first response, and so override its own.
     pub suffix: Vec<u8>,
     body: RecvStream,
@@ -135,7 +135,7 @@ impl Rpc {
             }
             let chunk = self.body.data().await?.ok()?;
             let _ = self.body.flow_control().release_capacity(chunk.len());
-            (self.count_bytes)(chunk.len());
+            (self.observe)(&chunk);
             self.received.extend_from_slice(&chunk);
         }
     }
@@ -149,7 +149,7 @@ impl Rpc {
                 .into();
             self.suffix.clear();
         }
-        (self.count_bytes)(frames.len());
+        (self.observe)(&frames);
         self.response()?.send_data(frames, false).ok()
     }
 

@@ -37,7 +37,6 @@ mod lost_leader;
 mod member;
 mod network;
 mod plan;
-mod randomness;
 mod rules;
 mod run;
 mod scenario;
@@ -99,7 +98,7 @@ fn main() -> ExitCode {
 }
 
 fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
-    randomness::seed(seed);
+    keystead_randomness::seed(seed);
     let violations = auto_start::run(&Plan::of(seed), run::directory()?.path(), verbose);
     for violation in &violations {
         println!("violation with --auto-start --seed {seed}: {violation}");
@@ -109,7 +108,7 @@ fn run_auto_start(seed: u64, verbose: bool) -> anyhow::Result<bool> {
 
 /// Runs one seed. Returns whether it kept all rules.
 fn run_seed(seed: u64, arguments: &Arguments) -> anyhow::Result<bool> {
-    randomness::seed(seed);
+    keystead_randomness::seed(seed);
     let mut plan = Plan::of(seed);
     plan.has_fault_pair = arguments.pairs;
     let report = run::run(plan, arguments.verbose)?;

@@ -4,6 +4,8 @@
 //! the keys of hash maps, from which tokio and futures also seed their `select!`. rand's thread
 //! generators, which openraft uses for election timeouts, call it too. No special build flags are
 //! needed. Each thread has its own sequence, so the order in which threads run does not matter.
+//!
+//! This affects every program that links the crate, which is why it is not a part of the harness.
 
 #![allow(unsafe_code, reason = "replaces a function of libc")]
 
@@ -44,4 +46,16 @@ unsafe extern "C" fn getrandom(buffer: *mut u8, length: usize, _flags: c_uint) -
         unsafe { buffer.add(at).write(next() as u8) };
     }
     length as isize
+}
+
+/// Replaces the function that the standard library calls on macOS.
+///
+/// # Safety
+/// As for [`getrandom`].
+#[cfg(target_vendor = "apple")]
+#[unsafe(export_name = "CCRandomGenerateBytes")]
+unsafe extern "C" fn generate_bytes(buffer: *mut u8, length: usize) -> i32 {
+    // SAFETY: the caller gives the same guarantee.
+    unsafe { getrandom(buffer, length, 0) };
+    0
 }
