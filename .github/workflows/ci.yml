@@ -1,5 +1,6 @@
-# Tests every change on Linux, macOS and Windows. A tag `v*`, or a start by hand, also makes a release and uses it on each system.
-# The result is the artifact `release`; nothing is published. A weekly run finds new advisories, and tries new seeds.
+# Tests every change on Linux, macOS and Windows. A tag `v*`, or a start by hand, also runs the release check, makes a release and uses
+# it on each system. The result is the artifact `release`; nothing is published. A weekly run finds new advisories, tries new seeds,
+# and runs the next part of the long run.
 name: ci
 
 on:
@@ -40,21 +41,35 @@ jobs:
 
   linux:
     runs-on: ubuntu-24.04
-    timeout-minutes: ${{ github.event_name == 'schedule' && 180 || 120 }}
+    timeout-minutes: ${{ (github.ref_type == 'tag' || github.event_name == 'workflow_dispatch' || github.event_name == 'schedule') && 360 || 120 }}
     steps:
+      # The release check and the long run build the last release from the history.
       - uses: actions/checkout@v5
+        with: { fetch-depth: 0 }
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component clippy,rustfmt
       - uses: Swatinem/rust-cache@v2
       - uses: actions/setup-go@v6
         with: { go-version: "1.26", cache: false }
       - uses: mamba-org/setup-micromamba@v2
         with: { micromamba-version: 2.9.0-0, init-shell: none }
-      # As root, because tests make network namespaces, cgroups and mounts, and skip themselves without that right.
-      - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      # The tests run as root, because they create network namespaces, cgroups and mounts. Inside a user namespace, root has no
+      # privileges over other users' files, so it must own the checkout and be allowed to reach it.
+      - run: chmod o+rx "$HOME" && sudo chown -R root:root .
+      - if: github.ref_type != 'tag' && github.event_name != 'workflow_dispatch'
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+      - if: github.ref_type == 'tag' || github.event_name == 'workflow_dispatch'
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --release
       - if: ${{ !cancelled() && github.event_name == 'schedule' }}
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" CARGO_INCREMENTAL=0 KEYSTEAD_MINUTES=45 tests/run randomized
-      # The cache is saved without root.
-      - run: sudo chown -R "$USER" . ~/.cargo
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" KEYSTEAD_MINUTES=45 .ci/run randomized
+      - name: This week's part of the long run
+        if: ${{ !cancelled() && github.event_name == 'schedule' }}
+        run: |
+          read -ra parts < <(tests/run --help | sed -n 's/^Parts: //p')
+          week=$(($(date +%s) / (7 * 24 * 3600)))
+          sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run --long "${parts[week % ${#parts[@]}]}"
+      # The actions save the cache and clean up without root.
+      - if: always()
+        run: sudo chown -R "$USER:" . ~/.cargo
 
   # tests/run needs Linux: network namespaces, FUSE, /proc and GNU's tools.
   macos:
