@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, RangeBounds};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +34,8 @@ pub(super) struct Store {
     /// Every change with the key after it. A compaction hides history from clients, and not from
     /// the checks.
     history: Vec<(EventType, KeyValue)>,
+    /// The positions in `history` of the changes of each key.
+    versions: BTreeMap<Bytes, Vec<usize>>,
     pub(super) compacted: i64,
     /// The TTL and the expiry of each lease.
     leases: BTreeMap<i64, (Duration, Instant)>,
@@ -71,7 +73,7 @@ impl Store {
         let changes = self.changes_from(watch.start_revision).iter();
         // The number of a filter is that of the events it removes.
         let changes = changes.filter(|(kind, kv)| {
-            contains(&watch.key, &watch.range_end, &kv.key)
+            bounds(&watch.key, &watch.range_end).contains(&kv.key[..])
                 && !watch.filters.contains(&(*kind as i32))
         });
         let event = |(kind, kv): &(EventType, KeyValue)| Event {
@@ -129,6 +131,7 @@ impl Store {
         if more {
             kvs.truncate(range.limit as usize);
         }
+        let mut kvs = Vec::from_iter(kvs.into_iter().cloned());
         if range.keys_only {
             kvs.iter_mut().for_each(|kv| kv.value.clear());
         }
@@ -264,25 +267,20 @@ impl Store {
         }
     }
 
-    fn current(&self, key: &[u8], end: &[u8]) -> Vec<KeyValue> {
-        self.keys
-            .range::<[u8], _>((Bound::Included(key), Bound::Unbounded))
-            .map(|(_, kv)| kv)
-            .take_while(|kv| contains(key, end, &kv.key))
-            .cloned()
-            .collect()
+    fn current(&self, key: &[u8], end: &[u8]) -> Vec<&KeyValue> {
+        let found = self.keys.range::<[u8], _>(bounds(key, end));
+        found.map(|(_, kv)| kv).collect()
     }
 
-    fn past(&self, range: &RangeRequest, revision: i64) -> Vec<KeyValue> {
-        let mut keys = BTreeMap::new();
-        let until = self
-            .history
-            .iter()
-            .take_while(|(_, kv)| kv.mod_revision <= revision);
-        for (kind, kv) in until.filter(|(_, kv)| contains(&range.key, &range.range_end, &kv.key)) {
-            keys.insert(&kv.key, (*kind == EventType::Put).then_some(kv));
-        }
-        keys.into_values().flatten().cloned().collect()
+    fn past(&self, range: &RangeRequest, revision: i64) -> Vec<&KeyValue> {
+        let end = self.history.len() - self.changes_from(revision + 1).len();
+        let bounds = bounds(&range.key, &range.range_end);
+        let found = self.versions.range::<[u8], _>(bounds);
+        let existing = found.filter_map(|(_, positions)| {
+            let (kind, kv) = &self.history[*positions.iter().rfind(|it| **it < end)?];
+            (*kind == EventType::Put).then_some(kv)
+        });
+        existing.collect()
     }
 
     fn put_at(&mut self, put: &PutRequest, revision: i64) -> Result<PutResponse, Refusal> {
@@ -301,7 +299,7 @@ impl Store {
                 .map_or(put.lease, |kv| kv.lease),
         };
         self.keys.insert(kv.key.clone(), kv.clone());
-        self.history.push((EventType::Put, kv));
+        self.record(EventType::Put, kv);
         Ok(PutResponse {
             header: self.header(),
             prev_kv: None,
@@ -311,9 +309,9 @@ impl Store {
     fn delete_at(&mut self, delete: &DeleteRangeRequest, revision: i64) -> DeleteRangeResponse {
         let found = self.current(&delete.key, &delete.range_end);
         let deleted = found.len() as i64;
-        found
-            .into_iter()
-            .for_each(|kv| self.remove(kv.key, revision));
+        for key in Vec::from_iter(found.iter().map(|kv| kv.key.clone())) {
+            self.remove(key, revision);
+        }
         DeleteRangeResponse {
             header: self.header(),
             deleted,
@@ -328,13 +326,20 @@ impl Store {
             mod_revision: revision,
             ..KeyValue::default()
         };
-        self.history.push((EventType::Delete, kv));
+        self.record(EventType::Delete, kv);
+    }
+
+    fn record(&mut self, kind: EventType, kv: KeyValue) {
+        let positions = self.versions.entry(kv.key.clone()).or_default();
+        positions.push(self.history.len());
+        self.history.push((kind, kv));
     }
 
     fn holds(&self, compare: &Compare) -> bool {
+        let missing = KeyValue::default();
         let mut kvs = self.current(&compare.key, &compare.range_end);
         if kvs.is_empty() {
-            kvs.push(KeyValue::default());
+            kvs.push(&missing);
         }
         kvs.iter().all(|kv| {
             let order = match compare.target_union.as_ref().expect("an operand") {
@@ -354,10 +359,11 @@ impl Store {
     }
 }
 
-fn contains(start: &[u8], end: &[u8], key: &[u8]) -> bool {
-    match end {
-        [] => key == start,
-        [0] => key >= start,
-        _ => key >= start && key < end,
-    }
+fn bounds<'a>(start: &'a [u8], end: &'a [u8]) -> impl RangeBounds<[u8]> + 'a {
+    let end = match end {
+        [] => Bound::Included(start),
+        [0] => Bound::Unbounded,
+        _ => Bound::Excluded(end.max(start)),
+    };
+    (Bound::Included(start), end)
 }
