@@ -63,8 +63,8 @@ const COSTS: [&str; 5] = [
     "bytes",
     "sorted items",
 ];
-/// Added to each count, so that a factor also applies to counts near zero. That of the bytes
-/// corresponds to that of the requests.
+/// Added to each count, so that a factor also applies to counts near zero. The bytes get the same
+/// allowance as the requests: two retries of `update`, which take 75 bytes each.
 const OFFSETS: [f64; 5] = [2.0, 2.0, 2.0, 150.0, 2.0];
 
 #[test]
@@ -101,7 +101,7 @@ fn a_waiting_consumer_checks_the_queue_at_most_once_per_second() {
 
     let per_second = (many - few) / 90.0 / INTERVAL.as_secs_f64();
     println!("{per_second:.2} requests per consumer and second");
-    assert!(per_second <= 1.0);
+    assert!(per_second > 0.0 && per_second <= 1.0);
 }
 
 /// The [`COSTS`] of one operation.

@@ -32,7 +32,8 @@ fn dead_consumers_do_not_extend_a_time_limit() {
         (1, 1, 1, 0, 150),
         (100, 1, 1, 0, 150),
         (100, 1000, 1, 0, 1500),
-        // The last caller may lose four races, and waits for half a second after each.
+        // The last caller may lose four races, and waits for `OVERDUE_PATIENCE` after each.
+        // Each of its five attempts also has 100 ms for its requests: 4 * 500 + 5 * 100.
         (100, 5, 5, 0, 2500),
         (100, 1, 1, 500, 1500),
         (300, 1, 1, 3000, 4000),

@@ -78,8 +78,8 @@ async fn flip_and_check(files: fn(&Path) -> Vec<PathBuf>) {
                     reported += 1;
                     continue;
                 }
-                // A member may meet a damaged page of the store at any time, for example in a
-                // flush.
+                // A start does not read every page of the store, so a flush may be the first to
+                // meet the damage. The exit must then pass the same checks as a refusal to start.
                 Err(Failure::Disconnected(error)) if is_store => {
                     let ended = exit_status(&mut server).await;
                     ended.unwrap_or_else(|| panic!("{what}: {error}"))

@@ -110,6 +110,16 @@ impl Deployment {
         Client::lazy(options).expect("it is valid")
     }
 
+    /// How many renewals and logins of `client` went to a silent member.
+    pub(super) fn silent_picks(&self, client: &Client) -> usize {
+        count_of(client, &self.state.borrow().silent_picks)
+    }
+
+    /// How many dials of `client` went to a silent member.
+    pub(super) fn silent_dials(&self, client: &Client) -> usize {
+        count_of(client, &self.state.borrow().silent_dials)
+    }
+
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
         self.state.send_modify(change);
     }
@@ -151,6 +161,11 @@ impl Deployment {
         self.change(|state| state.leader = Some(member));
         self.shared.write(Store::extend_leases);
     }
+}
+
+fn count_of(client: &Client, by_endpoint: &HashMap<String, usize>) -> usize {
+    let endpoints = client.current_options().endpoints;
+    endpoints.iter().filter_map(|it| by_endpoint.get(it)).sum()
 }
 
 impl State {

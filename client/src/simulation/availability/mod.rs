@@ -34,6 +34,7 @@ const WAN: Duration = Duration::from_millis(60);
 /// to a silent member this often. A test below bounds the losses from that.
 const BAD_LUCK: usize = 5;
 /// How many dials in a row a load balancer may give to a silent member, at the round trip [`WAN`].
+/// One more has a chance of 3^-8 for each client of that member.
 const UNLUCKY_DIALS: usize = 7;
 
 /// A client with one of each long-lived object.
@@ -65,6 +66,15 @@ impl Application {
         })
     }
 
+    fn owns(number: usize, key: &[u8]) -> bool {
+        let prefixes = [
+            format!("locks/{number}/"),
+            format!("elections/{number}/"),
+            format!("own/host{number}:"),
+        ];
+        prefixes.iter().any(|it| key.starts_with(it.as_bytes()))
+    }
+
     /// Waits until each object has seen the endpoint of `api`, and the waiter its turn.
     async fn catch_up(self) -> Result<()> {
         assert!(self.guard.held() && self.leadership.held());
@@ -79,32 +89,39 @@ impl Application {
 }
 
 async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
-    let starts = (0..clients).map(|number| Application::start(deployment.client(), number));
+    let clients = Vec::from_iter((0..clients).map(|_| deployment.client()));
+    let starts = clients.iter().enumerate();
+    let starts = starts.map(|(number, client)| Application::start(client.clone(), number));
     let applications = Result::<Vec<_>>::from_iter(join_all(starts).await).expect("it is healthy");
     sleep(secs(2)).await;
     let keys = || deployment.shared.store.borrow().keys.clone();
-    let before = keys();
+    let mut before = keys();
 
     event.happen(deployment).await;
     sleep(secs(11)).await;
 
-    let silent_picks = deployment
-        .state
-        .borrow()
-        .silent_picks
-        .values()
-        .copied()
-        .max();
-    if keys() != before && silent_picks >= Some(BAD_LUCK) {
-        return println!("a session was lost to bad luck");
+    // Bad luck excuses only the client that had it.
+    let (mut after, mut survivors) = (keys(), Vec::new());
+    for (number, (client, application)) in clients.iter().zip(applications).enumerate() {
+        let has_lost = client.connection_status().lost_sessions > 0;
+        if has_lost && deployment.silent_picks(client) >= BAD_LUCK {
+            println!("client {number} lost a session to bad luck");
+            for keys in [&mut before, &mut after] {
+                keys.retain(|key, _| !Application::owns(number, key));
+            }
+        } else {
+            survivors.push(application);
+        }
     }
-    assert_eq!(keys(), before);
+    assert!(!survivors.is_empty(), "every client lost a session");
+    assert_eq!(after, before);
+
     deployment
         .shared
         .write(|store| store.set("api/a:1", r#"{"Addr":"a:1"}"#));
     let current = timeout(
         SETTLE,
-        join_all(applications.into_iter().map(Application::catch_up)),
+        join_all(survivors.into_iter().map(Application::catch_up)),
     )
     .await;
     Result::<()>::from_iter(current.expect("an object stays stale")).expect("an object has ended");
@@ -193,20 +210,12 @@ fn a_holder_outlasts_a_load_balancer_that_keeps_picking_a_silent_member() {
         with_seed(seed, async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
             deployment.change(|state| state.listed = vec![0]);
-            let lock = deployment.client().lock("x");
-            let guard = lock.lock().await.expect("it is free");
+            let client = deployment.client();
+            let guard = client.lock("x").lock().await.expect("it is free");
             sleep(millis(7000)).await;
 
             deployment.set_health(0, Health::Silent);
-            let silent_dials = || {
-                deployment
-                    .state
-                    .borrow()
-                    .silent_dials
-                    .values()
-                    .sum::<usize>()
-            };
-            while guard.held() && silent_dials() < UNLUCKY_DIALS {
+            while guard.held() && deployment.silent_dials(&client) < UNLUCKY_DIALS {
                 sleep(Duration::from_millis(10)).await;
             }
             deployment.change(|state| state.listed = vec![1]);
@@ -221,23 +230,24 @@ fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
         let lock = async |number| {
-            let lock = deployment.client().lock(format!("locks/{number}"));
-            lock.lock().await.expect("it is free")
+            let client = deployment.client();
+            let guard = client.lock(format!("locks/{number}")).lock().await;
+            (client, guard.expect("it is free"))
         };
-        let guards = join_all((0..100).map(lock)).await;
+        let mut holders = join_all((0..100).map(lock)).await;
 
-        let mut too_unlucky = 0;
         for member in (0..3).cycle().take(6) {
             deployment.set_health(member, Health::Silent);
             sleep(secs(12)).await;
             deployment.set_health(member, Health::Up);
-            deployment.change(|state| {
-                let dials = state.silent_dials.drain().map(|(_, dials)| dials);
-                too_unlucky += dials.filter(|it| *it > UNLUCKY_DIALS).count();
-            });
+            for (client, _) in holders.extract_if(.., |(_, guard)| !guard.held()) {
+                let dials = deployment.silent_dials(&client);
+                assert!(dials > UNLUCKY_DIALS, "a lock was lost after {dials} dials");
+            }
+            deployment.change(|state| state.silent_dials.clear());
         }
-        let lost = guards.iter().filter(|guard| !guard.held()).count();
-        assert!(lost <= too_unlucky, "{lost} locks were lost");
+        // About 300 holders are displaced, so 0.05 are that unlucky, and three in one of 60,000 runs.
+        assert!(holders.len() >= 98, "{} locks are left", holders.len());
     });
 }
 
@@ -247,20 +257,19 @@ fn a_silent_leader_behind_a_random_grpc_proxy_costs_at_most_one_session_in_a_hun
         let deployment = network::deploy(Topology::GrpcProxy, Login::Password, WAN);
         let start = async |_| {
             sleep(millis(3000)).await;
-            deployment
-                .client()
-                .session(secs(10))
-                .await
-                .expect("it is healthy")
+            let client = deployment.client();
+            let session = client.session(secs(10)).await;
+            (client, session.expect("it is healthy"))
         };
         let sessions = join_all((0..300).map(start)).await;
         Event::LostLeader(Health::Silent).happen(&deployment).await;
-        let lost = sessions
-            .iter()
-            .filter(|it| it.remaining().is_zero())
-            .count();
-        println!("{lost} sessions were lost");
-        assert!(lost <= 3);
+
+        let lost = sessions.iter().filter(|(_, it)| it.remaining().is_zero());
+        let picks = Vec::from_iter(lost.map(|(client, _)| deployment.silent_picks(client)));
+        println!("sessions were lost after {picks:?} picks of the silent member");
+        assert!(picks.iter().all(|it| *it >= BAD_LUCK));
+        // Five such picks in a row have a chance of 3^-5, which is 1.2 of these clients.
+        assert!(picks.len() <= 3);
     });
 }
 
