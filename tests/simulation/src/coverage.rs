@@ -136,9 +136,22 @@ coverage! {
     snapshots_cut,
     /// Snapshot transfers that continued an interrupted one.
     snapshots_resumed,
+    /// Pairs of faults under which a healthy majority served.
+    pairs_tolerated,
+    /// Pairs of faults that left no healthy majority, and after whose repair the cluster served.
+    pairs_repaired,
 }
 
 impl Coverage {
+    /// The situations that no run has reached, among those of the runs with or without `--pairs`.
+    pub fn missed(&self, has_fault_pairs: bool) -> Vec<&'static str> {
+        let unreached = self.counts().into_iter().filter(|(_, count)| *count == 0);
+        unreached
+            .map(|(name, _)| name)
+            .filter(|name| name.starts_with("pairs_") == has_fault_pairs)
+            .collect()
+    }
+
     /// Adds the counters of one process.
     pub fn add_counters(&mut self, counters: &Counters) {
         self.segments_recycled += counters.log.segments_recycled;

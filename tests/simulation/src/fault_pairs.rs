@@ -83,7 +83,8 @@ impl Scenario<'_, '_> {
         self.act(&faults.healthy(&all), &all, &mut random);
         self.endure(&faults, &all, SETTLING_MS)?;
 
-        if 2 * faults.healthy(&all).len() <= all.len() {
+        let needs_repair = 2 * faults.healthy(&all).len() <= all.len();
+        if needs_repair {
             crash(self.world, self.sim, all[0], false, None);
             self.repair(network, all[1])?;
             faults = Faults {
@@ -96,6 +97,10 @@ impl Scenario<'_, '_> {
         self.require("the terms are bounded", 1, |it| {
             highest_term(it) <= term + MAX_TERMS
         })?;
+        match needs_repair {
+            true => self.world.lock().coverage.pairs_repaired += 1,
+            false => self.world.lock().coverage.pairs_tolerated += 1,
+        }
         all[..2].iter().try_for_each(|at| self.repair(network, *at))
     }
 

@@ -63,13 +63,12 @@ pub fn run(arguments: &Arguments) -> bool {
         .map(|(name, count)| format!("{} {count}", name.replace('_', " ")))
         .collect();
     println!("reached: {}", reached.join(", "));
-    let missed: Vec<_> = counts.iter().filter(|(_, count)| *count == 0).collect();
-    let missed = if seeds.len() >= ENOUGH_RUNS && !arguments.pairs {
-        missed
+    let missed = if seeds.len() >= ENOUGH_RUNS {
+        total.coverage.missed(arguments.pairs)
     } else {
         Vec::new()
     };
-    for (name, _) in &missed {
+    for name in &missed {
         println!("MISSED: no run reached {}", name.replace('_', " "));
     }
     println!(
