@@ -1,6 +1,7 @@
 //! A list in an imported file replaces the stored list whole. On Keystead and on etcd.
 
 use keystead_history::{Error, Import, read_file};
+use keystead_tests::Deployment;
 
 use super::{connect, contents, ok, on_each, save_as};
 
@@ -76,4 +77,16 @@ async fn a_list_may_span_the_revisions_of_a_split_import() {
         }
     })
     .await;
+}
+
+#[tokio::test]
+async fn a_user_with_permission_for_single_keys_imports_them_with_a_warning() {
+    let site = Deployment::reference(1).await;
+    site.run("role grant-permission user-app readwrite u[0]");
+    std::fs::write(site.path("f.yml"), "u: [a]").expect("written");
+    let said = site.run("--profile cluster/app import cluster/f.yml");
+    assert!(
+        said.contains("create  u[0]") && said.contains("are kept"),
+        "{said}"
+    );
 }

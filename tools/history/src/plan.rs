@@ -15,6 +15,8 @@ use crate::values::Values;
 /// The writes to perform. Nothing is written until the plan is [applied](Self::apply).
 #[derive(Debug, Default)]
 pub struct Plan {
+    /// The user may not read all items of the stored lists, so those that the file lacks stay.
+    pub has_unread_lists: bool,
     pub(crate) writes: Vec<Write>,
     report: Report,
     with_values: bool,

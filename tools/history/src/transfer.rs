@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::io::Write;
 
 use bytes::Bytes;
-use keystead_client::{Client, KeyRange, Range, Scan};
+use keystead_client::{Client, KeyRange, Kind, Range, Scan};
 
 use crate::error::Error;
 use crate::file::{File, Origin, Writer};
@@ -90,9 +90,18 @@ impl Import {
     /// [`Error::AmbiguousPrefix`] and [`Error::Cluster`].
     pub async fn plan(&self, client: &Client, file: File) -> Result<Plan, Error> {
         let mut file = self.moved(file)?;
+        let mut plan = Plan::new(self.with_values);
         let stored = match self.prune {
             true => self.read_prefix(client, &file).await?,
-            false => read_keys_and_lists(client, &file).await?,
+            false => match read_keys_and_lists(client, &file).await {
+                // The user may have permission for exactly the keys of the file.
+                Err(Error::Cluster(error)) if error.kind == Kind::PermissionDenied => {
+                    plan.has_unread_lists = true;
+                    file.lists.names.clear();
+                    read_keys_and_lists(client, &file).await?
+                }
+                read => read?,
+            },
         };
         let replaced = stored
             .keys()
@@ -101,7 +110,6 @@ impl Import {
         names.sort();
         names.dedup();
 
-        let mut plan = Plan::new(self.with_values);
         for key in names {
             let now = stored.get(&key);
             let wanted = Wanted {
