@@ -19,7 +19,7 @@ fullnameOverride: ""
 # 1, 3 or 5. A cluster cannot shrink to 1.
 replicas: 3
 
-# Keeps an evicted member running while a scale-down needs it for the quorum. Otherwise a member stops after 3 seconds.
+# Keeps a member running for up to 3 minutes while the quorum needs it. Otherwise a member stops after 3 seconds.
 # Set it to false for an image without `keystead container-pre-stop`, whose members would stop at once.
 preStopHook: true
 
