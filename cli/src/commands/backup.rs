@@ -253,8 +253,13 @@ async fn verify(from: &ReadAccess, printer: Printer, scratch: &Path) -> Result<(
     if listing.problems.is_empty() {
         let snapshots = listing.spans.iter().map(|it| it.snapshots).sum::<usize>();
         let chunks = verified.chunks;
+        let verdict = if listing.uncopied.is_empty() {
+            "intact"
+        } else {
+            "otherwise intact"
+        };
         anstream::eprintln!(
-            "The backup is intact. Snapshots checked: {snapshots}, chunks replayed: {chunks}"
+            "The backup is {verdict}. Snapshots checked: {snapshots}, chunks replayed: {chunks}"
         );
         return Ok(());
     }

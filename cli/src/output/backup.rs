@@ -72,6 +72,7 @@ pub(super) fn json(listing: &Listing) -> String {
     let listing = json!({
         "spans": spans.collect::<Value>(),
         "problems": problems.collect::<Value>(),
+        "uncopied": listing.uncopied.iter().map(ToString::to_string).collect::<Value>(),
         "size_bytes": listing.size_bytes,
     });
     listing.to_string()

@@ -53,6 +53,7 @@ async fn a_copy_of_a_running_backup_restores_what_existed_when_it_began() {
         let said = copy.restore_file(&[]).expect(script);
         assert_says(&said, &format!("Saved {WRITES} keys"));
         assert_eq!(said.contains("copy of a running backup"), has_later_heads);
+        assert_eq!(copy.list()["uncopied"][0].is_string(), has_later_heads);
 
         fs::remove_file(&copy.files("/changes/")[WRITES / 2]).expect("removed");
         let verified = copy.run("verify", &[]);
