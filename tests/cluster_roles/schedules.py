@@ -58,6 +58,10 @@ FIXED = {
         bootstrap a, session a, backup start, until agent current, backup kill, lock a, restore a backup bump,
         session a, lock a
     """,
+    "a standby is forced after a bump of its source": """
+        bootstrap a, follow b a, save a, write 3, until b current, restore a snapshot bump, write 60, session a, lock a,
+        check, until b informed, kill a, force b, session b, lock b
+    """,
     "whole state": """
         bootstrap a etcd, follow b a, until b current, strand b, until b ROLE LOADING, force b, kill b,
         bootstrap a, follow c a, until c current, bootstrap a, check, cut c, restart c, check, force c

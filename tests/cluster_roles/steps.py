@@ -19,7 +19,8 @@ from world import FOLLOWING, Known, World
 
 # How long a step waits for a command that a fault may block. A promotion goes on without its command.
 BLOCKED_SECS = 3
-BUMP = ["--bump-revision=1000000", "--mark-compacted"]
+BUMP_REVISIONS = 1_000_000
+BUMP = [f"--bump-revision={BUMP_REVISIONS}", "--mark-compacted"]
 # Values that make a load long, and push the log out. The checker does not track them.
 BALLAST, BALLAST_VALUES, BALLAST_BYTES = "ballast/", 24, 256 << 10
 # A quota that ends a load in the middle of the ballast. A load may use twice the quota.
@@ -259,7 +260,10 @@ class Steps:
         self.world.check_monitoring()
 
     def until(self, subject: Cluster | str, *words: str) -> None:
-        """Waits for a cluster's health or `alert`, for it or the `agent` to be `current`, or for the `bug` to be `hit`."""
+        """Waits for a cluster's health or `alert`, for it or the `agent` to be `current`, or for the `bug` to be `hit`.
+
+        A standby is `informed` once it has seen a bump of its source.
+        """
         now = time.monotonic()
 
         def is_reached() -> bool:
@@ -270,6 +274,8 @@ class Steps:
             known = self._known[subject]
             if words == ("alert",):
                 return subject.reports_split_brain()
+            if words == ("informed",):
+                return int(subject.status()["source_revision"] or 0) > BUMP_REVISIONS
             if words == ("current",):
                 return bool(known.head and known.head.committed > now) and not subject.status()["problem"]
             return known.health.startswith(" ".join(words))

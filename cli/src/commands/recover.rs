@@ -97,6 +97,9 @@ fn report_effects(bump_revision: u64, keep_leases: bool) {
             "  all sessions and locks: leases cannot be renewed, and their keys stay until they expire",
         );
     }
+    if bump_revision > 0 || !keep_leases {
+        report("All members then need a release that is newer than 0.4.0.");
+    }
     if bump_revision == 0 {
         report(
             "Warning: if this member lacks writes, fencing tokens will go back, and watchers will miss events.",

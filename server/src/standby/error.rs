@@ -34,7 +34,9 @@ pub enum StandbyError {
     )]
     Contradicts(i64),
     /// The source's timeline and the store's have no common ancestor. Nothing was changed.
-    #[error("the source was restored or replaced, so its history differs from this cluster's")]
+    #[error(
+        "the source was restored, recovered or replaced, so its history differs from this cluster's"
+    )]
     Unrelated,
     /// The source's records gave another revision here. A load of a snapshot repairs the store or
     /// refuses.

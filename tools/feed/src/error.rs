@@ -43,7 +43,7 @@ pub enum GapReason {
     Compacted,
     /// The source has the same cluster id, but another history.
     #[error(
-        "the source was restored or replaced, so its history does not continue the earlier changes"
+        "the source was restored, recovered or replaced, so its history does not continue the earlier changes"
     )]
     Restored,
     /// The source has another cluster id.

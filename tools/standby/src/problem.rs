@@ -32,7 +32,9 @@ pub(crate) enum Problem {
          correct the flag, or start with empty data directories"
     )]
     OtherCluster { expected: u64, found: u64 },
-    #[error("the source was restored or replaced, and has lost changes that this cluster has")]
+    #[error(
+        "the source was restored, recovered or replaced, and has lost changes that this cluster has"
+    )]
     Restored,
     #[error(
         "this cluster has data of its own, so it ignores --standby-of until it is demoted; a new standby needs empty data \

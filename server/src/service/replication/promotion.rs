@@ -51,7 +51,7 @@ pub(super) async fn promote(
             member.change_role(Role::Primary, 0).await?;
         }
         _ if request.force && has_whole_state => {
-            done.warnings = force(member, request.bump_revision).await?
+            done.warnings = force(member, past_source(member, request.bump_revision)).await?
         }
         Role::Loading => return Err(Refusal::StillLoading.into()),
         Role::Demoted => {
@@ -121,6 +121,17 @@ async fn give_up(member: &LocalMember, promotion: &Promotion, cause: &str) -> Gr
         }
     }
     unfinished(member, cause)
+}
+
+/// A recovery or a restore may have bumped the source's revision too. The bump then counts from the
+/// last revision that this member has seen there.
+fn past_source(member: &LocalMember, bump: u64) -> u64 {
+    let lead = member.role_status().report.source_revision - member.reader.store().current();
+    let is_held = !member.reader.lineage().hold.is_empty();
+    match u64::try_from(lead) {
+        Ok(lead) if bump > 0 && (is_held || lead >= bump) => bump.saturating_add(lead),
+        _ => bump,
+    }
 }
 
 /// Promotes without the source. Returns the warnings.
