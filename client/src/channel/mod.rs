@@ -243,8 +243,8 @@ impl Channel {
         self.balancer.forbid_second_connections();
     }
 
-    /// Notified just before a silent stream is probed, so that renewals can leave in the same
-    /// write.
+    /// Notified just before a silent stream is probed or a lease is renewed, so that both can leave
+    /// in the same write.
     pub(crate) fn probes(&self) -> &Notify {
         &self.balancer.probes
     }

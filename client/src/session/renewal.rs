@@ -142,6 +142,9 @@ impl Task {
         loop {
             let now = BootInstant::now();
             if now >= wake {
+                if self.leases.values().any(|entry| entry.next <= now) {
+                    channel.probes().notify_waiters();
+                }
                 wake = self.check(now);
             }
 

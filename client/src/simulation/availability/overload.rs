@@ -173,6 +173,25 @@ fn an_idle_lock_holder_sends_only_the_packets_of_its_renewals() {
 }
 
 #[test]
+fn slow_responses_do_not_separate_the_probes_of_a_watch_from_renewals() {
+    in_virtual_time(async {
+        let round_trip = Duration::from_millis(700);
+        let deployment = network::deploy(Topology::MemberList, Login::None, round_trip);
+        let client = deployment.client();
+        let _session = client.session(secs(10)).await.expect("it is healthy");
+        let cache = client.cache(KeyRange::prefix("api/")).await;
+        let _cache = cache.expect("it is healthy");
+        sleep(SETTLE).await;
+        deployment.costs.cpus[0].take_count();
+
+        // Renewals are between 3 and 3.33 s apart.
+        sleep(secs(600)).await;
+        let packets = deployment.costs.cpus[0].take_count();
+        assert!((180..=200).contains(&packets), "{packets}");
+    });
+}
+
+#[test]
 fn a_large_value_reaches_watches_caches_and_scans_once_over_any_link() {
     const BYTES: usize = 1_000_000;
     for micros_per_byte in [1, 10, 100] {

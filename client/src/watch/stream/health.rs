@@ -149,6 +149,19 @@ impl WatchStream {
         Ok(now + timeouts.silence)
     }
 
+    /// Sends a probe along with a renewal, if a whole interval has passed since the last one was
+    /// sent. The probe's own timer starts at the response, and that of a renewal at the request.
+    /// Slow responses would otherwise separate their packets, and keep a busy member overloaded.
+    pub(super) fn probe_with_renewal(&self, stream: &mut OpenStream) {
+        let is_waiting =
+            stream.check.is_some() || stream.progress_asked.is_some() || stream.awaits_response();
+        let silence = self.handle.timeouts.silence;
+        let is_due = stream.last_probe.is_some_and(|it| it.elapsed() >= silence);
+        if is_due && !is_waiting && !stream.ids.is_empty() {
+            stream.ask_progress();
+        }
+    }
+
     /// Judges a silent stream by the result of a linearizable read.
     pub(super) fn checked(
         &mut self,

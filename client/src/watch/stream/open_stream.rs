@@ -34,6 +34,8 @@ pub(super) struct OpenStream {
     pub(super) awaiting_since: Instant,
     /// When the client asked for progress, if no message has arrived since.
     pub(super) progress_asked: Option<Instant>,
+    /// When the client last asked for progress, if exactly one message has arrived since.
+    pub(super) last_probe: Option<Instant>,
     /// The newest watch id when the unanswered progress request was sent. The response does not
     /// cover later watches, which may still have to receive their history.
     pub(super) progress_newest_id: Option<i64>,
@@ -81,6 +83,7 @@ impl OpenStream {
             last_received: now,
             awaiting_since: now,
             progress_asked: None,
+            last_probe: None,
             progress_newest_id: None,
             progress_requests: 0,
             progress_responses: 0,
@@ -135,6 +138,7 @@ impl OpenStream {
 
     /// Requests progress. The timeout starts with the first unanswered request.
     pub(super) fn ask_progress(&mut self) {
+        self.last_probe = None;
         self.progress_asked.get_or_insert_with(Instant::now);
         self.send_progress_request();
     }

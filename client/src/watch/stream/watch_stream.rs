@@ -252,6 +252,7 @@ impl WatchStream {
                         return end;
                     }
                 }
+                () = handle.channel.probes().notified() => self.probe_with_renewal(stream),
                 () = handle.changed.notified() => {
                     self.examine_changes(Some(stream));
                     if handle.registry.lock().closed {
@@ -398,6 +399,7 @@ impl WatchStream {
     fn on_response(&mut self, stream: &mut OpenStream, response: WatchResponse) -> Option<End> {
         stream.last_received = Instant::now();
         let asked = stream.progress_asked.take();
+        stream.last_probe = asked;
         let header = Header::from(response.header);
 
         // Checked first, so that a response from another cluster or an older term moves no cursor.
