@@ -8,18 +8,18 @@ use bytes::Bytes;
 use prost::Message;
 use tokio::time::Instant;
 
-use crate::background::{Executor, Tasks};
+use crate::background::Tasks;
 use crate::channel::{Boxed, Channel, Rpc};
 use crate::connection_status::ConnectionStatus;
 use crate::deadline;
 use crate::error::{Code, Error, Kind, Result};
 use crate::mutex::Mutex;
 use crate::namespace::Namespace;
-use crate::options::{CallOptions, ConnectOptions, Pem};
+use crate::options::CallOptions;
 use crate::process::Process;
-use crate::profile::LiveProfile;
 use crate::session::shared::Sessions;
 use crate::session::task::SessionHandle;
+use crate::settings::{BulkDeadline, Settings};
 use crate::wait_queue::deletions::QueueWatches;
 use crate::wait_queue::shared::SharedStates;
 use crate::watch::stream::StreamHandles;
@@ -32,9 +32,9 @@ use crate::watch::stream::StreamHandles;
 ///
 /// ```no_run
 /// # async fn tour() -> keystead_client::Result<()> {
-/// use keystead_client::{Client, ConnectOptions};
+/// use keystead_client::ClientBuilder;
 ///
-/// let client = Client::connect(ConnectOptions::new(["http://127.0.0.1:2379"])).await?;
+/// let client = ClientBuilder::from_env()?.connect().await?;
 /// client.kv().put("greeting", "hello").await?;
 /// let greeting = client.kv().get("greeting").await?;
 /// assert_eq!(greeting.map(|kv| kv.value), Some("hello".into()));
@@ -47,6 +47,7 @@ pub struct Client {
     settings: Arc<Settings>,
     namespace: Arc<Namespace>,
     call: CallOptions,
+    bulk_deadline: BulkDeadline,
     /// The deadline that all requests share. See [`Client::for_one_call`].
     shared_deadline: Option<Instant>,
     sessions: Arc<Sessions>,
@@ -61,24 +62,6 @@ pub struct Client {
 }
 
 debug_fields!(Client, |it| endpoints: it.endpoints(), namespace: it.namespace);
-
-/// What a client was created with.
-#[derive(Clone, Debug)]
-pub(crate) struct Settings {
-    pub options: ConnectOptions,
-    pub pem: Pem,
-    pub profile: Option<LiveProfile>,
-    pub executor: Option<Executor>,
-}
-
-impl Settings {
-    /// Uses only `endpoints`, whatever the member list and the profile say.
-    pub(crate) fn restrict_to(&mut self, endpoints: Vec<String>) {
-        self.options.endpoints = endpoints;
-        self.options.sync_interval = None;
-        self.profile = self.profile.take().map(LiveProfile::without_endpoints);
-    }
-}
 
 impl Client {
     /// Connects if there is no connection. Otherwise the next call would do so.
@@ -107,26 +90,17 @@ impl Client {
     }
 
     pub(crate) fn new(settings: Settings) -> Result<Client> {
-        let options = &settings.options;
-        if options.endpoints.is_empty() {
-            // `from_env` cannot report a profile that is unusable.
-            ConnectOptions::try_from_env()?;
-        }
-        let channel = Channel::new(
-            options,
-            &settings.pem,
-            settings.profile.as_ref(),
-            Tasks::new(settings.executor.clone()),
-        )?;
+        let channel = Channel::new(&settings)?;
         Ok(Client {
-            sessions: Arc::new(Sessions::new(channel.clone(), options.call)),
-            watches: Arc::new(StreamHandles::new(&channel, options)),
+            sessions: Arc::new(Sessions::new(channel.clone(), settings.call)),
+            watches: Arc::new(StreamHandles::new(&channel, &settings)),
             queue_watches: Arc::default(),
             shared_states: Arc::default(),
             foreign_keys: Arc::default(),
             channel,
-            namespace: Arc::new(Namespace::new(options.namespace.clone())),
-            call: options.call,
+            namespace: Arc::new(Namespace::new(settings.namespace.clone())),
+            call: settings.call,
+            bulk_deadline: settings.bulk_deadline,
             shared_deadline: None,
             settings: Arc::new(settings),
             epoch: None,
@@ -145,13 +119,12 @@ impl Client {
 
     /// Like [`Client::at`], for several endpoints.
     pub(crate) fn among(&self, endpoints: Vec<String>) -> Result<Client> {
-        let mut settings = Settings::clone(&self.settings);
-        settings.restrict_to(endpoints);
         Ok(Client {
             namespace: self.namespace.clone(),
             call: self.call,
+            bulk_deadline: self.bulk_deadline,
             starts_offline: self.starts_offline,
-            ..Client::new(settings)?
+            ..self.to_builder().among(endpoints).lazy()?
         })
     }
 
@@ -166,7 +139,7 @@ impl Client {
 
     /// The endpoints in the options that the client was created with.
     pub fn endpoints(&self) -> &[String] {
-        &self.settings.options.endpoints
+        &self.settings.endpoints
     }
 
     /// The same client, restricted to keys below `prefix`. Inside a client with a namespace, the
@@ -183,20 +156,32 @@ impl Client {
     #[must_use = "this returns a new client and does not change the original"]
     pub fn with_deadline(&self, deadline: Duration) -> Client {
         let mut client = self.clone();
-        client.call.set_deadline(deadline);
+        client.call.deadline = deadline;
+        client.bulk_deadline = BulkDeadline::WholeCall;
         client
     }
 
     /// The same client with other options for its calls. An explicit deadline of ten seconds stays
     /// [explicit](CallOptions::set_deadline) if `call` has ten seconds too.
     #[must_use = "this returns a new client and does not change the original"]
-    pub fn with_options(&self, mut call: CallOptions) -> Client {
+    pub fn with_options(&self, call: CallOptions) -> Client {
         // A chosen deadline stays chosen when it comes back from `call_options`.
-        if call.deadline == self.call.deadline() {
-            call.deadline = self.call.deadline;
-        }
+        let (call, bulk_deadline) = match call.deadline == self.call.deadline {
+            true => (call, self.bulk_deadline),
+            false => call.decode(),
+        };
         Client {
             call,
+            bulk_deadline,
+            ..self.clone()
+        }
+    }
+
+    /// The same client with the call options that it was created with.
+    pub(crate) fn with_initial_options(&self) -> Client {
+        Client {
+            call: self.settings.call,
+            bulk_deadline: self.settings.bulk_deadline,
             ..self.clone()
         }
     }
@@ -229,9 +214,9 @@ impl Client {
     /// The same client for data of any size. The default deadline then limits only silence; any
     /// other one holds.
     pub(crate) fn for_bulk_reads(&self) -> Client {
-        match self.call.deadline == CallOptions::default().deadline {
-            true => self.clone().timing_silence(),
-            false => self.clone(),
+        match self.bulk_deadline {
+            BulkDeadline::Silence => self.clone().timing_silence(),
+            BulkDeadline::WholeCall => self.clone(),
         }
     }
 
@@ -246,7 +231,7 @@ impl Client {
     pub(crate) fn for_one_call(&self) -> Client {
         let mut client = self.clone();
         if !client.channel.times_silence() && self.shared_deadline.is_none() {
-            client.shared_deadline = Some(deadline::after(self.call.deadline()));
+            client.shared_deadline = Some(deadline::after(self.call.deadline));
         }
         client
     }
@@ -256,7 +241,7 @@ impl Client {
         CallOptions {
             deadline: self
                 .shared_deadline
-                .map_or(self.call.deadline(), deadline::left),
+                .map_or(self.call.deadline, deadline::left),
             ..self.call
         }
     }
@@ -291,16 +276,6 @@ impl Client {
 
     pub(crate) fn settings(&self) -> &Settings {
         &self.settings
-    }
-
-    /// The certificates that it was given in memory.
-    pub(crate) fn pem(&self) -> &Pem {
-        &self.settings.pem
-    }
-
-    /// The options that the client was created with.
-    pub(crate) fn connect_options(&self) -> &ConnectOptions {
-        &self.settings.options
     }
 
     /// The channel, for calls with their own options and for streams.
@@ -341,7 +316,7 @@ impl Client {
 
     /// This process, as its locks and registrations describe it.
     pub(crate) fn process(&self) -> Process {
-        Process::current(&self.settings.options.program)
+        Process::current(&self.settings.program)
     }
 
     /// The prefix of all keys.

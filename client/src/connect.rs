@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use crate::background::Executor;
-use crate::client::{Client, Settings};
+use crate::client::Client;
 use crate::error::Result;
-use crate::options::{ConnectOptions, Pem};
+use crate::options::ConnectOptions;
 use crate::profile::{self, LiveProfile};
+use crate::settings::{Extras, Settings};
 
 impl Client {
     /// Connects to a randomly chosen endpoint, so that many clients spread over the members.
@@ -26,34 +27,35 @@ impl Client {
         Client::builder(options).lazy()
     }
 
-    /// Prepares a client whose certificates are in memory.
+    /// Prepares a client with these options.
     pub fn builder(options: ConnectOptions) -> ClientBuilder {
-        ClientBuilder(Settings {
+        ClientBuilder {
             options,
-            pem: Pem::default(),
-            profile: None,
-            executor: None,
-        })
+            extras: Extras::default(),
+        }
     }
 
     /// Prepares another client with the settings that this one was created with.
     #[doc(hidden)]
     pub fn to_builder(&self) -> ClientBuilder {
-        ClientBuilder(self.settings().clone())
+        ClientBuilder {
+            options: self.settings().to_options(),
+            extras: self.settings().extras.clone(),
+        }
     }
 
     /// The options of this client, with the endpoints and credentials that its profile has now.
     #[doc(hidden)]
     pub fn current_options(&self) -> ConnectOptions {
-        let mut options = self.connect_options().clone();
-        if self.settings().profile.is_some() {
+        let mut options = self.settings().to_options();
+        if self.settings().extras.profile.is_some() {
             self.channel().update_from_profile(&mut options);
         }
         options
     }
 }
 
-/// Creates a [`Client`] that follows a profile, or whose certificates are in memory.
+/// Creates a [`Client`]. Most applications begin with [`ClientBuilder::from_env`].
 ///
 /// Certificates from memory, such as those of a secret manager, take precedence over the files in
 /// [`Tls`](crate::Tls). Unlike those, they cannot be replaced while the client runs.
@@ -70,7 +72,10 @@ impl Client {
 /// ```
 #[derive(Clone, Debug)]
 #[must_use = "a builder does nothing until `connect` or `lazy` is called"]
-pub struct ClientBuilder(Settings);
+pub struct ClientBuilder {
+    options: ConnectOptions,
+    extras: Extras,
+}
 
 impl ClientBuilder {
     /// Uses a profile: a directory that `keystead init` or `keystead cert user` wrote. The client
@@ -107,13 +112,13 @@ impl ClientBuilder {
 
     /// Changes the options. Changed endpoints or credentials no longer follow the profile.
     pub fn configure(mut self, change: impl FnOnce(&mut ConnectOptions)) -> ClientBuilder {
-        let before = self.0.options.clone();
-        change(&mut self.0.options);
-        if self.0.options.endpoints != before.endpoints {
-            self.0.profile = self.0.profile.map(LiveProfile::without_endpoints);
+        let before = self.options.clone();
+        change(&mut self.options);
+        if self.options.endpoints != before.endpoints {
+            self.extras.profile = self.extras.profile.map(LiveProfile::without_endpoints);
         }
-        if self.0.options.credentials != before.credentials {
-            self.0.profile = self.0.profile.map(LiveProfile::without_login);
+        if self.options.credentials != before.credentials {
+            self.extras.profile = self.extras.profile.map(LiveProfile::without_login);
         }
         self
     }
@@ -124,36 +129,42 @@ impl ClientBuilder {
     /// See [`ClientBuilder::from_profile`].
     #[doc(hidden)]
     pub fn follow_profile(mut self, dir: impl AsRef<Path>) -> Result<ClientBuilder> {
-        let options = &self.0.options;
+        let options = &self.options;
         let login = options.credentials.clone().map(|it| (it.user, it.password));
-        self.0.profile = Some(LiveProfile::new(dir.as_ref(), &options.endpoints, login)?);
+        self.extras.profile = Some(LiveProfile::new(dir.as_ref(), &options.endpoints, login)?);
         Ok(self)
     }
 
     /// Keeps the endpoints of the options, because the user has chosen them.
     #[doc(hidden)]
     pub fn ignore_profile_endpoints(mut self) -> ClientBuilder {
-        self.0.profile = self.0.profile.map(LiveProfile::without_endpoints);
+        self.extras.profile = self.extras.profile.map(LiveProfile::without_endpoints);
         self
     }
 
     /// Like [`Client::at`].
     #[doc(hidden)]
-    pub fn at(mut self, endpoint: String) -> ClientBuilder {
-        self.0.restrict_to(vec![endpoint]);
-        self
+    pub fn at(self, endpoint: String) -> ClientBuilder {
+        self.among(vec![endpoint])
+    }
+
+    /// Uses only `endpoints`, whatever the member list and the profile say.
+    pub(crate) fn among(mut self, endpoints: Vec<String>) -> ClientBuilder {
+        self.options.endpoints = endpoints;
+        self.options.sync_interval = None;
+        self.ignore_profile_endpoints()
     }
 
     /// The options that it was created with.
     #[doc(hidden)]
     pub fn options(&self) -> &ConnectOptions {
-        &self.0.options
+        &self.options
     }
 
     /// Trusts these certificate authorities.
     #[cfg(feature = "tls")]
     pub fn ca_pem(mut self, certificates: impl AsRef<[u8]>) -> ClientBuilder {
-        self.0.pem.ca = Some(certificates.as_ref().to_vec());
+        self.extras.pem.ca = Some(certificates.as_ref().to_vec());
         self
     }
 
@@ -165,14 +176,14 @@ impl ClientBuilder {
         certificate: impl AsRef<[u8]>,
         key: impl AsRef<[u8]>,
     ) -> ClientBuilder {
-        self.0.pem.identity = Some((certificate.as_ref().to_vec(), key.as_ref().to_vec()));
+        self.extras.pem.identity = Some((certificate.as_ref().to_vec(), key.as_ref().to_vec()));
         self
     }
 
     /// Runs the background tasks on the I/O thread of the bindings.
     #[doc(hidden)]
     pub fn executor(mut self, executor: Executor) -> ClientBuilder {
-        self.0.executor = Some(executor);
+        self.extras.executor = Some(executor);
         self
     }
 
@@ -191,6 +202,10 @@ impl ClientBuilder {
     /// # Errors
     /// `InvalidArgument`: an endpoint, a certificate or the key is not valid.
     pub fn lazy(self) -> Result<Client> {
-        Client::new(self.0)
+        if self.options.endpoints.is_empty() {
+            // `ConnectOptions::from_env` cannot report a profile that is unusable.
+            ConnectOptions::try_from_env()?;
+        }
+        Client::new(Settings::new(self.options, self.extras))
     }
 }

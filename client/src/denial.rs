@@ -7,6 +7,7 @@ use keystead_proto::etcdserverpb::request_op::Request;
 use crate::client::Client;
 use crate::error::{Error, Kind};
 use crate::key_range::KeyRange;
+use crate::settings::Login;
 
 /// Separates the server's text from what the client adds.
 const DETAILS: &str = " (for ";
@@ -57,10 +58,11 @@ impl Client {
     }
 
     fn caller(&self) -> String {
-        let options = self.connect_options();
-        match (&options.credentials, &options.tls.identity) {
-            (Some(credentials), _) => format!("the user {:?}", credentials.user),
-            (None, _) if self.pem().identity.is_some() => {
+        let settings = self.settings();
+        match (&settings.login, &settings.tls.identity) {
+            (Some(Login::Token(_)), _) => "the user of the token".to_owned(),
+            (Some(Login::Password(credentials)), _) => format!("the user {:?}", credentials.user),
+            (None, _) if settings.extras.pem.identity.is_some() => {
                 "the user of the client certificate".to_owned()
             }
             (None, Some(identity)) => {
@@ -115,6 +117,19 @@ pub(crate) fn describe(key: &Bytes, end: &Bytes) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::options::{ConnectOptions, Credentials};
+
+    #[test]
+    fn a_token_is_neither_shown_nor_given_a_user_name() {
+        let client = Client::lazy(ConnectOptions {
+            credentials: Some(Credentials::from_token("secret")),
+            ..ConnectOptions::default()
+        });
+        assert_eq!(
+            client.expect("it is valid").caller(),
+            "the user of the token"
+        );
+    }
 
     #[test]
     fn the_range_of_a_queue_is_described_by_its_prefix() {

@@ -316,6 +316,7 @@ mod maintenance;
 
 mod backoff;
 mod channel;
+mod compat;
 mod connection_status;
 mod deadline;
 mod denial;
@@ -332,6 +333,7 @@ mod platform;
 mod process;
 mod session;
 mod session_state;
+mod settings;
 #[cfg(all(test, unix))]
 mod simulation;
 mod status_codes;

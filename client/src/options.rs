@@ -1,4 +1,7 @@
 //! The options of a client and of its calls: plain structs with all defaults in one place.
+//!
+//! Applications construct them, so they cannot get new fields. A new option is a method of
+//! `ClientBuilder`.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -80,12 +83,8 @@ pub struct ConnectOptions {
     pub telemetry: Option<TelemetrySink>,
 }
 
-const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
-/// The same timeout when the user has chosen it. The options cannot get a field to record that.
-const CHOSEN_DIAL_TIMEOUT: Duration = DIAL_TIMEOUT.saturating_add(Duration::from_nanos(1));
-/// How long a dial runs on after the default timeout. A throttled member may need that for the
-/// handshakes of all clients.
-const SLOW_DIAL_LIMIT: Duration = Duration::from_secs(60);
+pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(2);
+pub(crate) const DEADLINE: Duration = Duration::from_secs(10);
 
 /// The endpoint of a member that runs on this machine with its default flags.
 const LOCAL_MEMBER: &str = "http://127.0.0.1:2379";
@@ -120,31 +119,6 @@ impl ConnectOptions {
             wait_for_server: true,
             program: program(),
             telemetry: None,
-        }
-    }
-
-    /// Sets a dial timeout that ends the attempt and includes the lookup, even if it equals the
-    /// default.
-    pub fn set_dial_timeout(&mut self, timeout: Duration) {
-        self.dial_timeout = match timeout {
-            DIAL_TIMEOUT => CHOSEN_DIAL_TIMEOUT,
-            other => other,
-        };
-    }
-
-    /// When a dial counts as failed.
-    pub(crate) fn dial_timeout(&self) -> Duration {
-        match self.dial_timeout {
-            CHOSEN_DIAL_TIMEOUT => DIAL_TIMEOUT,
-            other => other,
-        }
-    }
-
-    /// When a dial is given up.
-    pub(crate) fn dial_limit(&self) -> Duration {
-        match self.dial_timeout {
-            DIAL_TIMEOUT if !failpoint!(AbandonSlowDial) => SLOW_DIAL_LIMIT,
-            _ => self.dial_timeout(),
         }
     }
 
@@ -320,19 +294,6 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    /// The user whose password is a token. Neither this type nor the options can get a new field.
-    const TOKEN_USER: &str = "(--auth-jwt-token)";
-
-    /// A token that is sent instead of logging in, for the command line.
-    #[doc(hidden)]
-    pub fn from_token(token: &str) -> Credentials {
-        Credentials::new(Self::TOKEN_USER, token)
-    }
-
-    pub(crate) fn token(&self) -> Option<&str> {
-        (self.user == Self::TOKEN_USER).then_some(&self.password)
-    }
-
     /// A user and a password.
     pub fn new(user: impl Into<String>, password: impl Into<String>) -> Credentials {
         Credentials {
@@ -366,30 +327,6 @@ pub struct CallOptions {
     /// Let a member without a leader refuse the call immediately instead of waiting for a leader.
     /// Applies to streams too, but not to serializable reads, which need no leader.
     pub requires_leader: bool,
-}
-
-const DEADLINE: Duration = Duration::from_secs(10);
-/// The same deadline when the user has chosen it, like [`CHOSEN_DIAL_TIMEOUT`].
-const CHOSEN_DEADLINE: Duration = DEADLINE.saturating_add(Duration::from_nanos(1));
-
-impl CallOptions {
-    /// Sets an explicit deadline. Unlike the default, it limits a whole listing, redrive or change
-    /// of maintenance, even if it is ten seconds.
-    pub fn set_deadline(&mut self, deadline: Duration) {
-        self.deadline = match deadline {
-            DEADLINE => CHOSEN_DEADLINE,
-            other => other,
-        };
-    }
-
-    /// The deadline as the user gave it.
-    #[doc(hidden)]
-    pub fn deadline(&self) -> Duration {
-        match self.deadline {
-            CHOSEN_DEADLINE => DEADLINE,
-            other => other,
-        }
-    }
 }
 
 impl Default for CallOptions {

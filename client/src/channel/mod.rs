@@ -122,8 +122,8 @@ use crate::connection_status::Counters;
 use crate::deadline;
 use crate::error::{Error, Result};
 use crate::mutex::Mutex;
-use crate::options::{CallOptions, ConnectOptions, Pem};
-use crate::profile::LiveProfile;
+use crate::options::{CallOptions, ConnectOptions};
+use crate::settings::{Extras, Login, Settings};
 use crate::telemetry::{Call, Failed, Sink};
 
 /// A client's access to a cluster. Clones share the same connections.
@@ -164,47 +164,48 @@ impl Channel {
     ///
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
-    pub(crate) fn new(
-        options: &ConnectOptions,
-        pem: &Pem,
-        profile: Option<&LiveProfile>,
-        tasks: Tasks,
-    ) -> Result<Channel> {
+    pub(crate) fn new(settings: &Settings) -> Result<Channel> {
+        let Extras {
+            pem,
+            profile,
+            executor,
+        } = &settings.extras;
         let configured = Configured {
-            seeds: Mutex::new(Seeds::parse(&options.endpoints)?),
-            profile: profile.cloned(),
-            nameservers: options.nameservers.clone(),
-            wait_for_server: options.wait_for_server,
-            dial_timeout: deadline::capped(options.dial_timeout()),
-            dial_limit: deadline::capped(options.dial_limit()),
+            seeds: Mutex::new(Seeds::parse(&settings.endpoints)?),
+            profile: profile.clone(),
+            nameservers: settings.nameservers.clone(),
+            wait_for_server: settings.wait_for_server,
+            dial_timeout: deadline::capped(settings.dial.timeout()),
+            dial_limit: deadline::capped(settings.dial.limit()),
         };
-        warn_of_plain_text(options, pem);
+        warn_of_plain_text(settings);
 
         let keepalive = Keepalive {
-            interval: options.keepalive_interval,
-            timeout: options.keepalive_timeout,
+            interval: settings.keepalive_interval,
+            timeout: settings.keepalive_timeout,
         };
         let dialler = Dialler {
             keepalive,
             ping_backoff: PingBackoff::default(),
-            encryption: Encryption::new(options.tls.clone(), pem, "h2")?,
-            sink: options.telemetry.clone(),
-            user_agent: connection::user_agent(&options.program),
+            encryption: Encryption::new(settings.tls.clone(), pem, "h2")?,
+            sink: settings.telemetry.clone(),
+            user_agent: connection::user_agent(&settings.program),
         };
-        let balancer = Balancer::new(configured, dialler, tasks);
+        let balancer = Balancer::new(configured, dialler, Tasks::new(executor.clone()));
 
-        let token = options.credentials.as_ref().and_then(|it| it.token());
-        let relayed_token = token
-            .map(HeaderValue::from_str)
-            .transpose()
-            .map_err(|_| Error::invalid("the token contains a control character"))?;
-        let auth = options
-            .credentials
-            .clone()
-            .filter(|_| token.is_none())
-            .map(|it| Auth::new(it, profile.cloned()));
-        let member_sync = options.sync_interval;
-        let member_sync = member_sync.map(|interval| MemberSync::new(interval, options.call));
+        let (auth, relayed_token) = match settings.login.clone() {
+            Some(Login::Password(credentials)) => {
+                (Some(Auth::new(credentials, profile.clone())), None)
+            }
+            Some(Login::Token(token)) => {
+                let token = HeaderValue::from_str(&token)
+                    .map_err(|_| Error::invalid("the token contains a control character"))?;
+                (None, Some(token))
+            }
+            None => (None, None),
+        };
+        let member_sync = settings.sync_interval;
+        let member_sync = member_sync.map(|interval| MemberSync::new(interval, settings.call));
         Ok(Channel {
             balancer: Arc::new(balancer),
             is_for_waiting_thread: false,
@@ -214,7 +215,7 @@ impl Channel {
             member_sync: member_sync.map(Arc::new),
             rebalancer: Arc::default(),
             status_check: StatusCheck::default(),
-            sink: options.telemetry.clone(),
+            sink: settings.telemetry.clone(),
         })
     }
 
@@ -583,10 +584,16 @@ pub(crate) fn closed() -> Error {
 
 /// Warns of an endpoint without a scheme in options with TLS files. It means `http://`, so the
 /// files are not used.
-fn warn_of_plain_text(options: &ConnectOptions, pem: &Pem) {
-    let has_tls = options.tls.ca.is_some() || options.tls.identity.is_some() || !pem.is_empty();
+fn warn_of_plain_text(settings: &Settings) {
+    let Settings {
+        endpoints,
+        tls,
+        extras,
+        ..
+    } = settings;
+    let has_tls = tls.ca.is_some() || tls.identity.is_some() || !extras.pem.is_empty();
     let is_bare = |it: &&String| !it.contains("://") && !it.starts_with("unix:");
-    if let Some(endpoint) = options.endpoints.iter().find(is_bare).filter(|_| has_tls) {
+    if let Some(endpoint) = endpoints.iter().find(is_bare).filter(|_| has_tls) {
         mistake!(
             endpoint,
             "an endpoint without a scheme is not encrypted, although TLS is configured; write https:// before it"

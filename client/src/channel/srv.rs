@@ -41,7 +41,10 @@ pub async fn look_up_endpoints(options: &ConnectOptions) -> Result<Vec<String>> 
             found.push(name.clone());
             continue;
         };
-        let asked = service.look_up(&options.nameservers, options.dial_timeout());
+        let asked = service.look_up(
+            &options.nameservers,
+            options.decode_dial_timeout().timeout(),
+        );
         let addresses = asked.await.map_err(|error| {
             Error::new(Failure::Unreachable(error.to_string()), Effect::Read, "")
         })?;

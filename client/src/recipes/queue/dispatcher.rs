@@ -148,7 +148,7 @@ impl Dispatcher {
     fn new(store: &Store, calls: &SharedCalls, needs_claims: bool, is_polling: bool) -> Dispatcher {
         // The deadline and the session of the first call are not those of the others.
         let (client, mut store) = (&store.client, store.clone());
-        store.client = client.with_options(client.connect_options().call);
+        store.client = client.with_initial_options();
         if let SessionSource::Own(_) = store.session_source {
             store.session_source = SessionSource::default();
         }

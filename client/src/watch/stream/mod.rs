@@ -27,7 +27,8 @@ use crate::channel::{Channel, closed};
 use crate::deadline::capped;
 use crate::error::Result;
 use crate::mutex::Mutex;
-use crate::options::{CallOptions, ConnectOptions};
+use crate::options::CallOptions;
+use crate::settings;
 
 /// When a silent stream is checked.
 #[derive(Clone, Copy)]
@@ -51,7 +52,7 @@ pub(crate) struct StreamHandles {
 }
 
 impl StreamHandles {
-    pub(crate) fn new(channel: &Channel, options: &ConnectOptions) -> StreamHandles {
+    pub(crate) fn new(channel: &Channel, options: &settings::Settings) -> StreamHandles {
         let handle = |requires_leader| {
             let call = CallOptions {
                 requires_leader,
