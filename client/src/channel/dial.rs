@@ -188,6 +188,7 @@ fn not_a_client_port(error: h2::Error) -> io::Error {
              https://",
         )
     } else {
-        io::Error::other(error)
+        let kind = error.get_io().map_or(io::ErrorKind::Other, io::Error::kind);
+        io::Error::new(kind, error)
     }
 }

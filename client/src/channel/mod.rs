@@ -535,6 +535,11 @@ impl Channel {
         Error::new(self.balancer.outage().await, Effect::Read, "")
     }
 
+    /// Whether connections fail because one side does not accept the identity of the other.
+    pub(crate) fn is_untrusted(&self) -> bool {
+        self.balancer.is_untrusted()
+    }
+
     /// Logs that something has started without the cluster.
     pub(crate) fn report_offline_start(&self, cause: &Error) {
         self.balancer.report_offline_start(&cause.message);

@@ -72,8 +72,9 @@ impl Encryption {
             return Ok(connector.clone());
         }
         let settings = connector_settings(&self.options, self.alpn);
-        let connector = spawn_blocking(move || Connector::new(settings)).await??;
-        let connector = Arc::new(connector);
+        let connector = spawn_blocking(move || Connector::new(settings)).await?;
+        let unusable = |error| io::Error::new(io::ErrorKind::PermissionDenied, error);
+        let connector = Arc::new(connector.map_err(unusable)?);
         *self.connector.lock() = Some(connector.clone());
         Ok(connector)
     }

@@ -160,7 +160,7 @@ impl<S: Store> Caller<'_, S> {
                 }
                 // Waiting does not fix an untrusted or expired certificate, and would delay the
                 // alert by a period.
-                Err(error) if error.message.contains("certificate") => return Err(error),
+                Err(error) if self.store.is_untrusted() => return Err(error),
                 Err(error) if Instant::now() >= self.deadline => return Err(self.gave_up(error)),
                 Err(error) => {
                     if !mem::replace(&mut has_warned, true) {

@@ -24,6 +24,9 @@ pub(super) trait Store {
 
     fn process(&self) -> Process;
 
+    /// Whether connections fail because a certificate is not accepted.
+    fn is_untrusted(&self) -> bool;
+
     /// The revision of the key, and its record.
     async fn read(&self, key: &Bytes) -> Result<(i64, Option<Record>)>;
 
@@ -66,6 +69,10 @@ impl Store for Client {
 
     fn now(&self) -> SystemTime {
         SystemTime::now()
+    }
+
+    fn is_untrusted(&self) -> bool {
+        self.channel().is_untrusted()
     }
 
     fn process(&self) -> Process {

@@ -9,6 +9,19 @@ use tokio_rustls::rustls::{
 
 const NO_VERSION: &str = "has no TLS version in common with this side";
 
+/// How the other side refuses a certificate. TLS 1.2 has only the last alert for a missing one.
+const CERTIFICATE_ALERTS: [Alert; 9] = [
+    Alert::AccessDenied,
+    Alert::BadCertificate,
+    Alert::CertificateExpired,
+    Alert::CertificateRequired,
+    Alert::CertificateRevoked,
+    Alert::CertificateUnknown,
+    Alert::UnknownCA,
+    Alert::UnsupportedCertificate,
+    Alert::HandshakeFailure,
+];
+
 /// The other side sent something other than TLS. The text begins as Go's does.
 #[derive(Debug, thiserror::Error)]
 #[error("first record does not look like a TLS handshake: the other side speaks plain text")]
@@ -19,7 +32,8 @@ pub fn is_plain_text(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<PlainText>())
 }
 
-/// Returns errors that are words already unchanged.
+/// Returns errors that are words already unchanged. A refused certificate has the kind
+/// `PermissionDenied`.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref()) else {
         return error;
@@ -36,7 +50,13 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         Error::InappropriateHandshakeMessage { got_type, .. } => out_of_order(got_type),
         _ => return error,
     };
-    io::Error::new(error.kind(), format!("the other side {what}"))
+    let kind = match cause {
+        Error::AlertReceived(alert) if CERTIFICATE_ALERTS.contains(alert) => {
+            io::ErrorKind::PermissionDenied
+        }
+        _ => error.kind(),
+    };
+    io::Error::new(kind, format!("the other side {what}"))
 }
 
 fn refusal(alert: Alert) -> String {

@@ -56,9 +56,10 @@ impl Verifier {
     /// Puts the error of a failed handshake into words.
     pub(crate) fn explain(&self, error: io::Error) -> io::Error {
         match self.refusal.get() {
-            Some(refusal) => {
-                io::Error::new(error.kind(), format!("invalid peer certificate: {refusal}"))
-            }
+            Some(refusal) => io::Error::new(
+                io::ErrorKind::PermissionDenied,
+                format!("invalid peer certificate: {refusal}"),
+            ),
             None => crate::handshake_error::explain(error),
         }
     }

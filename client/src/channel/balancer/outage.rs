@@ -29,6 +29,8 @@ pub(super) enum Setback {
     ClosedPort,
     DialFailed,
     DialTimedOut,
+    /// One side does not accept the identity of the other.
+    Untrusted,
     /// DNS has had its turn, but may still respond.
     SlowLookup,
     CallFailed,
@@ -48,6 +50,8 @@ impl Setback {
     pub(super) fn of_dial(error: &io::Error) -> Setback {
         match error.kind() {
             io::ErrorKind::TimedOut => Setback::DialTimedOut,
+            // From the operating system, it means a firewall or the mode of a socket file.
+            io::ErrorKind::PermissionDenied if error.raw_os_error().is_none() => Setback::Untrusted,
             _ => Setback::DialFailed,
         }
     }
@@ -66,6 +70,8 @@ pub(super) struct Streak {
     pub since: SystemTime,
     /// That of the latest setback.
     pub cause: String,
+    /// The setback that `cause` describes.
+    pub setback: Option<Setback>,
     /// No dial has succeeded since one failed.
     pub lacks_connection: bool,
     pub is_outage: bool,
@@ -87,6 +93,7 @@ impl Streak {
         Streak {
             since: SystemTime::now(),
             cause: String::new(),
+            setback: None,
             lacks_connection: false,
             is_outage: false,
             has_offline_start: false,

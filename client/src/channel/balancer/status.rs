@@ -23,7 +23,7 @@ impl Balancer {
         let streak = streak.get_or_insert_with(Streak::new);
         streak.add(endpoint, setback, policy);
         if let Some(cause) = cause {
-            streak.cause = cause;
+            (streak.cause, streak.setback) = (cause, Some(setback));
         }
         self.has_streak.store(true, Relaxed);
 
@@ -120,6 +120,13 @@ impl Balancer {
             (state.policy.addresses().len() == 0).then_some(text)
         });
         cause.map(Failure::Unreachable)
+    }
+
+    /// Whether calls have to wait because of [`Setback::Untrusted`].
+    pub(in crate::channel) fn is_untrusted(&self) -> bool {
+        let state = self.state.lock();
+        let streak = state.streak.as_ref();
+        streak.is_some_and(|it| it.lacks_connection && it.setback == Some(Setback::Untrusted))
     }
 
     /// Waits until the cluster is unavailable.

@@ -145,6 +145,10 @@ impl<'a> Store for Host<'a> {
         time + instant.elapsed() + self.ahead
     }
 
+    fn is_untrusted(&self) -> bool {
+        false
+    }
+
     fn process(&self) -> Process {
         Process {
             host: String::new(),
