@@ -64,7 +64,8 @@ pub struct Client {
 debug_fields!(Client, |it| endpoints: it.endpoints(), namespace: it.namespace);
 
 impl Client {
-    /// Connects if there is no connection. Otherwise the next call would do so.
+    /// Connects if there is no connection. Otherwise the next call would do so. For a readiness
+    /// probe, use [`Client::ready_within`].
     ///
     /// # Errors
     /// `Unavailable`: no endpoint could be reached.
@@ -72,19 +73,31 @@ impl Client {
         self.channel.connect(self.call).await
     }
 
-    /// Whether the cluster is available to this client, with counts for metrics. It never waits.
-    ///
-    /// The client learns the state from its requests. If it is idle or disconnected, this method
-    /// sends one in the background, whose result a later call reports.
+    /// Checks that the cluster serves this client now, for a readiness probe. It makes one
+    /// authenticated request that needs a quorum, but no permission.
     ///
     /// ```no_run
-    /// # fn readiness(client: &keystead_client::Client) -> (u16, String) {
-    /// match client.connection_status().cause {
-    ///     None => (200, "ready".to_owned()),
-    ///     Some(cause) => (503, cause),
+    /// # use std::time::Duration;
+    /// # async fn readiness(client: &keystead_client::Client) -> (u16, String) {
+    /// match client.ready_within(Duration::from_secs(1)).await {
+    ///     Ok(()) => (200, "ready".to_owned()),
+    ///     Err(cause) => (503, cause.to_string()),
     /// }
     /// # }
     /// ```
+    ///
+    /// # Errors
+    /// `Unauthenticated`: the user or the password was rejected. `Unavailable` or
+    /// `DeadlineExceeded`: no member served the request within `timeout`.
+    pub async fn ready_within(&self, timeout: Duration) -> Result<()> {
+        self.channel.ready(timeout).await
+    }
+
+    /// What the client last knew of the cluster, with counts for metrics. It never waits.
+    ///
+    /// The client learns the state from its requests. If it is idle or disconnected, this method
+    /// sends one in the background, whose result a later call reports. For a readiness probe, use
+    /// [`Client::ready_within`].
     pub fn connection_status(&self) -> ConnectionStatus {
         self.channel.status()
     }

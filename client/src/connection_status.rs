@@ -1,4 +1,4 @@
-//! What an application can read about its client's connection, for readiness probes and metrics.
+//! What an application can read about its client's connection, for metrics.
 
 use std::sync::atomic::AtomicU64;
 use std::time::SystemTime;
@@ -8,8 +8,8 @@ use std::time::SystemTime;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct ConnectionStatus {
-    /// False before the first connection, and while every endpoint is unreachable or cannot serve,
-    /// as without a leader.
+    /// False before the first connection, while every endpoint is unreachable or cannot serve, as
+    /// without a leader, and while the cluster rejects the client's credentials.
     pub connected: bool,
     /// Since when the client has been connected, or the cluster unavailable.
     pub since: SystemTime,

@@ -247,8 +247,8 @@
 //!
 //! # Metrics and logs
 //!
-//! [`Client::connection_status`] reports whether the cluster is available, and counts calls and
-//! failures.
+//! [`Client::ready_within`] is a readiness probe. [`Client::connection_status`] reports the last
+//! known state, and counts calls and failures.
 //!
 //! For metrics, [`Telemetry`] receives every call, attempt and connection, and the state changes of
 //! watches and sessions. For logs, the client uses the crate `tracing`. Each call runs in a span

@@ -128,7 +128,7 @@ impl Channel {
                 self.balancer.eject(&connection, fault, &failure.message());
             } else if matches!(failure, Failure::Unsent(_)) {
                 self.balancer.drop_connection(&connection);
-            } else if matches!(failure, Failure::Status { .. })
+            } else if failure.is_from_member()
                 && !classification.retryable
                 && classification.outcome == Outcome::NotApplied
             {

@@ -64,6 +64,11 @@ impl Failure {
         }
     }
 
+    /// Whether a member has sent the error, and not a proxy.
+    pub(super) fn is_from_member(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.starts_with("etcdserver: "))
+    }
+
     /// Whether a learner, a standby or a demoted cluster refused the call.
     pub(super) fn is_refused_by_role(&self) -> bool {
         matches!(self, Failure::Status { message, .. } if message.contains("rpc not supported for learner"))

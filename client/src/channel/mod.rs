@@ -141,7 +141,7 @@ pub(crate) struct Channel {
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
     rebalancer: Arc<Mutex<Rebalancer>>,
-    status_check: StatusCheck,
+    status_check: Arc<StatusCheck>,
     sink: Sink,
 }
 
@@ -214,7 +214,7 @@ impl Channel {
             relayed_token,
             member_sync: member_sync.map(Arc::new),
             rebalancer: Arc::default(),
-            status_check: StatusCheck::default(),
+            status_check: Arc::default(),
             sink: settings.telemetry.clone(),
         })
     }
@@ -271,6 +271,7 @@ impl Channel {
         Channel {
             auth: None,
             relayed_token: Some(token),
+            status_check: Arc::default(),
             ..self
         }
     }
@@ -321,7 +322,10 @@ impl Channel {
         let deadline = deadline::after(options.deadline);
         let connected = timeout_at(deadline, self.balancer.first_connection()).await;
         let failure = match connected {
-            Ok(Ok(_)) => return Ok(()),
+            Ok(Ok(_)) => {
+                self.balancer.presume_service();
+                return Ok(());
+            }
             Ok(Err(failure)) => failure,
             Err(_) => self.timeout_failure(),
         };
@@ -389,7 +393,7 @@ impl Channel {
     /// Makes the call and reports it to the telemetry.
     async fn reported(&self, exchange: Exchange, accept: Accept<'_>) -> Result<()> {
         self.start_tasks();
-        let path = exchange.path;
+        let (path, proves_service) = (exchange.path, exchange.proves_service());
         let begin = Instant::now();
         let span = tracing::debug_span!("call", rpc = path);
         let mut last = Attempt::default();
@@ -397,6 +401,9 @@ impl Channel {
         let responded = self.await_response(exchange, deadline, accept, &mut last);
         let response = responded.instrument(span).await;
 
+        if proves_service {
+            self.status_check.record_call(&response);
+        }
         self.counters().calls.fetch_add(1, Ordering::Relaxed);
         if response.is_err() {
             self.counters().failures.fetch_add(1, Ordering::Relaxed);

@@ -1,40 +1,119 @@
-//! Keeps the connection state of an idle client current while the application reads it. Otherwise
-//! a service that is not ready would get no requests, make no calls, and never become ready.
+//! Finds out whether the cluster serves this client. The balancer knows only whether an endpoint
+//! responds, which one also does to a wrong password, or as a proxy without members.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, SystemTime};
 
-use keystead_proto::etcdserverpb::MemberListRequest;
-use tokio::sync::Mutex;
-use tokio::time::{Instant, sleep, timeout};
+use keystead_proto::etcdserverpb::LeaseTimeToLiveRequest;
+use tokio::time::{Instant, sleep};
 
 use super::attempts::Attempt;
-use super::connection::Head;
-use super::{Channel, Effect, frame, rpc};
+use super::{Channel, Exchange, frame, rpc};
 use crate::connection_status::ConnectionStatus;
-use crate::options::CallOptions;
+use crate::deadline;
+use crate::error::{Error, Kind, Result};
+use crate::mutex::Mutex;
+use crate::options::{CallOptions, DEADLINE};
 
-/// How long a connected client trusts a response. Lease renewals are more frequent by default.
+/// How long a connected client trusts the result of a call.
 const MAX_QUIET: Duration = Duration::from_secs(5);
 /// The least time between two checks.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// When a reader last found that the cluster had responded. It is locked during a check.
+/// What calls and checks have shown.
+#[derive(Default)]
+pub(super) struct StatusCheck {
+    /// When the verdict was last confirmed. It is locked during a check.
+    confirmed: Arc<tokio::sync::Mutex<Option<Instant>>>,
+    /// A call has succeeded since the last failure or reading, so further ones take no lock.
+    was_served: AtomicBool,
+    verdict: Mutex<Verdict>,
+}
+
 #[derive(Clone, Default)]
-pub(super) struct StatusCheck(Arc<Mutex<Option<Instant>>>);
+struct Verdict {
+    /// Why the client is not served.
+    cause: Option<String>,
+    changed: Option<SystemTime>,
+}
+
+impl StatusCheck {
+    /// Learns from the result of a call that [proves service](Exchange::proves_service).
+    pub(super) fn record_call(&self, result: &Result<()>) {
+        match result {
+            Ok(()) if !self.was_served.load(Relaxed) => self.record(None),
+            Err(error) if error.kind == Kind::Unauthenticated => self.record(Some(error)),
+            _ => {}
+        }
+    }
+
+    fn record(&self, failure: Option<&Error>) {
+        let mut verdict = self.verdict.lock();
+        if verdict.cause.is_some() != failure.is_some() {
+            verdict.changed = Some(SystemTime::now());
+        }
+        verdict.cause = failure.map(Error::to_string);
+        self.was_served.store(failure.is_none(), Relaxed);
+    }
+}
+
+impl Exchange {
+    /// Asks for a lease that cannot exist, which needs the leader but no permission. Older releases
+    /// of etcd check the user only with `keys`.
+    fn probe(deadline: Duration) -> Exchange {
+        Exchange {
+            path: rpc::LEASE_TIME_TO_LIVE.path,
+            effect: rpc::LEASE_TIME_TO_LIVE.effect,
+            request: frame::encode(&LeaseTimeToLiveRequest { id: 0, keys: true }),
+            options: CallOptions {
+                deadline,
+                requires_leader: true,
+            },
+        }
+    }
+
+    /// A gRPC proxy responds by itself to serializable reads, and with a member list of its own.
+    pub(super) fn proves_service(&self) -> bool {
+        self.options.requires_leader && self.path != rpc::MEMBER_LIST.path
+    }
+}
 
 impl Channel {
+    /// Makes a request that succeeds only if the cluster serves this client now.
+    pub(crate) async fn ready(&self, timeout: Duration) -> Result<()> {
+        let channel = Channel {
+            times_silence: false,
+            ..self.clone()
+        };
+        channel
+            .exchange(Exchange::probe(timeout), &mut |_| Ok(()))
+            .await
+    }
+
     /// Returns the state, and checks it in the background unless other requests do.
     pub(crate) fn status(&self) -> ConnectionStatus {
-        let status = self.balancer.status();
-        let Ok(mut served) = self.status_check.0.clone().try_lock_owned() else {
-            return status;
+        let mut status = self.balancer.status();
+        if !self.balancer.is_in_outage() && !self.is_closed() {
+            let Verdict { cause, changed } = self.status_check.verdict.lock().clone();
+            status.since = changed.map_or(status.since, |it| it.max(status.since));
+            status.cause = cause.or(status.cause);
+            status.connected = status.cause.is_none();
+        }
+        self.check_if_due();
+        status
+    }
+
+    fn check_if_due(&self) {
+        let Ok(mut confirmed) = self.status_check.confirmed.clone().try_lock_owned() else {
+            return;
         };
-        if self.balancer.take_was_served() {
-            *served = Some(Instant::now());
+        if self.status_check.was_served.swap(false, Relaxed) {
+            *confirmed = Some(Instant::now());
         }
 
-        let is_quiet = served.is_none_or(|it| it.elapsed() >= MAX_QUIET);
+        let is_quiet = confirmed.is_none_or(|it| it.elapsed() >= MAX_QUIET);
         let is_due = is_quiet || self.balancer.is_in_doubt();
         if is_due && !self.balancer.is_moving() && !self.is_closed() {
             let channel = Channel {
@@ -42,25 +121,23 @@ impl Channel {
                 ..self.clone()
             };
             self.tasks().spawn(async move {
+                *confirmed = Some(Instant::now());
                 channel.check().await;
-                *served = channel.balancer.take_was_served().then(Instant::now);
+                channel.status_check.was_served.store(false, Relaxed);
                 sleep(PAUSE).await;
             });
         }
-        status
     }
 
-    /// Sends a request whose attempts update the state. A rejection does too, so it needs no login.
+    /// Like [`Channel::ready`], but it does not count as a call.
     async fn check(&self) {
-        let head = Head {
-            path: rpc::MEMBER_LIST.path,
-            requires_leader: true,
-            token: None,
-        };
-        let request = MemberListRequest { linearizable: true };
-        let request = frame::encode(&request).expect("it is below the size limit");
-        let mut last = Attempt::default();
-        let attempts = self.attempts(&head, Effect::Read, &request, &mut last);
-        let _ = timeout(CallOptions::default().deadline, attempts).await;
+        let (probe, deadline) = (Exchange::probe(DEADLINE), deadline::after(DEADLINE));
+        let result = self
+            .await_response(probe, deadline, &mut |_| Ok(()), &mut Attempt::default())
+            .await;
+        // The balancer also sees the end of an outage that it reports, without another check.
+        if result.is_ok() || !self.balancer.is_in_outage() {
+            self.status_check.record(result.as_ref().err());
+        }
     }
 }

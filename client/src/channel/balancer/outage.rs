@@ -2,7 +2,7 @@
 //!
 //! A *setback* is a failed dial or an ejection. One proves little, because an address may lead to
 //! several members. A *streak* of them is an outage once it includes every endpoint, and is long or
-//! has a timeout. It ends when the kind of request succeeds that has failed.
+//! has a timeout. It ends when a member serves the kind of request that has failed.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -139,9 +139,14 @@ impl Streak {
         self.is_outage |= includes_all && (is_enough || setback == Setback::SlowLookup);
     }
 
-    /// Before an outage a dial is not enough, because the last reachable member may have no leader.
+    /// A dial is not enough, because it may have reached a proxy, or a member without a leader.
     pub(super) fn is_ended_by(&self, success: Success) -> bool {
-        success >= self.ended_by && (self.is_outage || success > Success::Dial)
+        success >= self.ended_by && success > Success::Dial
+    }
+
+    /// Whether it is an outage that no new connection has put in doubt.
+    pub(super) fn blocks_calls(&self) -> bool {
+        self.is_outage && (self.lacks_connection || self.ended_by > Success::Dial)
     }
 
     pub(super) fn is_current(&self) -> bool {

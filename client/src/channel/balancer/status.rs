@@ -77,7 +77,10 @@ impl Balancer {
 
     pub(in crate::channel) fn status(&self) -> ConnectionStatus {
         let (state, counters) = (self.state.lock(), &self.counters);
-        let (since, cause) = match (&state.streak, state.connected_since) {
+        let served_since = state
+            .connected_since
+            .filter(|_| self.was_served.load(Relaxed));
+        let (since, cause) = match (&state.streak, served_since) {
             _ if state.closed.is_some() => (state.closed, Some("the client is closed")),
             (Some(streak), None) => (None, Some(&*streak.cause)),
             (None, None) => (None, Some("the client has not connected yet")),
@@ -102,9 +105,17 @@ impl Balancer {
         state.streak.is_some() || !state.pool.iter().any(|it| it.is_open())
     }
 
-    /// Whether a member has processed a request since the last call of this method.
-    pub(in crate::channel) fn take_was_served(&self) -> bool {
-        self.was_served.swap(false, Relaxed)
+    pub(in crate::channel) fn is_in_outage(&self) -> bool {
+        self.state
+            .lock()
+            .streak
+            .as_ref()
+            .is_some_and(|it| it.is_outage)
+    }
+
+    /// Applications rely on a client being connected as soon as `connect` has returned.
+    pub(in crate::channel) fn presume_service(&self) {
+        self.was_served.store(true, Relaxed);
     }
 
     /// Why calls have to wait; `None` while connected.
@@ -113,7 +124,7 @@ impl Balancer {
         let streak = state
             .streak
             .as_ref()
-            .filter(|it| it.is_outage || it.lacks_connection);
+            .filter(|it| it.blocks_calls() || it.lacks_connection);
         let cause = streak.map(|it| it.cause.clone()).or_else(|| {
             let seeds = self.configured.seeds.lock();
             let text = format!("no response from DNS ({})", seeds.services.first()?.name);
@@ -134,7 +145,7 @@ impl Balancer {
         loop {
             let changed = self.changed.notified();
             if let Some(streak) = &self.state.lock().streak
-                && streak.is_outage
+                && streak.blocks_calls()
                 && streak.is_current()
             {
                 return Failure::Unreachable(streak.cause.clone());
