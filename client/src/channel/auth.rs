@@ -13,6 +13,8 @@ use crate::profile::LiveProfile;
 /// The credentials and the current token.
 pub(super) struct Auth {
     credentials: Mutex<Credentials>,
+    /// Those of the last successful login, or else the first ones.
+    accepted: Mutex<Credentials>,
     /// Replaces the credentials.
     profile: Option<LiveProfile>,
     token: Mutex<Option<Token>>,
@@ -38,6 +40,7 @@ pub(super) struct Token {
 impl Auth {
     pub(super) fn new(credentials: Credentials, profile: Option<LiveProfile>) -> Auth {
         Auth {
+            accepted: Mutex::new(credentials.clone()),
             credentials: Mutex::new(credentials),
             profile,
             token: Mutex::new(None),
@@ -53,6 +56,12 @@ impl Auth {
             *self.credentials.lock() = Credentials { user, password };
         }
         self.credentials.lock().clone()
+    }
+
+    /// The last accepted password of the same user, if it is not the `rejected` one.
+    pub(super) fn fallback(&self, rejected: &Credentials) -> Option<Credentials> {
+        let accepted = self.accepted.lock().clone();
+        (accepted.user == rejected.user && accepted != *rejected).then_some(accepted)
     }
 
     /// The current token; `None` when a new one must be requested.
@@ -78,6 +87,10 @@ impl Auth {
         };
         *self.token.lock() = Some(token.clone());
         token
+    }
+
+    pub(super) fn accept(&self, credentials: Credentials) {
+        *self.accepted.lock() = credentials;
     }
 
     /// Notes the connection that has responded to a login.

@@ -15,6 +15,7 @@ use super::balancer::HEDGE_DELAY;
 use super::classification::Classification;
 use super::connection::Head;
 use super::{Channel, DrivenBy, Effect, Failure, frame, rpc};
+use crate::options::Credentials;
 
 /// How often a call requests a new token before it returns the server's refusal. Every change to
 /// users or roles invalidates all tokens at once.
@@ -91,21 +92,41 @@ impl Channel {
             return Ok(with(token));
         }
 
-        let header = self.authenticate(auth, login).await?;
+        let header = Box::pin(self.log_in(auth, login)).await?;
         *login = Attempt::default();
         Ok(with(auth.store(header)))
+    }
+
+    /// Logs in with the current password, or else with the previous one: a profile and the cluster
+    /// cannot change at the same moment.
+    async fn log_in(
+        &self,
+        auth: &Auth,
+        last: &mut Attempt,
+    ) -> Result<Option<HeaderValue>, Failure> {
+        let current = auth.credentials();
+        if let Some(previous) = auth.fallback(&current) {
+            for credentials in [current.clone(), previous] {
+                match self.authenticate(auth, credentials, last).await {
+                    Err(Failure::NoToken { .. }) => {}
+                    result => return result,
+                }
+            }
+            // The cluster's password may have changed between those two attempts.
+        }
+        self.authenticate(auth, current, last).await
     }
 
     /// Exchanges user and password for a token. `None` when the server has authentication disabled.
     async fn authenticate(
         &self,
         auth: &Auth,
+        credentials: Credentials,
         last: &mut Attempt,
     ) -> Result<Option<HeaderValue>, Failure> {
-        let credentials = auth.credentials();
         let request = AuthenticateRequest {
-            name: credentials.user,
-            password: credentials.password,
+            name: credentials.user.clone(),
+            password: credentials.password.clone(),
         };
         let head = Head {
             path: rpc::AUTHENTICATE.path,
@@ -136,6 +157,7 @@ impl Channel {
             Err(failure) => return Err(failure),
         };
 
+        auth.accept(credentials);
         if let Some(connection) = &last.connection {
             auth.logged_in(connection);
         }
