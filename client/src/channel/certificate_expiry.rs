@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use keystead_tls::{Connector, Expiry, Validity};
-use tokio::task::{JoinHandle, spawn_blocking};
+use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::mutex::Mutex;
@@ -19,20 +19,13 @@ const DAY_SECS: i64 = 24 * HOUR_SECS;
 #[derive(Clone)]
 pub(super) struct ExpiryWarning(Arc<Mutex<Option<String>>>);
 
-/// Checks the certificate until it is dropped.
-pub(super) struct ExpiryMonitor(JoinHandle<()>);
-
 impl ExpiryWarning {
     pub(super) fn new() -> Self {
         Self(Arc::new(Mutex::new(None)))
     }
 
     /// Checks the certificate now, then every hour, and when it expires.
-    pub(super) fn monitor(&self, connector: Arc<Connector>) -> ExpiryMonitor {
-        ExpiryMonitor(tokio::spawn(self.clone().run(connector)))
-    }
-
-    async fn run(self, connector: Arc<Connector>) {
+    pub(super) async fn run(self, connector: Arc<Connector>) {
         let read = move || connector.own_validity();
         while let Ok(Some(certificate)) = spawn_blocking(read.clone()).await {
             let now = SystemTime::now();
@@ -67,13 +60,7 @@ impl ExpiryWarning {
     }
 }
 
-impl Drop for ExpiryMonitor {
-    fn drop(&mut self) {
-        self.0.abort();
-    }
-}
-
-fn left_secs(certificate: &Validity, now: SystemTime) -> i64 {
+pub(super) fn left_secs(certificate: &Validity, now: SystemTime) -> i64 {
     let now = now.duration_since(UNIX_EPOCH).unwrap_or_default();
     certificate.end_secs.saturating_sub_unsigned(now.as_secs())
 }

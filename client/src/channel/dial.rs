@@ -35,6 +35,7 @@ pub(super) struct Dialled {
     registered: RegisteredDescriptor,
     pub socket: Box<dyn Socket>,
     tcp: Option<Descriptor>,
+    activity: Arc<Activity>,
 }
 
 impl Dialled {
@@ -42,6 +43,7 @@ impl Dialled {
         Dialled {
             socket: Box::new(socket),
             tcp: None,
+            activity: Arc::default(),
             registered,
         }
     }
@@ -115,12 +117,16 @@ pub(super) async fn open_socket(
             let descriptor = platform::descriptor(&socket);
             // Only after the handshake, because a failed one closes the socket.
             let register = || RegisteredDescriptor::new(&descriptor);
+            let activity = Arc::<Activity>::default();
+            let retiring = activity.clone();
+            let retire = move || retiring.retire();
             let dialled = match *encrypted {
-                true => Dialled::new(encryption.wrap(host, socket).await?, register()),
+                true => Dialled::new(encryption.wrap(host, socket, retire).await?, register()),
                 false => Dialled::new(socket, register()),
             };
             Ok(Dialled {
                 tcp: Some(descriptor),
+                activity,
                 ..dialled
             })
         }
@@ -135,7 +141,7 @@ async fn handshake(
     sink: &Sink,
     user_agent: Option<HeaderValue>,
 ) -> io::Result<Connection> {
-    let activity = Arc::new(Activity::default());
+    let activity = dialled.activity;
     let (requests, connection) = h2::client::Builder::new()
         .initial_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)

@@ -57,6 +57,8 @@ mod auth;
 mod balancer;
 #[cfg(feature = "tls")]
 mod certificate_expiry;
+#[cfg(feature = "tls")]
+mod certificate_renewal;
 mod classification;
 mod confirmation;
 mod connection;
@@ -74,6 +76,8 @@ mod rebalance;
 mod routes;
 pub(crate) mod rpc;
 mod seeds;
+#[cfg(feature = "tls")]
+mod single_writes;
 mod socket;
 pub mod srv;
 mod status_check;

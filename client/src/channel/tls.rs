@@ -3,18 +3,17 @@
 //! them again after a change. If they cannot be read or do not match, the last valid ones are used.
 
 use std::io;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 
 use keystead_tls::{
     Allowed, ClientStream, Connector, ConnectorSettings, KeyPair, Protocols, Trust,
 };
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinSet, spawn_blocking};
 
-use super::certificate_expiry::{ExpiryMonitor, ExpiryWarning};
+use super::certificate_expiry::ExpiryWarning;
+use super::certificate_renewal::{Handshake, current_certificate};
+use super::single_writes::SingleWrites;
 use crate::error::{Error, Result};
 use crate::mutex::Mutex;
 use crate::options::{Pem, Tls};
@@ -50,7 +49,8 @@ impl Encryption {
         })
     }
 
-    /// Performs the TLS handshake with the server at `host` and verifies its certificate.
+    /// Performs the TLS handshake with the server at `host` and verifies its certificate. Calls
+    /// `retire` when the client certificate of an HTTP/2 connection has been replaced.
     ///
     /// # Errors
     /// The server's certificate is not trusted, the server rejects the client, or no valid TLS
@@ -59,10 +59,29 @@ impl Encryption {
         &self,
         host: &str,
         socket: TcpStream,
+        retire: impl FnOnce() + Send + 'static,
     ) -> io::Result<ClientStream<SingleWrites>> {
         let connector = self.connector().await?;
-        let _expiry = self.expiry.monitor(connector.clone());
-        let socket = SingleWrites { socket, _expiry };
+        let mut monitors = JoinSet::new();
+        if let Some(certificate) = current_certificate(&connector).await {
+            monitors.spawn(self.expiry.clone().run(connector.clone()));
+            if self.alpn == "h2"
+                && let Ok(server) = socket.peer_addr()
+            {
+                let handshake = Handshake {
+                    connector: connector.clone(),
+                    certificate,
+                    host: host.to_owned(),
+                    server,
+                };
+                monitors.spawn(async move {
+                    handshake.outdated().await;
+                    retire();
+                });
+            }
+        }
+
+        let socket = SingleWrites::new(socket, monitors);
         let wrapped = connector.connect(host, socket).await;
         wrapped.map_err(not_encrypted)
     }
@@ -99,43 +118,6 @@ fn not_encrypted(error: io::Error) -> io::Error {
         )
     } else {
         error
-    }
-}
-
-/// A socket that writes one buffer at a time. TLS would write several with `writev`, which raises
-/// SIGPIPE when the server has closed the connection, and that signal ends a host program in C.
-/// Single writes use `send`, which can suppress it.
-pub(super) struct SingleWrites {
-    socket: TcpStream,
-    /// Lives as long as the connection.
-    _expiry: ExpiryMonitor,
-}
-
-impl AsyncRead for SingleWrites {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for SingleWrites {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.socket).poll_write(context, buffer)
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(context)
     }
 }
 

@@ -18,7 +18,12 @@ impl Encryption {
 
     /// Only endpoints from DNS or the member list get here. The others are refused when the client
     /// is created.
-    pub(super) async fn wrap(&self, _host: &str, _: TcpStream) -> io::Result<TcpStream> {
+    pub(super) async fn wrap(
+        &self,
+        _host: &str,
+        _: TcpStream,
+        _retire: impl FnOnce(),
+    ) -> io::Result<TcpStream> {
         Err(io::Error::other(NEEDS_TLS))
     }
 }
