@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::io;
 use std::path::{self, Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::endpoints::split_endpoints;
 use crate::error::{Error, Result};
@@ -101,6 +101,10 @@ pub(crate) struct LiveProfile {
     has_login: bool,
     has_tls_files: bool,
     is_failing: Arc<AtomicBool>,
+    /// The [`ca_ids`] when the application first read the profile.
+    first_ca_ids: Vec<String>,
+    /// The cluster that last responded to a client with this profile, or 0.
+    pub(crate) cluster_id: Arc<AtomicU64>,
 }
 
 impl LiveProfile {
@@ -115,6 +119,8 @@ impl LiveProfile {
             has_endpoints: profile.endpoints == endpoints,
             has_login: profile.login == login,
             has_tls_files: profile.has_tls_files(),
+            first_ca_ids: ca_ids(&profile.dir),
+            cluster_id: Arc::default(),
             dir: profile.dir,
             is_failing: Arc::default(),
         })
@@ -149,6 +155,15 @@ impl LiveProfile {
         self.has_login.then(|| self.read(|it| Ok(it.login)))??
     }
 
+    /// Whether the CA of one `keystead init` has been replaced by that of another.
+    pub(crate) fn has_foreign_ca(&self) -> bool {
+        if self.first_ca_ids.is_empty() {
+            return false;
+        }
+        let current = ca_ids(&self.dir);
+        !current.is_empty() && !current.iter().any(|it| self.first_ca_ids.contains(it))
+    }
+
     fn read<T>(&self, take: impl FnOnce(Profile) -> Result<T>) -> Option<T> {
         let part = Profile::read(&self.dir).and_then(take);
         let was_failing = self.is_failing.swap(part.is_err(), Ordering::Relaxed);
@@ -159,6 +174,22 @@ impl LiveProfile {
         }
         part.ok()
     }
+}
+
+/// The ids that `keystead init` gave to the clusters whose CAs a profile trusts.
+#[cfg(feature = "tls")]
+fn ca_ids(dir: &Path) -> Vec<String> {
+    use keystead_tls::{CaName, Validity};
+    let authorities = Validity::read(&dir.join(AUTHORITY)).unwrap_or_default();
+    let names = authorities
+        .iter()
+        .filter_map(|it| CaName::parse(&it.subject));
+    names.map(|it| it.cluster).collect()
+}
+
+#[cfg(not(feature = "tls"))]
+fn ca_ids(_: &Path) -> Vec<String> {
+    Vec::new()
 }
 
 /// Beside TLS files, an endpoint without a scheme means https.

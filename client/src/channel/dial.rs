@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 
 use super::activity::Activity;
 use super::address::{Address, Target};
+use super::cluster_check::ClusterCheck;
 use super::connection::Connection;
 use super::keepalive::{Driver, Keepalive, PingBackoff};
 use super::socket::{BufferedSocket, Socket};
@@ -54,6 +55,7 @@ pub(super) struct Dialler {
     pub keepalive: Keepalive,
     pub ping_backoff: PingBackoff,
     pub encryption: Encryption,
+    pub cluster_check: Arc<ClusterCheck>,
     pub sink: Sink,
     pub user_agent: Option<HeaderValue>,
 }
@@ -74,7 +76,9 @@ impl Dialler {
             return self.handshake(dialled, address).await;
         }
         let dialled = open_socket(address, &self.encryption, accepted).await?;
-        self.handshake(dialled, address).await
+        let connection = self.handshake(dialled, address).await?;
+        self.cluster_check.admit(&connection).await?;
+        Ok(connection)
     }
 
     async fn handshake(&self, dialled: Dialled, address: &Address) -> io::Result<Connection> {

@@ -60,6 +60,7 @@ mod certificate_expiry;
 #[cfg(feature = "tls")]
 mod certificate_renewal;
 mod classification;
+mod cluster_check;
 mod confirmation;
 mod connection;
 mod dial;
@@ -105,6 +106,7 @@ use auth::Auth;
 pub use balancer::Pacer;
 use balancer::{Balancer, Configured, DrivenBy};
 pub(crate) use balancer::{Replacement, attempt_budget};
+use cluster_check::ClusterCheck;
 use connection::{Head, RawStream};
 use dial::Dialler;
 pub(crate) use failure::Failure;
@@ -145,6 +147,7 @@ pub(crate) struct Channel {
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
     rebalancer: Arc<Mutex<Rebalancer>>,
+    cluster_check: Arc<ClusterCheck>,
     status_check: Arc<StatusCheck>,
     sink: Sink,
 }
@@ -188,7 +191,9 @@ impl Channel {
             interval: settings.keepalive_interval,
             timeout: settings.keepalive_timeout,
         };
+        let cluster_check = Arc::new(ClusterCheck::new(profile.clone()));
         let dialler = Dialler {
+            cluster_check: cluster_check.clone(),
             keepalive,
             ping_backoff: PingBackoff::default(),
             encryption: Encryption::new(settings.tls.clone(), pem, "h2")?,
@@ -218,6 +223,7 @@ impl Channel {
             relayed_token,
             member_sync: member_sync.map(Arc::new),
             rebalancer: Arc::default(),
+            cluster_check,
             status_check: Arc::default(),
             sink: settings.telemetry.clone(),
         })

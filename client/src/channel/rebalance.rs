@@ -88,6 +88,8 @@ impl Channel {
         let Some(location) = Location::of(connection, response.clone()) else {
             return;
         };
+        self.cluster_check
+            .reached(location.cluster, connection.name());
 
         // Behind one address, even a client that was never displaced may reach several members.
         let has_reconnected = self.counters().reconnections.load(Ordering::Relaxed) > 0;
