@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::activity::Activity;
 use super::progress::FrameBoundaries;
+use super::tls::mark_untrusted;
 use crate::platform::public::RegisteredDescriptor;
 
 /// The transport of a connection.
@@ -79,7 +80,7 @@ impl AsyncRead for BufferedSocket {
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let before = buffer.filled().len();
-        ready!(Pin::new(&mut self.socket).poll_read(context, buffer))?;
+        ready!(Pin::new(&mut self.socket).poll_read(context, buffer)).map_err(mark_untrusted)?;
         if buffer.filled().len() > before {
             let ends_inside_frame = self.frames.advance(&buffer.filled()[before..]);
             self.activity.record_read(ends_inside_frame);

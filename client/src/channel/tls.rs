@@ -117,7 +117,16 @@ fn not_encrypted(error: io::Error) -> io::Error {
             "the server ended the TLS handshake: the port may need http://, or be a peer port (clients use another, 2379 by default)",
         )
     } else {
-        error
+        mark_untrusted(error)
+    }
+}
+
+/// Gives a refused certificate the kind `PermissionDenied`, because h2 keeps only an error's kind
+/// and text.
+pub(super) fn mark_untrusted(error: io::Error) -> io::Error {
+    match keystead_tls::is_refused_certificate(&error) {
+        true => io::Error::new(io::ErrorKind::PermissionDenied, error),
+        false => error,
     }
 }
 

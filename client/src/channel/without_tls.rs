@@ -27,3 +27,7 @@ impl Encryption {
         Err(io::Error::other(NEEDS_TLS))
     }
 }
+
+pub(super) fn mark_untrusted(error: io::Error) -> io::Error {
+    error
+}

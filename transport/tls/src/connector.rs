@@ -175,7 +175,7 @@ impl Connector {
     ///
     /// # Errors
     /// The server's certificate is not valid for this host, or the server refused this side's
-    /// certificate. Both have the kind `PermissionDenied`.
+    /// certificate.
     pub async fn connect<S>(&self, host: &str, socket: S) -> io::Result<ClientStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,

@@ -32,8 +32,18 @@ pub fn is_plain_text(error: &io::Error) -> bool {
     error.get_ref().is_some_and(|cause| cause.is::<PlainText>())
 }
 
-/// Returns errors that are words already unchanged. A refused certificate has the kind
-/// `PermissionDenied`.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(crate) struct RefusedCertificate(pub(crate) String);
+
+/// Whether a connection failed because one side refused the certificate of the other.
+pub fn is_refused_certificate(error: &io::Error) -> bool {
+    error
+        .get_ref()
+        .is_some_and(|cause| cause.is::<RefusedCertificate>())
+}
+
+/// Returns errors that are words already unchanged.
 pub(crate) fn explain(error: io::Error) -> io::Error {
     let Some(cause) = error.get_ref().and_then(|cause| cause.downcast_ref()) else {
         return error;
@@ -50,13 +60,13 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
         Error::InappropriateHandshakeMessage { got_type, .. } => out_of_order(got_type),
         _ => return error,
     };
-    let kind = match cause {
+    let text = format!("the other side {what}");
+    match cause {
         Error::AlertReceived(alert) if CERTIFICATE_ALERTS.contains(alert) => {
-            io::ErrorKind::PermissionDenied
+            io::Error::new(error.kind(), RefusedCertificate(text))
         }
-        _ => error.kind(),
-    };
-    io::Error::new(kind, format!("the other side {what}"))
+        _ => io::Error::new(error.kind(), text),
+    }
 }
 
 fn refusal(alert: Alert) -> String {

@@ -69,7 +69,7 @@ pub use file_version::FileVersion;
 #[cfg(feature = "client")]
 pub use files::KeyPair;
 #[cfg(feature = "client")]
-pub use handshake_error::is_plain_text;
+pub use handshake_error::{is_plain_text, is_refused_certificate};
 #[cfg(all(unix, feature = "server"))]
 pub use handshakes::{AcceptedSocket, Handshakes, RegisteredSocket, Socket, Turn};
 #[cfg(feature = "client")]

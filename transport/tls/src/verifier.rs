@@ -15,6 +15,7 @@ use tokio_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifie
 use tokio_rustls::rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 
 use crate::crl::Revoked;
+use crate::handshake_error::RefusedCertificate;
 use crate::holder::Holder;
 use crate::revocation::Revocations;
 use crate::roots::Roots;
@@ -56,10 +57,10 @@ impl Verifier {
     /// Puts the error of a failed handshake into words.
     pub(crate) fn explain(&self, error: io::Error) -> io::Error {
         match self.refusal.get() {
-            Some(refusal) => io::Error::new(
-                io::ErrorKind::PermissionDenied,
-                format!("invalid peer certificate: {refusal}"),
-            ),
+            Some(refusal) => {
+                let text = format!("invalid peer certificate: {refusal}");
+                io::Error::new(error.kind(), RefusedCertificate(text))
+            }
             None => crate::handshake_error::explain(error),
         }
     }
