@@ -10,8 +10,11 @@
 //! A renewal counts from the time it was sent. The server renews the lease some time later, so it
 //! always expires the lease after the client considers it lost.
 
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::task::Poll;
 use std::time::Duration;
 
 use tokio::sync::watch;
@@ -155,16 +158,17 @@ impl LeaseValidity {
         self.states.subscribe()
     }
 
-    /// Waits until the lease is lost.
+    /// Waits until the lease is lost. Each poll reads the clock: after a pause of the process, the
+    /// caller's work may wake before the renewing task has published the loss.
     pub(crate) async fn lost(&self) -> Loss {
         let mut states = self.watch();
-        loop {
-            if let Some(loss) = states.borrow_and_update().loss() {
-                return loss;
-            }
-            // The sender is a field of `self`, so the channel is open.
-            let _ = states.changed().await;
-        }
+        let mut published = pin!(states.wait_for(|state| state.loss().is_some()));
+        poll_fn(|context| {
+            // This registers the waker. Once it is ready, so is the state below.
+            drop(published.as_mut().poll(context));
+            self.state().loss().map_or(Poll::Pending, Poll::Ready)
+        })
+        .await
     }
 
     /// Records a confirmed renewal that was sent at `sent`. It has no effect after a loss was
@@ -302,6 +306,8 @@ impl LeaseValidity {
 
 #[cfg(test)]
 mod tests {
+    use futures::FutureExt as _;
+
     use super::*;
     use SessionState::{Active, Lost, Suspect};
 
@@ -332,6 +338,16 @@ mod tests {
 
     fn renew(validity: &LeaseValidity, sent: u64, responded: u64) {
         validity.renewed(at(sent), Duration::from_secs(10), CLUSTER, at(responded));
+    }
+
+    #[test]
+    fn a_waiter_sees_an_expiry_that_nobody_has_published() {
+        let (ttl, now) = (Duration::from_secs(3600), BootInstant::now());
+        let validity = LeaseValidity::new(7, ttl, now, CLUSTER, None, Arc::default());
+        let mut lost = pin!(validity.lost());
+        assert_eq!(lost.as_mut().now_or_never(), None);
+        validity.renewal.lock().ttl = Duration::ZERO;
+        assert_eq!(lost.now_or_never(), Some(Loss::Expired));
     }
 
     #[test]
