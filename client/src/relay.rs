@@ -9,6 +9,7 @@ use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{WatchRequest, WatchResponse};
 use keystead_proto::replication::{Batch, ChangesRequest};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 pub use crate::channel::Pacer;
@@ -92,7 +93,10 @@ impl Relay {
         let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
         requests.send(request);
         requests.finish();
-        Ok(RelayedChanges { batches })
+
+        let (replacement, mut replaced) = (batches.replacement(), JoinSet::new());
+        replaced.spawn(async move { replacement.ready().await });
+        Ok(RelayedChanges { batches, replaced })
     }
 }
 
@@ -178,6 +182,8 @@ impl RelayedWatch {
 /// A stream of a member's log. Dropping it ends the call.
 pub struct RelayedChanges {
     batches: Receiver<Batch>,
+    /// Its task ends when the connection has been replaced.
+    replaced: JoinSet<()>,
 }
 
 debug_fields!(RelayedChanges, |it| endpoint: it.batches.endpoint());
@@ -196,6 +202,13 @@ impl RelayedChanges {
     /// for `limit`.
     pub async fn batch_within(&mut self, limit: Duration) -> Option<Result<Option<Batch>>> {
         self.batches.next_within(limit).await
+    }
+
+    /// Whether a new connection has replaced that of the stream, after a GOAWAY or a renewal of the
+    /// client certificate. The caller should then open the stream again.
+    pub fn is_replaced(&mut self) -> bool {
+        self.replaced.try_join_next();
+        self.replaced.is_empty()
     }
 
     /// The stream's endpoint.

@@ -120,6 +120,7 @@ impl Log {
         if let Some(batch) = self.unread.take() {
             return Ok(batch);
         }
+        self.stream.take_if(RelayedChanges::is_replaced);
         let mut asked = 1;
         loop {
             let error = match self.receive(Some(self.cursor)).await {
