@@ -114,3 +114,45 @@ fn a_client_follows_the_endpoints_and_the_password_of_its_profile() {
         assert_eq!(current.credentials, Some(Credentials::new("app", "new")));
     });
 }
+
+#[test]
+fn a_login_falls_back_only_to_the_last_accepted_password_of_the_same_user() {
+    in_virtual_time(async {
+        let (network, dir) = (Network::start(), tempfile::tempdir().expect("a directory"));
+        let write = |name, text| std::fs::write(dir.path().join(name), text).expect("written");
+        write(profile::ENDPOINTS, ENDPOINT);
+        write(profile::USER, "app");
+        write(profile::PASSWORD, "1");
+        let client = ClientBuilder::from_profile(&dir).and_then(ClientBuilder::lazy);
+        let client = client.expect("a profile");
+
+        for (user, in_profile, in_cluster, is_served) in [
+            ("app", "2", "1", true),
+            ("app", "2", "2", true),
+            ("app", "3", "1", false),
+            ("other", "3", "2", false),
+            ("app", "3", "2", true),
+        ] {
+            write(profile::USER, user);
+            write(profile::PASSWORD, in_profile);
+            network.settings.lock().password = Some(in_cluster);
+            let read = client.get("k").await;
+            assert_eq!(read.is_ok(), is_served, "{user} {in_profile} {in_cluster}");
+        }
+    });
+}
+
+#[test]
+fn a_job_waits_out_an_outage_whatever_the_host_is_called() {
+    in_virtual_time(async {
+        let (network, endpoint) = (Network::start(), "http://certificates.invalid:1");
+        let client = Client::lazy(crate::ConnectOptions::new([endpoint])).expect("it is valid");
+        let job = client.job("report", secs(3600));
+        let recovery = async {
+            sleep(secs(25)).await;
+            network.settings.lock().endpoint = endpoint;
+        };
+        let (run, ()) = tokio::join!(job.start(), recovery);
+        assert!(run.expect("it has waited").is_some());
+    });
+}

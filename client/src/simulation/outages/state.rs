@@ -6,9 +6,11 @@ use tokio::time::{Instant, sleep};
 
 use super::network::{ENDPOINT, Network, Outage};
 use crate::simulation::{in_virtual_time, secs, with_seed};
-use crate::{Client, ConnectOptions, ConnectionStatus, Endpoint, KeyRange, Watch};
+use crate::{
+    Client, ConnectOptions, ConnectionStatus, Credentials, Endpoint, KeyRange, Kind, Watch,
+};
 
-/// Polls like a readiness probe.
+/// Polls like a scraper of metrics.
 async fn until(client: &Client, connected: bool) -> ConnectionStatus {
     for _ in 0..20 {
         let status = client.connection_status();
@@ -154,6 +156,68 @@ fn a_closed_port_or_an_explicit_dial_timeout_ends_the_first_connection() {
                 began.elapsed() < limit + Duration::from_millis(10),
                 "{outage:?}"
             );
+        });
+    }
+}
+
+#[test]
+fn the_first_probe_after_each_change_is_right() {
+    for outage in Outage::ALL {
+        in_virtual_time(async {
+            let network = Network::start();
+            let client = network.client().timing_silence();
+            for outage in [None, Some(outage), None] {
+                network.set(outage).await;
+                sleep(secs(90)).await;
+                let began = Instant::now();
+                let ready = client.ready_within(secs(1)).await;
+                assert_eq!(ready.is_ok(), outage.is_none(), "{outage:?}: {ready:?}");
+                assert!(began.elapsed() <= secs(1));
+            }
+        });
+    }
+}
+
+#[test]
+fn a_client_with_a_rejected_password_is_neither_ready_nor_connected() {
+    in_virtual_time(async {
+        let network = Network::start();
+        let mut options = ConnectOptions::new([ENDPOINT]);
+        options.credentials = Some(Credentials::new("app", "mine"));
+        let client = Client::lazy(options).expect("it is valid");
+        for _ in 0..2 {
+            network.settings.lock().password = Some("mine");
+            until(&client, true).await;
+            client.ready_within(secs(1)).await.expect("it is accepted");
+
+            network.settings.lock().password = Some("another");
+            let cause = until(&client, false).await.cause;
+            assert!(cause.is_some_and(|it| it.contains("authentication failed")));
+            let error = client
+                .ready_within(secs(1))
+                .await
+                .expect_err("it is rejected");
+            assert_eq!(error.kind, Kind::Unauthenticated);
+        }
+    });
+}
+
+#[test]
+fn an_endpoint_that_connects_but_serves_nothing_is_an_outage() {
+    for earlier in [None, Some(Outage::Refused)] {
+        in_virtual_time(async {
+            let network = Network::start();
+            let client = network.client();
+            network.set(earlier).await;
+            assert_eq!(client.get("k").await.is_ok(), earlier.is_none());
+
+            network.settings.lock().response_time = secs(3600);
+            network.set(None).await;
+            until(&client, false).await;
+            for _ in 0..30 {
+                sleep(secs(1)).await;
+                assert!(!client.connection_status().connected, "{earlier:?}");
+            }
         });
     }
 }
