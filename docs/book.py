@@ -42,6 +42,12 @@ def entry(page: Path) -> str:
     return f"[{title}]({page.relative_to(REPOSITORY)})"
 
 
+def parts_of(page: Path) -> list[Path]:
+    """The pages that are named after this one, in the order in which it links to them."""
+    text = page.read_text()
+    return sorted(page.parent.glob(f"{page.stem}-*.md"), key=lambda part: (text.find(f"({part.name}"), part))
+
+
 def menu(pages: set[Path]) -> Iterator[str]:
     """The lines of SUMMARY.md. `limits-tools.md` stands below `limits.md`; pages outside the README's table come last."""
     yield entry(README)
@@ -51,7 +57,7 @@ def menu(pages: set[Path]) -> Iterator[str]:
         yield f"\n# {title}\n"
         for name, link in LINK.findall(links):
             page = REPOSITORY / link
-            parts = sorted(page.parent.glob(f"{page.stem}-*.md"))
+            parts = parts_of(page)
             rest -= {page, *parts}
             yield f"- [{name}]({link})"
             yield from (f"  - {entry(part)}" for part in parts)
