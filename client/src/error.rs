@@ -1,5 +1,5 @@
 //! The error type of all methods. The kind says what to do next, and the outcome says whether the
-//! call was applied. Both come from the table in `channel/classification.rs`; no other code decides
+//! call was applied. Both come from the table in `channel/grpc/classification.rs`; no other code decides
 //! an outcome.
 
 use std::fmt;

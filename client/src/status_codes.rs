@@ -1,6 +1,6 @@
 //! Finds the gRPC code that belongs to one of etcd's error texts. etcd's grpc-proxy passes on the
 //! text with the code UNKNOWN, and etcd itself does so for a few errors. Called by
-//! `channel/classification.rs`.
+//! `channel/grpc/classification.rs`.
 
 use tonic::Code;
 

@@ -50,43 +50,11 @@
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore
 //! a boxed future, and only converting messages is generic.
 
-mod activity;
-mod address;
-mod attempts;
-mod auth;
 mod balancer;
-#[cfg(feature = "tls")]
-mod certificate_expiry;
-#[cfg(feature = "tls")]
-mod certificate_renewal;
-mod classification;
-mod cluster_check;
-mod confirmation;
-mod connection;
-mod dial;
-mod failure;
-mod frame;
-pub(crate) mod http1;
-#[cfg(all(test, unix))]
-pub(crate) mod in_memory;
-mod keepalive;
-mod login;
-mod progress;
-mod race;
-mod rebalance;
-mod routes;
-pub(crate) mod rpc;
-mod seeds;
-#[cfg(feature = "tls")]
-mod single_writes;
-mod socket;
-pub mod srv;
-mod status_check;
-mod stream;
-mod sync;
-#[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
-mod tls;
-mod upload;
+mod calls;
+mod endpoint;
+mod grpc;
+mod transport;
 
 use std::pin::{Pin, pin};
 use std::sync::Arc;
@@ -100,28 +68,34 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
-pub(crate) use address::Address;
-use attempts::Attempt;
-use auth::Auth;
 pub use balancer::Pacer;
 use balancer::{Balancer, Configured, DrivenBy};
 pub(crate) use balancer::{Replacement, attempt_budget};
-use cluster_check::ClusterCheck;
-use connection::{Head, RawStream};
-use dial::Dialler;
-pub(crate) use failure::Failure;
-pub(crate) use frame::DEMOTED;
-use keepalive::{Keepalive, PingBackoff};
-pub(crate) use login::RENEWALS;
-use progress::Progress;
-use rebalance::Rebalancer;
-pub(crate) use rpc::{Effect, Rpc};
-use seeds::Seeds;
-use status_check::StatusCheck;
-use stream::Origin;
-pub(crate) use stream::{Receiver, Sender};
-use sync::MemberSync;
-use tls::Encryption;
+use calls::attempts::Attempt;
+use calls::auth::Auth;
+pub(crate) use calls::login::RENEWALS;
+use calls::rebalance::Rebalancer;
+use calls::status_check::StatusCheck;
+use calls::stream::Origin;
+pub(crate) use calls::stream::{Receiver, Sender};
+use calls::sync::MemberSync;
+use calls::{stream, sync};
+pub(crate) use endpoint::address::Address;
+use endpoint::seeds::Seeds;
+pub use endpoint::srv;
+pub(crate) use grpc::failure::Failure;
+use grpc::frame;
+pub(crate) use grpc::frame::DEMOTED;
+pub(crate) use grpc::rpc::{self, Effect, Rpc};
+use transport::cluster_check::ClusterCheck;
+use transport::connection::{self, Head, RawStream};
+use transport::dial::Dialler;
+pub(crate) use transport::http1;
+#[cfg(all(test, unix))]
+pub(crate) use transport::in_memory;
+use transport::keepalive::{Keepalive, PingBackoff};
+use transport::progress::Progress;
+use transport::tls::Encryption;
 
 use crate::background::Tasks;
 use crate::connection_status::Counters;

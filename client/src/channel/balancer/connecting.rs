@@ -17,8 +17,8 @@ use super::outage::{Setback, Success};
 use super::policy::{HEDGE_DELAY, Next, Unreachable};
 use super::pool::DrivenBy;
 use super::{Balancer, STABLE_AGE};
-use crate::channel::address::Address;
-use crate::channel::connection::Connection;
+use crate::channel::endpoint::address::Address;
+use crate::channel::transport::connection::Connection;
 use crate::telemetry::{self, ConnectionEvent};
 
 /// Raises the dials for a lease to about ten, of which a random load balancer almost surely gives

@@ -14,8 +14,8 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::backoff::REDIALS;
 use crate::channel::Boxed;
-use crate::channel::address::Address;
-use crate::channel::race::first_of;
+use crate::channel::endpoint::address::Address;
+use crate::channel::transport::race::first_of;
 
 /// One for each member of a large cluster, and one that is replaced.
 const MAX_DIALS: usize = 6;

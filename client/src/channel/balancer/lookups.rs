@@ -16,9 +16,9 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::channel::address::Address;
-use crate::channel::connection::Connection;
-use crate::channel::srv::Srv;
+use crate::channel::endpoint::address::Address;
+use crate::channel::endpoint::srv::Srv;
+use crate::channel::transport::connection::Connection;
 use crate::mutex::Mutex;
 use crate::platform::is_unknown_name;
 
@@ -65,7 +65,7 @@ impl Lookups {
         let key = format!("{name}:{port}");
         let lookup = async move {
             #[cfg(all(test, unix))]
-            if let Some(network) = crate::channel::in_memory::network() {
+            if let Some(network) = crate::channel::transport::in_memory::network() {
                 return network.look_up().await;
             }
             match spawn_blocking(move || look_up_host(&name, port)).await? {

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::policy::HEDGE_DELAY;
 use super::{Balancer, BalancerState, DrivenBy};
-use crate::channel::address::Address;
-use crate::channel::connection::Connection;
+use crate::channel::endpoint::address::Address;
+use crate::channel::transport::connection::Connection;
 
 /// How long the dial of a move may exceed the dial timeout. A member that drains for 30 s then has
 /// time for a second one.

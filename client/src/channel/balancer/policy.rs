@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::backoff::ATTEMPTS;
-use crate::channel::address::Address;
+use crate::channel::endpoint::address::Address;
 
 /// How long an urgent attempt runs at least before another one starts alongside it. RFC 8305
 /// recommends this delay.

@@ -12,8 +12,8 @@ use std::sync::Arc;
 use tokio::runtime::{Handle, Id};
 use tonic::Code;
 
-use crate::channel::connection::{Connection, StreamSlot};
-use crate::channel::failure::Failure;
+use crate::channel::grpc::failure::Failure;
+use crate::channel::transport::connection::{Connection, StreamSlot};
 
 /// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit
 /// of open files.

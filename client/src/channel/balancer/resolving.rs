@@ -14,9 +14,9 @@ use super::Balancer;
 use super::lookups::Fallback;
 use super::outage::Setback;
 use super::policy::HEDGE_DELAY;
-use crate::channel::address::Address;
-use crate::channel::seeds::Seeds;
-use crate::channel::srv::Srv;
+use crate::channel::endpoint::address::Address;
+use crate::channel::endpoint::seeds::Seeds;
+use crate::channel::endpoint::srv::Srv;
 
 /// A short command has ended by then, and so makes no lookups that it does not need.
 const PREFETCH_DELAY: Duration = Duration::from_secs(1);

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::pool::DrivenBy;
 use super::{Balancer, BalancerState};
-use crate::channel::connection::Connection;
+use crate::channel::transport::connection::Connection;
 
 /// The wake-ups of this many calls cost about as much CPU as a TLS handshake.
 const MANY_CALLS: u32 = 64;

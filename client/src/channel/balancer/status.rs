@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use super::outage::{Setback, Streak, Success};
 use super::{Balancer, BalancerState};
-use crate::channel::failure::Failure;
+use crate::channel::grpc::failure::Failure;
 use crate::connection_status::ConnectionStatus;
 
 /// A few members with a few causes each. Some texts contain the time, so they never repeat.

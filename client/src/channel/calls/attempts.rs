@@ -1,0 +1,191 @@
+//! Sends a unary call until it gets a response or must not be repeated, and fails over from
+//! unhealthy endpoints.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use tokio::time::{Instant, sleep};
+
+use crate::backoff::ATTEMPTS;
+use crate::channel::balancer::Fault;
+use crate::channel::grpc::classification::Classification;
+use crate::channel::transport::connection::{Connection, Head};
+use crate::channel::transport::progress::Progress;
+use crate::channel::{Channel, Effect, Failure, frame};
+use crate::error::Outcome;
+use crate::telemetry::{self, Failed};
+
+/// The current attempt, and the failures before it.
+#[derive(Default)]
+pub(crate) struct Attempt {
+    pub(crate) connection: Option<Arc<Connection>>,
+    /// The server may have seen the request and has not rejected it.
+    pub(crate) sent: bool,
+    /// Counts from 1.
+    pub(crate) number: u32,
+    /// Set if progress extends the deadline.
+    pub(crate) progress: Option<Progress>,
+    /// The connection's data counter when the attempt began.
+    reads_before: u64,
+    failures: u32,
+    failure: Option<Failure>,
+    /// An endpoint has refused because of its role.
+    met_standby: bool,
+}
+
+impl Attempt {
+    /// Why a member last refused a login that is still being tried, such as for the lack of a
+    /// leader. A failure that leaves an outcome open is not passed on, because the call behind the
+    /// login was never sent.
+    pub(crate) fn refusal(&mut self) -> Option<Failure> {
+        self.failure.take_if(|failure| {
+            Classification::of(failure, Effect::WriteWithReads).outcome == Outcome::NotApplied
+        })
+    }
+
+    /// The endpoint; empty when no connection was established.
+    pub(crate) fn endpoint(&self) -> &str {
+        self.connection
+            .as_ref()
+            .map_or("", |connection| connection.name())
+    }
+}
+
+impl Channel {
+    /// Tries until an attempt succeeds or must not be repeated.
+    pub(crate) async fn attempts(
+        &self,
+        head: &Head,
+        effect: Effect,
+        message: &Bytes,
+        last: &mut Attempt,
+    ) -> Result<Bytes, Failure> {
+        loop {
+            let is_first = last.number == 0;
+            let second = self.balancer.second_connection(self.is_for_waiting_thread);
+            let connection = match second.await {
+                Some(second) => second,
+                None => self.balancer.connection(is_first).await?,
+            };
+            if effect != Effect::Read && connection.confirmation.is_pending() {
+                let cause = format!("no response from DNS ({})", connection.name());
+                let earlier = last.failure.replace(Failure::Unreachable(cause));
+                Box::pin(connection.confirmation.wait()).await;
+                last.failure = earlier;
+                if !connection.is_open() {
+                    continue;
+                }
+            }
+            last.reads_before = connection.reads();
+            last.connection = Some(connection.clone());
+            last.number += 1;
+
+            let begin = self.sink.as_ref().map(|_| Instant::now());
+            let ended = connection
+                .unary(head, message.clone(), &mut last.sent, last.progress.clone())
+                .await
+                .map_err(|failure| self.balancer.routes.interpret(head.path, failure))
+                .map_err(|failure| failure.of_request(message.len() - frame::PREFIX_BYTES));
+
+            if let (Some(sink), Some(begin)) = (&self.sink, begin) {
+                sink.get().attempt(&telemetry::Attempt {
+                    rpc: head.path,
+                    endpoint: connection.name(),
+                    number: last.number,
+                    duration: begin.elapsed(),
+                    failure: ended.as_ref().err().map(|failure| {
+                        let Classification { kind, outcome, .. } =
+                            Classification::of(failure, effect);
+                        Failed { kind, outcome }
+                    }),
+                });
+            }
+
+            let failure = match ended {
+                Ok(response) => {
+                    self.locate(&connection, head.path, &response);
+                    self.balancer
+                        .record_response(&connection, head.path, head.requires_leader);
+                    return Ok(response);
+                }
+                Err(failure) => failure,
+            };
+
+            // The endpoint is judged even if this call cannot be retried, so that the next call
+            // avoids a faulty one.
+            let mut classification = Classification::of(&failure, effect);
+            if self.may_have_moved(&failure, last) {
+                classification.retryable = true;
+                classification.endpoint_at_fault = true;
+                self.balancer
+                    .eject(&connection, Fault::NotPrimary, &failure.message());
+            } else if classification.endpoint_at_fault {
+                let fault = match failure {
+                    Failure::GoneAway | Failure::Broken(_) => Fault::Interrupted,
+                    _ if failure.is_refused_without_leader() => Fault::Refused,
+                    _ => Fault::Failed,
+                };
+                self.balancer.eject(&connection, fault, &failure.message());
+            } else if matches!(failure, Failure::Unsent(_)) {
+                self.balancer.drop_connection(&connection);
+            } else if failure.is_from_member()
+                && !classification.retryable
+                && classification.outcome == Outcome::NotApplied
+            {
+                self.balancer.record_service(head.requires_leader);
+            }
+            if !classification.retryable {
+                return Err(failure);
+            }
+
+            // A response that always breaks off must not extend the deadline for ever.
+            last.progress.take_if(|it| it.has_received());
+            last.sent = false;
+            last.failures += 1;
+            last.failure = Some(failure);
+
+            // After an ejection, the balancer decides how long to wait.
+            if !classification.endpoint_at_fault {
+                sleep(ATTEMPTS.after(last.failures)).await;
+            }
+        }
+    }
+
+    /// Whether the call was not applied, and another cluster among the endpoints may serve it now
+    /// or soon. After the alarm CORRUPT, the call tries each endpoint once, and goes on only if it
+    /// has met a standby.
+    fn may_have_moved(&self, failure: &Failure, last: &mut Attempt) -> bool {
+        if failure.is_refused_by_role() {
+            last.met_standby = true;
+            return true;
+        }
+        failure.is_refused_by_alarm()
+            && (last.met_standby
+                || (last.failures as usize) + 1 < self.balancer.reachable_endpoints())
+    }
+
+    /// The failure of a call whose deadline passed during an attempt. Ejects an endpoint that has
+    /// sent nothing since.
+    pub(crate) fn deadline_passed(&self, last: &mut Attempt) -> Failure {
+        if !last.sent {
+            return last
+                .failure
+                .take()
+                .unwrap_or_else(|| self.timeout_failure());
+        }
+
+        if let (Some(auth), Some(connection)) = (&self.auth, &last.connection) {
+            auth.timed_out(connection);
+        }
+        if let Some(connection) = &last.connection
+            && connection.reads() == last.reads_before
+            && self.balancer.endpoints() > 1
+        {
+            // No data has arrived since the attempt began. Keepalive may need longer to be certain,
+            // but the next call should already use another endpoint.
+            self.balancer
+                .eject(connection, Fault::Silent, "no response");
+        }
+        Failure::TimedOut { sent: true }
+    }
+}

@@ -1,0 +1,114 @@
+//! The ways in which an attempt at a call can fail. `classification.rs` decides what each means for
+//! the call.
+
+use h2::Reason;
+use tonic::Code;
+
+/// Why an attempt failed.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Failure {
+    /// No connection could be established.
+    Unreachable(String),
+    /// The connection was closing, and nothing of the request was sent.
+    Unsent(String),
+    /// The server reset the stream with REFUSED_STREAM: it did not process the request.
+    Refused,
+    /// The server sent GOAWAY with a last stream id below this stream's: it did not process the
+    /// request.
+    GoneAway,
+    /// The connection or the stream broke after the request was sent.
+    Broken(String),
+    /// The deadline passed.
+    TimedOut {
+        /// The request may have reached the server.
+        sent: bool,
+    },
+    /// The server responded with an error status.
+    Status { code: Code, message: String },
+    /// The request exceeded gRPC's size limit.
+    RequestTooLarge(String),
+    /// The server rejected the user and password, so the call itself was not sent.
+    NoToken { code: Code, message: String },
+    /// The response is not valid gRPC, or not the message type of this RPC.
+    InvalidResponse(String),
+    /// The client was closed.
+    Closed,
+}
+
+impl Failure {
+    /// The failure of a stream that was open.
+    ///
+    /// h2 reports a received GOAWAY only on streams above its last stream id. The others continue,
+    /// and end with an I/O error if the connection closes first.
+    pub(crate) fn of_stream(error: &h2::Error) -> Failure {
+        if error.is_remote() && error.is_go_away() {
+            Failure::GoneAway
+        } else if error.is_remote() && error.reason() == Some(Reason::REFUSED_STREAM) {
+            Failure::Refused
+        } else {
+            Failure::Broken(error.to_string())
+        }
+    }
+
+    /// Distinguishes a request that is too large from a response that is. Their texts differ only
+    /// in the length.
+    pub(crate) fn of_request(self, request_bytes: usize) -> Failure {
+        match self {
+            Failure::Status {
+                code: Code::ResourceExhausted,
+                message,
+            } if message.contains(&format!("larger than max ({request_bytes} vs.")) => {
+                Failure::RequestTooLarge(message)
+            }
+            other => other,
+        }
+    }
+
+    /// Whether a member has sent the error, and not a proxy.
+    pub(crate) fn is_from_member(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.starts_with("etcdserver: "))
+    }
+
+    /// Whether a learner, a standby or a demoted cluster refused the call.
+    pub(crate) fn is_refused_by_role(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.contains("rpc not supported for learner"))
+    }
+
+    /// Whether a member that has no leader refused the call.
+    pub(crate) fn is_refused_without_leader(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message.contains("etcdserver: no leader"))
+    }
+
+    /// Whether the alarm CORRUPT refused the call. It also stops an etcd whose standby takes over.
+    pub(crate) fn is_refused_by_alarm(&self) -> bool {
+        matches!(self, Failure::Status { message, .. } if message == "etcdserver: corrupt cluster")
+    }
+
+    pub(crate) fn message(&self) -> String {
+        self.clone().into_status().1
+    }
+
+    /// The gRPC status code and the message.
+    pub(crate) fn into_status(self) -> (Code, String) {
+        match self {
+            Failure::Unreachable(text) | Failure::Unsent(text) | Failure::Broken(text) => {
+                (Code::Unavailable, text)
+            }
+            Failure::Refused => (
+                Code::Unavailable,
+                "the server refused the stream".to_owned(),
+            ),
+            Failure::GoneAway => (Code::Unavailable, "the server is going away".to_owned()),
+            Failure::TimedOut { .. } => (
+                Code::DeadlineExceeded,
+                "the deadline of the call has passed".to_owned(),
+            ),
+            Failure::Status { code, message } | Failure::NoToken { code, message } => {
+                (code, message)
+            }
+            Failure::RequestTooLarge(text) => (Code::ResourceExhausted, text),
+            Failure::InvalidResponse(text) => (Code::Internal, text),
+            Failure::Closed => (Code::Cancelled, "the client is closed".to_owned()),
+        }
+    }
+}

@@ -1,0 +1,105 @@
+//! Tells a proxy's outage from a wrong address. A proxy that restarts may respond with 404 until it
+//! has loaded its routes, exactly like a web server that was never meant for this client. Only the
+//! past distinguishes them.
+
+use std::collections::HashSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use tonic::Code;
+
+use super::failure::Failure;
+use super::frame::HTTP_STATUS;
+use crate::mutex::Mutex;
+
+/// What every application needs, so that a proxy forwards either all of it or nothing.
+const BASIC: [&str; 4] = [
+    "/etcdserverpb.KV/",
+    "/etcdserverpb.Lease/",
+    "/etcdserverpb.Watch/",
+    "/etcdserverpb.Auth/Authenticate",
+];
+
+/// The routes that have worked.
+#[derive(Default)]
+pub(crate) struct Routes {
+    basic: AtomicBool,
+    others: Mutex<HashSet<&'static str>>,
+}
+
+impl Routes {
+    /// A call of the method at `path` has succeeded.
+    pub(crate) fn worked(&self, path: &'static str) {
+        if !is_basic(path) {
+            self.others.lock().insert(path);
+        } else if !self.basic.load(Ordering::Relaxed) {
+            self.basic.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Turns a proxy's error on a route that has worked into an outage. A denial of access stays
+    /// one.
+    pub(crate) fn interpret(&self, path: &str, failure: Failure) -> Failure {
+        let Failure::Status { code, message } = &failure else {
+            return failure;
+        };
+        if !self.has_worked(path) {
+            return failure;
+        }
+        let is_http = message.starts_with(HTTP_STATUS);
+        match code {
+            Code::Unimplemented if is_http => Failure::Unreachable(message.clone()),
+            // Some proxies translate their 404 to gRPC. A member always names the method that it
+            // lacks.
+            Code::Unimplemented if message.is_empty() => {
+                Failure::Unreachable(format!("the proxy has no route for {path}"))
+            }
+            Code::Internal | Code::Unknown if is_http => Failure::Status {
+                code: Code::Unavailable,
+                message: message.clone(),
+            },
+            _ => failure,
+        }
+    }
+
+    fn has_worked(&self, path: &str) -> bool {
+        match is_basic(path) {
+            true => self.basic.load(Ordering::Relaxed),
+            false => self.others.lock().contains(path),
+        }
+    }
+}
+
+fn is_basic(path: &str) -> bool {
+    BASIC.iter().any(|prefix| path.starts_with(prefix))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::channel::grpc::frame::http_status;
+    use crate::channel::rpc::{Effect, PUT, RANGE, STATUS};
+    use crate::error::Outcome::{NotApplied, Unknown};
+    use crate::error::{Error, Kind};
+
+    #[test]
+    fn a_proxys_error_is_an_outage_only_on_a_route_that_has_worked() {
+        let routes = Routes::default();
+        routes.worked(RANGE.path);
+        let http = |status: u16| http_status(status.try_into().expect("it is valid"));
+        let grpc = |message: &str| Failure::Status {
+            code: Code::Unimplemented,
+            message: message.to_owned(),
+        };
+        for (failure, expected) in [
+            (http(404), (Kind::Unavailable, NotApplied)),
+            (grpc(""), (Kind::Unavailable, NotApplied)),
+            (http(500), (Kind::Unavailable, Unknown)),
+            (http(403), (Kind::PermissionDenied, NotApplied)),
+            (grpc("unknown method"), (Kind::Unimplemented, NotApplied)),
+        ] {
+            assert_eq!(routes.interpret(STATUS.path, failure.clone()), failure);
+            let error = Error::new(routes.interpret(PUT.path, failure), Effect::Write, "");
+            assert_eq!((error.kind, error.outcome), expected, "{error}");
+        }
+    }
+}

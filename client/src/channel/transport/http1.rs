@@ -1,0 +1,61 @@
+//! Connects to an endpoint for HTTP/1.1, in which members serve `/metrics`, `/health` and
+//! `/version`.
+
+use std::io;
+
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::lookup_host;
+
+use super::dial::open_socket;
+use super::race::first_of;
+use super::tls::Encryption;
+use crate::channel::endpoint::address::Address;
+use crate::error::Result;
+use crate::options::{Pem, Tls};
+
+/// Opens sockets to one endpoint, with a client's certificates. The caller speaks HTTP/1.1 on them.
+pub struct HttpDialler {
+    address: Address,
+    encryption: Encryption,
+}
+
+debug_fields!(HttpDialler, |it| host: it.host());
+
+impl HttpDialler {
+    /// Creates a dialler without connecting.
+    ///
+    /// # Errors
+    /// `InvalidArgument`: the endpoint is not valid.
+    pub fn new(endpoint: &str, tls: Tls) -> Result<HttpDialler> {
+        Ok(HttpDialler {
+            address: Address::parse(endpoint)?,
+            encryption: Encryption::new(tls, &Pem::default(), "http/1.1")?,
+        })
+    }
+
+    /// The `Host` header of requests.
+    pub fn host(&self) -> &str {
+        self.address.authority.as_str()
+    }
+
+    /// Connects to the fastest address of the endpoint, without a time limit.
+    ///
+    /// # Errors
+    /// The endpoint cannot be reached, or the TLS handshake failed.
+    pub async fn dial(&self) -> io::Result<impl AsyncRead + AsyncWrite + Send + Unpin + use<>> {
+        let addresses = match self.address.host_name() {
+            Some(host) => Vec::from_iter(lookup_host(host).await?.map(|it| self.address.at(it))),
+            None => vec![self.address.clone()],
+        };
+        let dial = |address| Box::pin(open_socket(address, &self.encryption, || ()));
+        let mut dials = Vec::from_iter(addresses.iter().map(dial));
+        let mut failure = io::ErrorKind::AddrNotAvailable.into();
+        while !dials.is_empty() {
+            match first_of(&mut dials).await {
+                Ok(dialled) => return Ok(dialled.socket),
+                Err(error) => failure = error,
+            }
+        }
+        Err(failure)
+    }
+}

@@ -1,0 +1,33 @@
+//! Replaces `tls.rs` in a build without the feature `tls`. An https endpoint fails; it never falls
+//! back to plain text.
+
+use std::io;
+
+use tokio::net::TcpStream;
+
+use crate::channel::endpoint::address::NEEDS_TLS;
+use crate::error::Result;
+use crate::options::{Pem, Tls};
+
+pub(crate) struct Encryption;
+
+impl Encryption {
+    pub(crate) fn new(_: Tls, _: &Pem, _alpn: &'static str) -> Result<Encryption> {
+        Ok(Encryption)
+    }
+
+    /// Only endpoints from DNS or the member list get here. The others are refused when the client
+    /// is created.
+    pub(crate) async fn wrap(
+        &self,
+        _host: &str,
+        _: TcpStream,
+        _retire: impl FnOnce(),
+    ) -> io::Result<TcpStream> {
+        Err(io::Error::other(NEEDS_TLS))
+    }
+}
+
+pub(super) fn mark_untrusted(error: io::Error) -> io::Error {
+    error
+}
