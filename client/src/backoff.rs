@@ -9,16 +9,16 @@ pub(crate) struct Backoff {
     max: Duration,
 }
 
-/// Between attempts of one call, and between rounds of dials. A restarted member is usually back
+/// Between attempts of one call, and between dials that fail. A restarted member is usually back
 /// within a second.
 pub(crate) const ATTEMPTS: Backoff = Backoff {
     min: Duration::from_millis(25),
     max: Duration::from_secs(2),
 };
 
-/// Between dials to an address that has accepted the earlier ones, and has not responded yet.
-pub(crate) const REDIALS: Backoff = Backoff {
-    min: Duration::from_secs(1),
+/// The same backoff with higher limits, for an address that has already had a handshake.
+pub(crate) const HANDSHAKES: Backoff = Backoff {
+    min: Duration::from_millis(250),
     max: Duration::from_secs(16),
 };
 
@@ -45,12 +45,25 @@ impl Backoff {
         }
     }
 
+    /// The same backoff for attempts that go to so many targets in turn.
+    pub(crate) fn shared_by(self, targets: usize) -> Backoff {
+        self.at_most(self.max / targets.max(1) as u32)
+    }
+
     /// The delay after `failures` consecutive failures (at least one): half of it is fixed, half is
     /// random.
     pub(crate) fn after(self, failures: u32) -> Duration {
         let doublings = failures.saturating_sub(1).min(16);
-        let full = self.min.saturating_mul(1 << doublings).min(self.max);
-        full.mul_f64(0.5 + fastrand::f64() / 2.0)
+        self.jitter(self.min.saturating_mul(1 << doublings))
+    }
+
+    /// The delay that doubling has reached after `time`, however many callers have failed in it.
+    pub(crate) fn after_failing_for(self, time: Duration) -> Duration {
+        self.jitter(self.min + time * 4 / 3)
+    }
+
+    fn jitter(self, full: Duration) -> Duration {
+        full.min(self.max).mul_f64(0.5 + fastrand::f64() / 2.0)
     }
 }
 

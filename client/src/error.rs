@@ -1,6 +1,6 @@
 //! The error type of all methods. The kind says what to do next, and the outcome says whether the
-//! call was applied. Both come from the table in `channel/grpc/classification.rs`; no other code decides
-//! an outcome.
+//! call was applied. Both come from the table in `channel/grpc/classification.rs`; no other code
+//! decides an outcome.
 
 use std::fmt;
 

@@ -12,6 +12,7 @@ use keystead_proto::replication::{Batch, ChangesRequest};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+use crate::backoff::ATTEMPTS;
 pub use crate::channel::Pacer;
 pub use crate::channel::http1::HttpDialler;
 use crate::channel::{Channel, Effect, Failure, Receiver, Sender, rpc};
@@ -66,7 +67,7 @@ impl Relay {
 
     /// For a caller that opens its stream again after each failure.
     pub fn pacer(&self) -> Pacer {
-        self.channel.pacer()
+        Pacer::new(ATTEMPTS)
     }
 
     /// Opens a stream of watches. It ends with its connection.
@@ -74,8 +75,7 @@ impl Relay {
     /// # Errors
     /// No endpoint could be reached, or the client's password was refused.
     pub async fn watch(&self) -> Result<RelayedWatch> {
-        self.channel.forbid_second_connections();
-        self.channel.disable_rebalancing();
+        self.channel.pin();
         let (requests, responses) = self.channel.open(&rpc::WATCH, &self.options).await?;
         Ok(RelayedWatch {
             requests,
@@ -88,14 +88,13 @@ impl Relay {
     /// # Errors
     /// See [`Relay::watch`].
     pub async fn changes(&self, request: &ChangesRequest) -> Result<RelayedChanges> {
-        self.channel.forbid_second_connections();
-        self.channel.disable_rebalancing();
+        self.channel.pin();
         let (mut requests, batches) = self.channel.open(&rpc::CHANGES, &self.options).await?;
         requests.send(request);
         requests.finish();
 
         let (replacement, mut replaced) = (batches.replacement(), JoinSet::new());
-        replaced.spawn(async move { replacement.ready().await });
+        replaced.spawn(async move { replacement.required().await });
         Ok(RelayedChanges { batches, replaced })
     }
 }

@@ -8,43 +8,25 @@
 //!   lead to several members.
 //! - A *call* has one deadline, and consists of *attempts*. Its *outcome* says whether a failed
 //!   call changed data.
-//! - A *fault* is a failure that counts against the endpoint. It *ejects* the endpoint: later
-//!   attempts dial again.
+//! - A *fault* is a failure that counts against a connection. It *ejects* the endpoint: later
+//!   attempts prefer another connection, and this one stays open.
 //!
 //! # The path of a call
 //!
-//! 1. A method (`kv/`, `txn/`) builds etcd's message and adds the namespace. `rpc` defines which
-//!    RPCs write.
-//! 2. The channel encodes the message once, and gets a connection from `balancer`. One task dials
-//!    while calls wait.
-//! 3. `login` adds the token. If the server rejects it, one call renews it for all.
-//! 4. `attempts` sends the request over h2. Concurrent calls share one write (`socket`), which
-//!    saves more than half of their cost. `keepalive` drives the connection, and pings it only
-//!    while it is in use and silent.
-//! 5. After a [`Failure`], `classification` determines its kind, its outcome, and whether to eject
-//!    and to retry.
-//!
-//! # Reconnection
-//!
-//! | situation | rule | in `balancer/` |
-//! |---|---|---|
-//! | An endpoint fails. | Try the others in random order, known standbys last. Pause only after a full round. | `policy` |
-//! | A GOAWAY arrives. | Dial once, preferably another endpoint. Keepalives and watches move when it has connected. | `moving` |
-//! | A lease waits for a connection. | Pause for at most a fifth of its remaining time. After that long, dial again alongside a slow dial; twice as soon if a member was silent. | `connecting` |
-//! | A dial is slow. | Let it run on. Back off from an address that has accepted it, above all after a restart or under load. Otherwise a lease's last 2.5 s override that. | `dials` |
-//! | A name has several addresses. | Treat each as an endpoint. Try the other family after a failure, or after 250 ms. | `policy` |
-//! | DNS is slow or fails. | Use the last good addresses, until an answer excludes them. Writes wait longer for that answer. | `lookups` |
-//! | Every endpoint keeps failing. | The cluster is unavailable. Only this state ends a wait early. | `outage` |
-//! | Half of a connection's streams are reserved. | Open another connection for watches. The rest is for calls and keepalives. | `pool` |
-//! | A runtime makes many calls. | Dial a second connection for them, for which no call waits. | `second` |
-//! | A stream fails without a fault. | Keep the connection, and back off. | `pacer` |
-//!
-//! Some minutes after a reconnection, `rebalance` returns the client to its first member.
+//! 1. A method (`kv/`, `txn/`) builds etcd's message and adds the namespace. `grpc/rpc.rs` defines
+//!    which RPCs write.
+//! 2. The channel encodes the message once. `calls/login.rs` adds the token, and if the server
+//!    rejects that, one call renews it for all.
+//! 3. `calls/attempts.rs` gets a connection from `balancer/`, whose `policy/` has chosen it.
+//! 4. `transport/` sends the request over h2. Concurrent calls share one write, which saves more
+//!    than half of their cost.
+//! 5. After a [`Failure`], `grpc/classification.rs` determines its kind, its outcome, and whether to
+//!    eject and to retry.
 //!
 //! # Invariants
 //!
 //! - A call is retried only if it cannot have run, or is safe to repeat.
-//! - Only `classification` interprets a failure, and only `balancer` decides where and when to
+//! - Only `classification` interprets a failure, and only `policy` decides where and when to
 //!   dial for a call or a stream.
 //!
 //! A crate that awaits an `async fn` compiles all of it again. What every call shares is therefore
@@ -54,6 +36,7 @@ mod balancer;
 mod calls;
 mod endpoint;
 mod grpc;
+mod policy;
 mod transport;
 
 use std::pin::{Pin, pin};
@@ -68,16 +51,15 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 use tracing::Instrument;
 
-pub use balancer::Pacer;
-use balancer::{Balancer, Configured, DrivenBy};
-pub(crate) use balancer::{Replacement, attempt_budget};
+pub(crate) use balancer::Demand;
+use balancer::{Balancer, Prober};
 use calls::attempts::Attempt;
 use calls::auth::Auth;
 pub(crate) use calls::login::RENEWALS;
-use calls::rebalance::Rebalancer;
+pub use calls::pacer::Pacer;
 use calls::status_check::StatusCheck;
 use calls::stream::Origin;
-pub(crate) use calls::stream::{Receiver, Sender};
+pub(crate) use calls::stream::{Receiver, Replacement, Sender};
 use calls::sync::MemberSync;
 use calls::{stream, sync};
 pub(crate) use endpoint::address::Address;
@@ -87,6 +69,8 @@ pub(crate) use grpc::failure::Failure;
 use grpc::frame;
 pub(crate) use grpc::frame::DEMOTED;
 pub(crate) use grpc::rpc::{self, Effect, Rpc};
+pub(crate) use policy::HEDGE_DELAY;
+use policy::{Event, Need};
 use transport::cluster_check::ClusterCheck;
 use transport::connection::{self, Head, RawStream};
 use transport::dial::Dialler;
@@ -101,7 +85,6 @@ use crate::background::Tasks;
 use crate::connection_status::Counters;
 use crate::deadline;
 use crate::error::{Error, Result};
-use crate::mutex::Mutex;
 use crate::options::{CallOptions, ConnectOptions};
 use crate::settings::{Extras, Login, Settings};
 use crate::telemetry::{Call, Failed, Sink};
@@ -120,8 +103,6 @@ pub(crate) struct Channel {
     relayed_token: Option<HeaderValue>,
     /// Set when the endpoints are updated from the member list.
     member_sync: Option<Arc<MemberSync>>,
-    rebalancer: Arc<Mutex<Rebalancer>>,
-    cluster_check: Arc<ClusterCheck>,
     status_check: Arc<StatusCheck>,
     sink: Sink,
 }
@@ -146,35 +127,22 @@ impl Channel {
     /// # Errors
     /// `InvalidArgument`: an endpoint is not valid, or there is none.
     pub(crate) fn new(settings: &Settings) -> Result<Channel> {
-        let Extras {
-            pem,
-            profile,
-            executor,
-        } = &settings.extras;
-        let configured = Configured {
-            seeds: Mutex::new(Seeds::parse(&settings.endpoints)?),
-            profile: profile.clone(),
-            nameservers: settings.nameservers.clone(),
-            wait_for_server: settings.wait_for_server,
-            dial_timeout: deadline::capped(settings.dial.timeout()),
-            dial_limit: deadline::capped(settings.dial.limit()),
-        };
+        let Extras { pem, profile, .. } = &settings.extras;
+        let seeds = Seeds::parse(&settings.endpoints)?;
         warn_of_plain_text(settings);
 
         let keepalive = Keepalive {
             interval: settings.keepalive_interval,
             timeout: settings.keepalive_timeout,
         };
-        let cluster_check = Arc::new(ClusterCheck::new(profile.clone()));
         let dialler = Dialler {
-            cluster_check: cluster_check.clone(),
+            cluster_check: ClusterCheck::new(profile.clone()),
             keepalive,
             ping_backoff: PingBackoff::default(),
             encryption: Encryption::new(settings.tls.clone(), pem, "h2")?,
             sink: settings.telemetry.clone(),
             user_agent: connection::user_agent(&settings.program),
         };
-        let balancer = Balancer::new(configured, dialler, Tasks::new(executor.clone()));
 
         let (auth, relayed_token) = match settings.login.clone() {
             Some(Login::Password(credentials)) => {
@@ -187,19 +155,26 @@ impl Channel {
             }
             None => (None, None),
         };
-        let member_sync = settings.sync_interval;
-        let member_sync = member_sync.map(|interval| MemberSync::new(interval, settings.call));
-        Ok(Channel {
-            balancer: Arc::new(balancer),
+        let (auth, sink) = (auth.map(Arc::new), settings.telemetry.clone());
+        let on = move |balancer| Channel {
+            balancer,
             is_for_waiting_thread: false,
             times_silence: false,
-            auth: auth.map(Arc::new),
-            relayed_token,
-            member_sync: member_sync.map(Arc::new),
-            rebalancer: Arc::default(),
-            cluster_check,
+            auth: auth.clone(),
+            relayed_token: relayed_token.clone(),
+            member_sync: None,
             status_check: Arc::default(),
-            sink: settings.telemetry.clone(),
+            sink: sink.clone(),
+        };
+        let prober: Prober = {
+            let on = on.clone();
+            Box::new(move |balancer, connection| Box::pin(on(balancer).probe(connection)))
+        };
+
+        let member_sync = |interval| Arc::new(MemberSync::new(interval, settings.call));
+        Ok(Channel {
+            member_sync: settings.sync_interval.map(member_sync),
+            ..on(Arc::new(Balancer::new(settings, seeds, dialler, prober)))
         })
     }
 
@@ -223,9 +198,11 @@ impl Channel {
         self.times_silence
     }
 
-    /// Makes all later calls share the connection of the streams, and so reach the same member.
-    pub(crate) fn forbid_second_connections(&self) {
+    /// For a client with a stream that cannot move. All later calls share the connection of the
+    /// streams, and the client does not return to its first member.
+    pub(crate) fn pin(&self) {
         self.balancer.forbid_second_connections();
+        self.balancer.handle(Event::Pinned);
     }
 
     /// Notified just before a silent stream is probed or a lease is renewed, so that both can leave
@@ -304,7 +281,7 @@ impl Channel {
     async fn first_connection(&self, options: CallOptions) -> Result<()> {
         self.start_tasks();
         let deadline = deadline::after(options.deadline);
-        let connected = timeout_at(deadline, self.balancer.first_connection()).await;
+        let connected = timeout_at(deadline, self.balancer.connect()).await;
         let failure = match connected {
             Ok(Ok(_)) => {
                 self.balancer.presume_service();
@@ -494,27 +471,29 @@ impl Channel {
                 token: self.token_header(token.as_ref()),
             };
 
-            let is_keepalive = path == rpc::LEASE_KEEP_ALIVE.path;
+            let need = match path == rpc::LEASE_KEEP_ALIVE.path {
+                true => Need::Renewal,
+                false => Need::Call,
+            };
             loop {
-                let slot = self.balancer.stream_slot(is_keepalive).await?;
+                let slot = self.balancer.stream_slot(need).await?;
                 match slot.connection.open(&head, Some(progress.clone())).await {
-                    Ok(stream) => return Ok((stream, slot, token)),
-                    // The connection has just closed and nothing was sent, so use another one. The
-                    // balancer applies the backoff.
-                    Err(_) => self.balancer.drop_connection(&slot.connection),
+                    Ok(stream) => return Ok((stream, slot, head, token)),
+                    // The connection is closing and nothing was sent, so use another one.
+                    Err(_) => slot.connection.retire(),
                 }
             }
         });
         let opened = opened.await;
-        let (stream, slot, token) = opened
+        let (stream, slot, head, token) = opened
             .unwrap_or_else(|_| Err(login.refusal().unwrap_or_else(|| self.timeout_failure())))?;
 
         let origin = Origin {
-            channel: Box::new(self.clone()),
+            channel: self.clone(),
+            tenure: self.balancer.tenure(&slot.connection),
             slot,
             progress,
-            path,
-            requires_leader: options.requires_leader,
+            head,
             token,
         };
         Ok((stream, origin))
@@ -536,14 +515,9 @@ impl Channel {
         self.balancer.report_offline_start(&cause.message);
     }
 
-    /// For a caller that opens its stream again after each failure.
-    pub(crate) fn pacer(&self) -> Pacer {
-        Pacer::new(self.balancer.clone())
-    }
-
-    /// Tells the balancer that a lease is lost unless it is renewed within `remaining`.
-    pub(crate) fn need_within(&self, remaining: Duration) {
-        self.balancer.need_within(remaining);
+    /// Makes the client keep a spare connection, and pauses that suit `ttl`.
+    pub(crate) fn support_session(&self, ttl: Duration) -> Demand {
+        self.balancer.demand(Need::Session(ttl))
     }
 
     /// The number of endpoints.

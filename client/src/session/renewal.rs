@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
 use super::renewal_link::{Event, Link, PendingRenewal};
-use crate::channel::Channel;
+use crate::channel::{Channel, Demand};
 use crate::error::is_refusal;
 use crate::mutex::Mutex;
 use crate::options::CallOptions;
@@ -52,6 +52,7 @@ pub(crate) struct KeepaliveGuard {
     streams: Arc<KeepaliveStreams>,
     orders: UnboundedSender<Order>,
     lease: i64,
+    _demand: Demand,
 }
 
 impl KeepaliveStreams {
@@ -66,6 +67,7 @@ impl KeepaliveStreams {
     /// Keeps a lease alive until the returned guard is dropped.
     pub(crate) fn keep(self: &Arc<Self>, validity: Arc<LeaseValidity>) -> KeepaliveGuard {
         let lease = validity.lease();
+        let demand = self.channel.support_session(validity.ttl());
         let mut streams = self.streams.lock();
         let index = streams
             .iter()
@@ -86,6 +88,7 @@ impl KeepaliveStreams {
             streams: self.clone(),
             orders: stream.orders.clone(),
             lease,
+            _demand: demand,
         }
     }
 

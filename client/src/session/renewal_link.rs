@@ -2,31 +2,32 @@
 //! that is late.
 //!
 //! A late response may mean a dead member or only a slow one. So the late stream stays open while
-//! its renewals are sent again on a new connection, and the first stream that confirms all of its
+//! its renewals are sent again on another connection, and the first stream that confirms all of its
 //! renewals is kept.
 //!
-//! A hedge costs a busy member a handshake, which makes more renewals late. So "late" adapts to the
-//! last response time.
+//! A renewal waits at its member for the end of an election, which costs less than refusals and
+//! retries. If that member is cut off instead, the renewal becomes late.
 //!
-//! After a GOAWAY, the renewals stay on their stream until one on a new connection has responded.
+//! When the client changes its connection, the renewals stay on their stream until one on the new
+//! connection has responded.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
 use std::pin::pin;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 
 use keystead_proto::etcdserverpb::{LeaseKeepAliveRequest, LeaseKeepAliveResponse};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::clock::BootInstant;
 use super::lease_validity::LeaseValidity;
-use crate::channel::{Boxed, Channel, Pacer, Receiver, Replacement, Sender, attempt_budget, rpc};
+use crate::backoff::ATTEMPTS;
+use crate::channel::{Boxed, Channel, HEDGE_DELAY, Pacer, Receiver, Replacement, Sender, rpc};
 use crate::error::{Error, Result};
 use crate::options::CallOptions;
 
-/// The most late streams that stay open, each with its connection. The oldest are kept, because a
-/// slow cluster responds to those first.
+/// The most late streams that stay open. The oldest are kept, because a slow cluster responds
+/// to those first.
 const MAX_LATE_STREAMS: usize = 3;
 
 /// No lease has this id, so its renewal only shows whether a stream works.
@@ -45,7 +46,7 @@ enum Current {
     /// With the end of the pause before the next stream.
     Closed(Option<Instant>),
     Opening(Boxed<'static, Result<Stream>>),
-    /// With its successor, which is ready only after a GOAWAY.
+    /// With its successor, which is ready once there is a better connection.
     Open(Box<Stream>, Boxed<'static, Stream>),
 }
 
@@ -54,8 +55,6 @@ struct Stream {
     receiver: Receiver<LeaseKeepAliveResponse>,
     /// A lease has at most one unconfirmed renewal on a stream, so a response always belongs to it.
     pending: HashMap<i64, PendingRenewal>,
-    /// How long the last confirmed renewal took.
-    response_time: Duration,
 }
 
 /// A renewal that was sent.
@@ -78,7 +77,7 @@ pub(super) enum Event {
 impl Link {
     pub(super) fn new(channel: Channel, options: CallOptions) -> Link {
         Link {
-            pacer: channel.pacer(),
+            pacer: Pacer::new(ATTEMPTS.at_most(2 * HEDGE_DELAY)),
             channel,
             options,
             current: Current::Closed(None),
@@ -91,7 +90,11 @@ impl Link {
         let Current::Closed(pause_end) = self.current else {
             return;
         };
-        let (channel, options) = (self.channel.clone(), self.options);
+        let channel = self.channel.clone();
+        let options = CallOptions {
+            requires_leader: false,
+            ..self.options
+        };
         self.current = Current::Opening(Box::pin(async move {
             if let Some(end) = pause_end {
                 sleep_until(end).await;
@@ -110,21 +113,20 @@ impl Link {
         is_closed
     }
 
-    /// Sends a renewal, unless the stream has one for this lease. Without a stream, it tells the
-    /// balancer how long the lease can wait.
+    /// Sends a renewal, unless the stream has one for this lease.
     pub(super) fn renew(&mut self, lease: &LeaseValidity, now: BootInstant) {
         let (id, remaining) = (lease.lease(), lease.remaining_at(now));
         let Current::Open(stream, _) = &mut self.current else {
-            return self.channel.need_within(remaining);
+            return;
         };
         if stream.pending.contains_key(&id) {
             return;
         }
-        let expected = (2 * stream.response_time).min(remaining * 2 / 3);
         let renewal = PendingRenewal {
             sent: now,
             revision: lease.revision(),
-            late_from: now.after(attempt_budget(remaining).max(expected)),
+            // An earlier hedge keeps a busy cluster overloaded; a later one leaves no time to dial.
+            late_from: now.after((remaining / 3).max(HEDGE_DELAY)),
         };
         stream.pending.insert(id, renewal);
         stream.sender.send(&LeaseKeepAliveRequest { id });
@@ -215,21 +217,18 @@ impl Stream {
             sender,
             receiver,
             pending: HashMap::new(),
-            response_time: Duration::ZERO,
         })
     }
 
     /// Opens streams on the replacement until one responds. A member that refuses is ejected.
     async fn successor(channel: Channel, options: CallOptions, replacement: Replacement) -> Stream {
-        let mut pacer = channel.pacer();
+        let mut pacer = Pacer::new(ATTEMPTS.at_most(2 * HEDGE_DELAY));
         loop {
-            replacement.ready().await;
+            replacement.better().await;
             let tested = timeout(options.deadline, async {
                 let mut stream = Stream::open(&channel, &options).await.ok()?;
-                let sent = Instant::now();
                 stream.sender.send(&LeaseKeepAliveRequest { id: NO_LEASE });
                 stream.receiver.next().await.ok()??;
-                stream.response_time = sent.elapsed();
                 Some(stream)
             });
             if let Ok(Some(stream)) = tested.await {
@@ -248,7 +247,6 @@ impl Stream {
                 end => return Poll::Ready(Event::Ended(end.err())),
             };
             if let Some(renewal) = self.pending.remove(&response.id) {
-                self.response_time = renewal.sent.until(BootInstant::now());
                 return Poll::Ready(Event::Response(response, renewal));
             }
         }

@@ -66,8 +66,10 @@ pub(super) async fn serve(shared: Arc<Shared>, host: usize, socket: DuplexStream
 
 pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Option<()> {
     let (method, traffic) = (stream.method.clone(), shared.traffic.clone());
+    // Like renewals, the probes of a spare connection cost time and not operations.
+    let weight = usize::from(!stream.headers.contains_key("keystead-spare"));
     stream.observe = Box::new(move |data| {
-        traffic.lock().bytes += data.len();
+        traffic.lock().bytes += weight * data.len();
         trace::record(&method, data);
     });
     match stream.method.as_str() {
@@ -78,7 +80,7 @@ pub(super) async fn call(shared: &Shared, host: &Host, mut stream: Rpc) -> Optio
         },
         _ => {
             let request = stream.next().await?;
-            shared.traffic.lock().requests += 1;
+            shared.traffic.lock().requests += weight;
             sleep(millis(10)).await;
             let result = shared.write(|store| unary(store, &stream.method, request));
             sleep(millis(10)).await;

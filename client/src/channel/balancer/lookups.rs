@@ -22,10 +22,8 @@ use crate::channel::transport::connection::Connection;
 use crate::mutex::Mutex;
 use crate::platform::is_unknown_name;
 
-/// The pause after a failed lookup for a fallback that is in use: the usual timeout of a resolver.
-const RECHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// How long writes wait for DNS after a fallback has connected. A resolver repeats a lost query
-/// within that time, and half of the default deadline remains.
+/// within that time, and half of the default deadline remains. A failed lookup is repeated after it.
 const SILENCE: Duration = Duration::from_secs(5);
 
 /// The last good results.
@@ -116,7 +114,7 @@ impl Lookups {
             match is_listed {
                 Some(true) => return,
                 Some(false) => break,
-                None => sleep(RECHECK_INTERVAL).await,
+                None => sleep(SILENCE).await,
             }
         }
         if let Some(connection) = open() {

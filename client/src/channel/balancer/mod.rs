@@ -1,399 +1,383 @@
-//! Owns reconnection: it alone decides where and when to dial, for calls, keepalives, watches and
-//! feeds.
+//! Owns the connections, and shares them among calls, keepalives, watches and feeds. Its users ask
+//! for a connection and report what has happened on it. The [`Policy`] decides everything else, and
+//! `driver.rs` does what that asks for.
 //!
-//! Its users ask for a connection, report a [`Fault`] of the one that they got, and say how long a
-//! lease can wait. They keep no backoff of their own. A fault *ejects* the endpoint: new calls get
-//! a new connection, and running ones continue on theirs. That helps with a single endpoint too,
-//! because one address may lead to several members.
-//!
-//! `policy.rs` chooses the next address, `resolving.rs` looks up names, `connecting.rs` dials,
-//! `dials.rs` limits the running dials, and `pool.rs` shares the connections. `status.rs` knows
-//! whether the cluster is available. `moving.rs` replaces a connection that still works.
-//!
-//! The endpoints come from the user's options and from the SRV records named there. With endpoint
-//! sync, the members' own client URLs replace them. If all of those fail, or their cluster is not
-//! the primary, the configured endpoints are tried again too.
+//! `resolving.rs` looks up names, `status.rs` knows whether the cluster is available, and
+//! `second.rs` and `overflow.rs` add connections to the active address for heavy use.
 
-mod connecting;
-mod dials;
+mod driver;
 mod lookups;
-mod moving;
 mod outage;
-mod pacer;
-mod policy;
-mod pool;
+mod overflow;
 mod resolving;
 mod second;
 mod status;
 
-use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Weak};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, SystemTime};
 
-use tokio::runtime::Handle;
 use tokio::sync::Notify;
-use tokio::time::Instant;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, timeout_at};
 
 use self::lookups::Lookups;
-pub(crate) use self::moving::Replacement;
-use self::outage::{Setback, Streak, Success};
-pub use self::pacer::Pacer;
-pub(super) use self::policy::HEDGE_DELAY;
-use self::policy::Policy;
-pub(crate) use self::policy::attempt_budget;
-pub(crate) use self::pool::DrivenBy;
-use self::pool::Pool;
+use self::outage::{Setback, Streak};
 use self::second::Callers;
+use super::Boxed;
+use super::endpoint::address::Address;
+use super::endpoint::seeds::Seeds;
+use super::endpoint::srv::Srv;
+use super::grpc::failure::Failure;
+use super::grpc::routes::Routes;
+use super::policy::{
+    Event, Fault, HEDGE_DELAY, Id, Member, Need, Policy, Probe, Proof, STABLE_AGE, State,
+};
+use super::transport::connection::Connection;
+use super::transport::dial::Dialler;
 use crate::background::Tasks;
-use crate::channel::endpoint::address::Address;
-use crate::channel::endpoint::seeds::Seeds;
-use crate::channel::grpc::failure::Failure;
-use crate::channel::grpc::routes::Routes;
-use crate::channel::transport::connection::{Connection, StreamSlot};
-use crate::channel::transport::dial::Dialler;
 use crate::connection_status::Counters;
+use crate::deadline::capped;
 use crate::mutex::Mutex;
 use crate::profile::LiveProfile;
+use crate::settings::{DialTimeout, Settings};
 use crate::telemetry::{self, ConnectionEvent};
 
-/// A connection or stream that fails sooner does not reset the backoff. A response alone proves too
-/// little: a member without a leader serves some calls and refuses the others.
-const STABLE_AGE: Duration = Duration::from_secs(1);
-
-/// Why a connection is given up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Fault {
-    /// It ended during a unary call. Proxies do that routinely after a number of requests.
-    Interrupted,
-    /// A stream broke, or the endpoint failed a call that it had accepted.
-    Failed,
-    /// A response is overdue.
-    Silent,
-    /// The endpoint works, but cannot serve this call or stream.
-    Refused,
-    /// The endpoint refused a call that its whole cluster would refuse, and that another cluster
-    /// may serve.
-    NotPrimary,
-}
+/// Probes a connection. The balancer cannot do that by itself, because it may need a login.
+pub(super) type Prober =
+    Box<dyn Fn(Arc<Balancer>, Arc<Connection>) -> Boxed<'static, Probe> + Send + Sync>;
 
 /// Whether a wait for a connection ends with the cause of the streak.
 type GivesUp = fn(&Balancer, &BalancerState, &Streak) -> bool;
 
-/// The endpoints and the current connections.
-pub(super) struct Balancer {
+pub(crate) struct Balancer {
     state: Mutex<BalancerState>,
-    /// Notified when a connection was made or an endpoint failed.
+    /// Notified when a waiting caller may get a connection or give up.
     changed: Notify,
-    /// Notified when the background tasks no longer need their running dials.
-    reinstated: Notify,
+    seeds: Mutex<Seeds>,
+    /// Replaces the seeds.
+    profile: Option<LiveProfile>,
     lookups: Arc<Lookups>,
-    dialler: Dialler,
-    configured: Configured,
+    dial_timeout: DialTimeout,
+    /// Calls wait for the first connection even if every endpoint refuses it.
+    wait_for_server: bool,
+    prober: Prober,
     created: SystemTime,
     /// Whether the state has a streak, so that a successful call takes no lock.
     has_streak: AtomicBool,
     was_served: AtomicBool,
+    pub(super) dialler: Arc<Dialler>,
     pub(super) counters: Arc<Counters>,
     pub(super) probes: Notify,
     pub(super) routes: Routes,
     pub(super) tasks: Tasks,
 }
 
-/// The endpoints from the user's options.
-pub(super) struct Configured {
-    pub seeds: Mutex<Seeds>,
-    /// Replaces the seeds.
-    pub profile: Option<LiveProfile>,
-    /// The DNS servers for SRV records; empty for those of the system.
-    pub nameservers: Vec<SocketAddr>,
-    /// Calls wait for the first connection even if every endpoint refuses it.
-    pub wait_for_server: bool,
-    /// When a dial counts as failed.
-    pub dial_timeout: Duration,
-    /// When it is given up, which is no earlier.
-    pub dial_limit: Duration,
-}
-
-impl Configured {
-    /// Whether the user has chosen the dial timeout, which then ends a dial and includes its
-    /// lookup.
-    fn is_strict(&self) -> bool {
-        self.dial_limit == self.dial_timeout
-    }
-}
-
-#[derive(Default)]
 struct BalancerState {
     policy: Policy,
-    pool: Pool,
+    connections: BTreeMap<Id, Arc<Connection>>,
+    /// Each works for a dial or a connection, or else lists the endpoints.
+    tasks: Vec<(Option<Id>, Task)>,
+    timer: Option<(Instant, Task)>,
     callers: Callers,
-    /// The last ejected connection, if its member still responded.
-    refusing: Option<(DrivenBy, Arc<Connection>)>,
-    /// The last ejected connection, until another one is made.
-    unreplaced: Weak<Connection>,
-    ejections: u64,
-    /// The last ejection was for silence, so a slow attempt has probably reached that member again.
-    /// After a restart, slowness rather means that all clients are reconnecting, and more attempts
-    /// would add to that load.
-    met_silence: bool,
-    /// When an ejected connection last proved to be only slow.
-    reinstated_at: Option<Instant>,
+    overflow: Vec<Arc<Connection>>,
+    overflow_dial: Option<Task>,
+    /// How often the active connection has changed.
+    moves: u64,
+    /// The SRV records in use that are fallbacks.
+    old_records: Vec<(Srv, Vec<Address>)>,
     /// The endpoints came from the member list.
     from_member_list: bool,
     /// The cluster has refused a call that another cluster may serve, so its member list is not
     /// enough.
     needs_other_cluster: bool,
-    demands: Vec<Weak<Demand>>,
-    /// Each stream that waits for a [`Replacement`] holds a clone.
-    moves: Arc<()>,
     streak: Option<Streak>,
     /// The time of the first connection, or the end of the latest outage.
     connected_since: Option<SystemTime>,
-    /// That of the latest connection.
-    endpoint: Option<String>,
-    /// The next connection is a reconnection.
-    has_lost_connection: bool,
+    /// The connection that has last worked, and its endpoint.
+    latest: Option<(Id, String)>,
     closed: Option<SystemTime>,
+}
+
+/// Dropping it aborts the task.
+struct Task(AbortHandle);
+
+impl Drop for Task {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+/// Tells the policy of a [`Need`] until it is dropped.
+pub(crate) struct Demand(Arc<Balancer>, Need);
+
+impl Drop for Demand {
+    fn drop(&mut self) {
+        self.0.handle(Event::Ended(self.1));
+    }
 }
 
 impl Balancer {
     /// Creates a balancer that is not connected.
-    pub(super) fn new(configured: Configured, dialler: Dialler, tasks: Tasks) -> Balancer {
-        let mut state = BalancerState::default();
-        state.replace(configured.seeds.lock().addresses.clone());
+    pub(super) fn new(
+        settings: &Settings,
+        seeds: Seeds,
+        dialler: Dialler,
+        prober: Prober,
+    ) -> Balancer {
+        let state = BalancerState {
+            policy: Policy::new(seeds.addresses.clone(), settings.dial, Instant::now()),
+            connections: BTreeMap::new(),
+            tasks: Vec::new(),
+            timer: None,
+            callers: Callers::default(),
+            overflow: Vec::new(),
+            overflow_dial: None,
+            moves: 0,
+            old_records: Vec::new(),
+            from_member_list: false,
+            needs_other_cluster: false,
+            streak: None,
+            connected_since: None,
+            latest: None,
+            closed: None,
+        };
+        let lookups = Lookups::new(settings.nameservers.clone(), capped(settings.dial.limit()));
         Balancer {
             state: Mutex::new(state),
             changed: Notify::new(),
-            reinstated: Notify::new(),
-            lookups: Arc::new(Lookups::new(
-                configured.nameservers.clone(),
-                configured.dial_limit,
-            )),
+            seeds: Mutex::new(seeds),
+            profile: settings.extras.profile.clone(),
+            lookups: Arc::new(lookups),
+            dial_timeout: settings.dial,
+            wait_for_server: settings.wait_for_server,
+            prober,
             created: SystemTime::now(),
             has_streak: AtomicBool::new(false),
             was_served: AtomicBool::new(false),
+            dialler: Arc::new(dialler),
             counters: Arc::default(),
-            tasks,
-            dialler,
-            configured,
             probes: Notify::new(),
             routes: Routes::default(),
+            tasks: Tasks::new(settings.extras.executor.clone()),
         }
     }
 
-    /// Returns the main connection, or waits for a new one without a time limit.
-    ///
-    /// During a pause, a call's first attempt gets the connection of the member that refused last,
-    /// which may serve other calls, such as serializable reads.
+    /// Returns the active connection, or waits for one without a time limit. The first attempt of a
+    /// call does not wait because of a refusal: the member may serve this one, such as a
+    /// serializable read.
     ///
     /// # Errors
     /// [`Failure::Closed`]: the client was closed. [`Failure::Unreachable`]: every endpoint refused
     /// the first connection, and the options say not to wait.
     pub(super) async fn connection(
         self: &Arc<Self>,
+        need: Need,
         is_first_attempt: bool,
     ) -> Result<Arc<Connection>, Failure> {
-        // The pause may begin while this call waits, if a stream gets the new connection first.
-        let take = |state: &BalancerState, driven_by| {
-            let refusing = || self.refusing(state, driven_by).filter(|_| is_first_attempt);
-            Ok(state.main(driven_by)?.or_else(refusing))
+        let choose = |policy: &Policy, has_paused| match policy.active()? {
+            (id, State::Suspect(Fault::NoLeader | Fault::WrongCluster)) if is_first_attempt => {
+                Some(id)
+            }
+            _ => policy.choose(need, has_paused),
         };
-        self.wait_for(take, Self::finds_no_server).await
+        self.wait_for(need, choose, Self::finds_no_server).await
     }
 
-    /// Like `connection`, with room for a stream.
-    pub(super) async fn stream_slot(
-        self: &Arc<Self>,
-        is_keepalive: bool,
-    ) -> Result<StreamSlot, Failure> {
-        let reserve =
-            |state: &BalancerState, driven_by| state.pool.reserve(driven_by, is_keepalive);
-        self.wait_for(reserve, Self::finds_no_server).await
-    }
-
-    /// Like `connection`, but gives up in an outage.
+    /// Waits for any connection.
     ///
     /// # Errors
-    /// The failure of the last endpoint.
-    pub(super) async fn first_connection(self: &Arc<Self>) -> Result<Arc<Connection>, Failure> {
-        self.wait_for(BalancerState::main, Self::cannot_connect)
+    /// The failure of the last endpoint, in an outage.
+    pub(super) async fn connect(self: &Arc<Self>) -> Result<(), Failure> {
+        self.wait_for(Need::Call, responding, Self::cannot_connect)
             .await
+            .map(drop)
     }
 
     /// Whether there is a connection, or one round of dials makes one.
     pub(super) async fn is_reachable(self: &Arc<Self>) -> bool {
-        let gives_up: GivesUp = |_, state, _| state.policy.all_unreachable();
-        self.wait_for(BalancerState::main, gives_up).await.is_ok()
+        let gives_up: GivesUp = |_, state, _| state.policy.endpoints().are_all_unreachable();
+        self.wait_for(Need::Call, responding, gives_up)
+            .await
+            .is_ok()
+    }
+
+    /// Waits until the active connection is not suspect.
+    pub(super) async fn sound_connection(self: &Arc<Self>, need: Need) {
+        let choose = |policy: &Policy, _| match policy.active()? {
+            (_, State::Suspect(_)) => None,
+            _ => policy.choose(need, false),
+        };
+        if self.wait_for(need, choose, |_, _, _| false).await.is_err() {
+            // The client is closed.
+            std::future::pending().await
+        }
     }
 
     /// By default a timeout is not enough, because the next dial may reach another member.
     fn cannot_connect(&self, state: &BalancerState, streak: &Streak) -> bool {
-        let has_tried_enough = match self.configured.wait_for_server {
-            true => streak.is_long() || (streak.has_dial_timeout() && self.configured.is_strict()),
+        let has_tried_enough = match self.wait_for_server {
+            true => {
+                streak.is_long()
+                    || (streak.has_dial_timeout() && self.dial_timeout != DialTimeout::Default)
+            }
             false => streak.is_long_for_a_command() || streak.has_dial_timeout(),
         };
-        has_tried_enough && state.policy.all_unreachable()
+        has_tried_enough && state.policy.endpoints().are_all_unreachable()
     }
 
     /// Whether calls fail because no server has run so far.
     fn finds_no_server(&self, state: &BalancerState, streak: &Streak) -> bool {
-        !self.configured.wait_for_server
-            && state.endpoint.is_none()
-            && streak.has_only_closed_ports(&state.policy)
+        !self.wait_for_server
+            && state.latest.is_none()
+            && streak.has_only_closed_ports(state.policy.endpoints())
     }
 
-    fn refusing(&self, state: &BalancerState, caller: DrivenBy) -> Option<Arc<Connection>> {
-        let (driven_by, connection) = state.refusing.as_ref()?;
-        state.policy.pause_end(Instant::now())?;
-        let is_driven = *driven_by == caller || Some(*driven_by) == self.background();
-        (is_driven && connection.is_open()).then(|| connection.clone())
+    /// Has connections made until `choose` finds one, or `gives_up` after a new setback.
+    async fn wait_for(
+        self: &Arc<Self>,
+        need: Need,
+        choose: impl Fn(&Policy, bool) -> Option<Id>,
+        gives_up: GivesUp,
+    ) -> Result<Arc<Connection>, Failure> {
+        if let Some(connection) = self.state.lock().take(|it| choose(it, false))? {
+            return Ok(connection);
+        }
+        let (began, _demand) = (Instant::now(), self.demand(need));
+        let pause_end = began + self.read(|it| it.pause(need));
+        loop {
+            let (changed, has_paused) = (self.changed.notified(), Instant::now() >= pause_end);
+            {
+                let state = self.state.lock();
+                if let Some(connection) = state.take(|it| choose(it, has_paused))? {
+                    return Ok(connection);
+                }
+                if let Some(streak) = &state.streak
+                    && streak.latest >= began
+                    && gives_up(self, &state, streak)
+                {
+                    return Err(Failure::Unreachable(streak.cause.clone()));
+                }
+            }
+            match has_paused {
+                true => changed.await,
+                false => drop(timeout_at(pause_end, changed).await),
+            }
+        }
     }
 
-    /// What drives the caller's main connection.
-    fn main_driver(&self) -> DrivenBy {
-        DrivenBy(self.main_runtime().id())
+    pub(super) fn demand(self: &Arc<Self>, need: Need) -> Demand {
+        self.handle(Event::Began(need));
+        Demand(self.clone(), need)
     }
 
-    /// An application's runtime may be blocked, so only an I/O thread serves other runtimes.
-    fn main_runtime(&self) -> Handle {
-        let io_thread = self.tasks.executor().io_thread();
-        io_thread.cloned().unwrap_or_else(Handle::current)
+    pub(super) fn read<T>(&self, question: impl FnOnce(&Policy) -> T) -> T {
+        question(&self.state.lock().policy)
     }
 
-    /// What drives the connections of the background tasks.
-    pub(super) fn background(&self) -> Option<DrivenBy> {
-        self.tasks.runtime_id().map(DrivenBy)
-    }
-
-    fn has_background_connection(&self) -> bool {
-        let state = self.state.lock();
-        let main = self.background().and_then(|it| state.pool.main(it));
-        main.is_some_and(|it| it.is_open())
-    }
-
-    /// How long a lease can wait for one attempt. It waits for none while there is a main
-    /// connection.
-    fn lease_budget(&self) -> Option<Duration> {
-        let state = self.state.lock();
-        let waits = state.pool.main(self.background()?).is_none() && !failpoint!(WaitForSlowDial);
-        let budget = state.policy.budget(Instant::now()).filter(|_| waits)?;
-        Some(if state.met_silence {
-            budget / 2
-        } else {
-            budget
-        })
-    }
-
-    /// A call of the method at `path` got a response on `connection`.
-    pub(super) fn record_response(
-        &self,
-        connection: &Connection,
-        path: &'static str,
-        required_leader: bool,
+    /// Reports a response that may be news to the policy.
+    pub(super) fn responded(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        proof: Proof,
+        member: Option<Member>,
     ) {
-        connection.record_response();
-        self.routes.worked(path);
-        self.record_service(required_leader);
+        connection.is_ejected.store(false, Relaxed);
+        connection.is_settled.store(true, Relaxed);
+        self.report(connection, |id| Event::Responded(id, proof, member));
     }
 
-    /// Ejects the endpoint of `connection`, unless another call has already done so.
-    pub(super) fn eject(&self, connection: &Arc<Connection>, fault: Fault, cause: &str) {
-        if self.state.lock().eject(connection, fault) {
-            let setback = match fault {
-                Fault::Refused | Fault::NotPrimary => Setback::Refused,
-                Fault::Interrupted | Fault::Failed | Fault::Silent => Setback::CallFailed,
-            };
-            let cause = format!("{cause} (from {})", connection.name());
-            self.record_setback(connection.name(), setback, Some(cause));
-            tracing::info!(
-                endpoint = connection.name(),
-                "the endpoint failed and is ejected for a while"
-            );
-            let (sink, ejected) = (&self.dialler.sink, ConnectionEvent::Ejected);
-            telemetry::connection(sink, connection.name(), ejected, "");
+    /// Reports a fault. Those of the other calls that have run alongside add nothing.
+    pub(super) fn eject(self: &Arc<Self>, connection: &Arc<Connection>, fault: Fault, cause: &str) {
+        if connection.is_ejected.swap(true, Relaxed) {
+            return;
         }
-    }
+        if connection.is_retired() {
+            if fault == Fault::Failed && connection.age() >= STABLE_AGE {
+                self.handle(Event::Stopped);
+            }
+            return;
+        }
 
-    /// Takes back an ejected connection of the background tasks that was only slow, unless it has
-    /// been replaced.
-    pub(super) fn reinstate(&self, connection: &Arc<Connection>) {
         let mut state = self.state.lock();
-        if let Some(driven_by) = self.background()
-            && state.unreplaced.as_ptr() == Arc::as_ptr(connection)
-            && connection.is_open()
-        {
-            state.add(connection.clone(), driven_by);
-            state.reinstated_at = Some(Instant::now());
-            drop(state);
-            self.record_success(Success::Call);
-            self.reinstated.notify_waiters();
+        state.needs_other_cluster |= fault == Fault::WrongCluster;
+        let active = state.policy.active().filter(|_| state.uses(connection));
+        let id = state.id_of(connection).or(active.map(|(id, _)| id));
+        state.overflow.retain(|it| !Arc::ptr_eq(it, connection));
+        drop(state);
+        if let Some(id) = id {
+            self.handle(Event::Failed(id, fault));
+        }
+
+        let (setback, endpoint) = (Setback::of_fault(fault), connection.name());
+        self.record_setback(
+            endpoint,
+            setback,
+            Some(format!("{cause} (from {endpoint})")),
+        );
+        tracing::info!(endpoint, "the endpoint failed and is ejected for a while");
+        telemetry::connection(&self.dialler.sink, endpoint, ConnectionEvent::Ejected, "");
+    }
+
+    /// Passes an event on, if the policy knows the connection.
+    pub(super) fn report(
+        self: &Arc<Self>,
+        connection: &Arc<Connection>,
+        event: impl FnOnce(Id) -> Event,
+    ) {
+        let id = self.state.lock().id_of(connection);
+        if let Some(id) = id {
+            self.handle(event(id));
         }
     }
 
-    /// A lease is lost unless it is renewed within `remaining`.
-    pub(super) fn need_within(&self, remaining: Duration) {
-        self.state
-            .lock()
-            .policy
-            .need_within(remaining, Instant::now());
+    /// Whether new calls or streams use `connection` without reservation.
+    pub(super) fn prefers(&self, connection: &Arc<Connection>) -> bool {
+        let state = self.state.lock();
+        connection.is_open()
+            && state.uses(connection)
+            && !matches!(state.policy.active(), Some((_, State::Suspect(_))))
     }
 
-    /// How long a login may take before it is sent again. `None` unless a lease waits and a member
-    /// was silent.
+    /// Waits until [`Balancer::prefers`] is false.
+    pub(super) async fn disfavoured(&self, connection: &Arc<Connection>) {
+        loop {
+            let changed = self.changed.notified();
+            if !self.prefers(connection) {
+                return;
+            }
+            changed.await;
+        }
+    }
+
+    /// Whether another connection serves the client now.
+    pub(super) fn has_replaced(&self, connection: &Arc<Connection>) -> bool {
+        let state = self.state.lock();
+        !state.uses(connection) && matches!(state.policy.active(), Some((_, State::Serving)))
+    }
+
+    /// A number that stays the same for as long as `connection` is the active one.
+    pub(super) fn tenure(&self, connection: &Arc<Connection>) -> Option<u64> {
+        let state = self.state.lock();
+        Arc::ptr_eq(state.active()?, connection).then_some(state.moves)
+    }
+
+    /// How long a login may take before it is sent again. `None` unless sessions depend on it and
+    /// a response is overdue.
     pub(super) fn login_budget(&self) -> Option<Duration> {
-        let state = self.state.lock();
-        state
-            .policy
-            .budget(Instant::now())
-            .filter(|_| state.met_silence)
-    }
-
-    /// The number of endpoints that [`Fault::NotPrimary`] can lead to, as far as they are known.
-    pub(super) fn reachable_endpoints(&self) -> usize {
-        self.endpoints()
-            .max(self.configured.seeds.lock().addresses.len())
-    }
-
-    /// Replaces the endpoints with those from the member list. An empty list changes nothing.
-    pub(super) fn set_members(&self, addresses: Vec<Address>) {
-        let mut state = self.state.lock();
-        if !addresses.is_empty() {
-            state.from_member_list = true;
-            state.replace(addresses);
-            drop(state);
-            self.prefetch_hosts();
-        }
-    }
-
-    /// The current endpoints, as text.
-    pub(super) fn names(&self) -> Vec<String> {
-        let state = self.state.lock();
-        state.policy.names().map(str::to_owned).collect()
-    }
-
-    /// Stops using a connection that is closing.
-    pub(super) fn drop_connection(&self, connection: &Arc<Connection>) {
-        self.state.lock().drop_connection(connection);
-    }
-
-    /// Whether `connection` is the main one of its runtime. Once it has been replaced, it never
-    /// will be again.
-    pub(super) fn uses(&self, connection: &Arc<Connection>) -> bool {
-        self.state.lock().pool.driver_of_main(connection).is_some()
-    }
-
-    /// The number of endpoints.
-    pub(super) fn endpoints(&self) -> usize {
-        self.state.lock().policy.names().count()
+        let pace = self.read(|it| it.session_pace().filter(|_| it.has_silent_connection()));
+        pace.map(|it| it.max(HEDGE_DELAY))
     }
 
     /// Refuses all later calls. Open streams continue.
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.closed.get_or_insert_with(SystemTime::now);
-        state.callers = Callers::default();
-        (state.pool, state.refusing) = (Pool::default(), None);
+        state.connections.clear();
+        state.drop_additional_connections();
+        (state.tasks, state.timer) = (Vec::new(), None);
         drop(state);
         self.changed.notify_waiters();
     }
@@ -401,178 +385,48 @@ impl Balancer {
     pub(super) fn is_closed(&self) -> bool {
         self.state.lock().closed.is_some()
     }
+}
 
-    /// Has connections made until `take` finds what it needs, or `gives_up` after a failed dial.
-    async fn wait_for<T>(
-        self: &Arc<Self>,
-        take: impl Fn(&BalancerState, DrivenBy) -> Result<Option<T>, Failure>,
-        gives_up: GivesUp,
-    ) -> Result<T, Failure> {
-        let (driven_by, mut waiting) = (self.main_driver(), None);
-        loop {
-            let changed = {
-                let mut state = self.state.lock();
-                state.prune()?;
-                if let Some(found) = take(&state, driven_by)? {
-                    return Ok(found);
-                }
-                if waiting.is_some()
-                    && let Some(streak) = &state.streak
-                    && gives_up(self, &state, streak)
-                {
-                    return Err(Failure::Unreachable(streak.cause.clone()));
-                }
-                let demand = waiting.get_or_insert_with(|| state.demand(driven_by));
-                if !demand.has_task.swap(true, Ordering::AcqRel) {
-                    let (balancer, demand) = (self.clone(), demand.clone());
-                    self.main_runtime().spawn(async move {
-                        let _connecting = ConnectingTask(&balancer, &demand);
-                        balancer
-                            .connect(driven_by, &|| Arc::strong_count(&demand) > 1)
-                            .await;
-                    });
-                }
-                self.changed.notified()
-            };
-            changed.await;
-        }
-    }
+/// The active connection if it responds, even with refusals.
+fn responding(policy: &Policy, _has_paused: bool) -> Option<Id> {
+    policy.choose(Need::Call, true)
 }
 
 impl BalancerState {
-    /// Removes the connections that have ended or are retired.
-    ///
-    /// # Errors
-    /// [`Failure::Closed`]: the client was closed.
-    fn prune(&mut self) -> Result<(), Failure> {
+    fn take(
+        &self,
+        choose: impl Fn(&Policy) -> Option<Id>,
+    ) -> Result<Option<Arc<Connection>>, Failure> {
         if self.closed.is_some() {
             return Err(Failure::Closed);
         }
-        for ended in Vec::from_iter(self.pool.iter().filter(|it| !it.is_open()).cloned()) {
-            self.drop_connection(&ended);
-        }
-        Ok(())
+        let chosen = choose(&self.policy).and_then(|it| self.connections.get(&it));
+        let chosen = chosen.filter(|it| it.is_open());
+        Ok(chosen
+            .inspect(|it| it.is_ejected.store(false, Relaxed))
+            .cloned())
     }
 
-    /// If the endpoint was removed in the meantime, the waiting calls start another dial.
-    fn add(&mut self, connection: Arc<Connection>, driven_by: DrivenBy) {
-        (self.refusing, self.has_lost_connection) = (None, false);
-        self.unreplaced = Weak::new();
-        self.connected_since.get_or_insert_with(SystemTime::now);
-        self.endpoint = Some(connection.name().to_owned());
-        if self.policy.contains(connection.address()) && self.closed.is_none() {
-            self.policy.connected(connection.address());
-            self.pool.add(connection, driven_by);
-        }
+    fn active(&self) -> Option<&Arc<Connection>> {
+        self.connections.get(&self.policy.active()?.0)
     }
 
-    fn main(&self, driven_by: DrivenBy) -> Result<Option<Arc<Connection>>, Failure> {
-        Ok(self.pool.main(driven_by).cloned())
+    /// Whether `connection` is the active one, or an additional one to its address.
+    fn uses(&self, connection: &Arc<Connection>) -> bool {
+        let additional = self.overflow.iter().chain(self.callers.connections());
+        additional
+            .chain(self.active())
+            .any(|it| Arc::ptr_eq(it, connection))
     }
 
-    fn demand(&mut self, driven_by: DrivenBy) -> Arc<Demand> {
-        self.demands.retain(|it| it.strong_count() > 0);
-        let mut demands = self.demands.iter().filter_map(Weak::upgrade);
-        demands
-            .find(|it| it.driven_by == driven_by)
-            .unwrap_or_else(|| {
-                let has_task = AtomicBool::new(false);
-                let demand = Arc::new(Demand {
-                    driven_by,
-                    has_task,
-                });
-                self.demands.push(Arc::downgrade(&demand));
-                demand
-            })
+    fn id_of(&self, connection: &Arc<Connection>) -> Option<Id> {
+        let mut all = self.connections.iter();
+        all.find(|(_, it)| Arc::ptr_eq(it, connection))
+            .map(|(id, _)| *id)
     }
 
-    /// The next dial goes to the same endpoint, unless that has sent GOAWAY, or closes its
-    /// connections as soon as they are made.
-    fn drop_connection(&mut self, connection: &Arc<Connection>) {
-        if !self.pool.contains(connection) {
-            return;
-        }
-        if self.pool.is_second(connection) {
-            return self.pool.retain(|it| !Arc::ptr_eq(it, connection));
-        }
-        if connection.has_responded() && connection.is_retired() {
-            self.policy.sent_away(connection.address(), Instant::now());
-        } else if connection.has_responded() && connection.age() >= STABLE_AGE {
-            self.policy.worked(connection.address());
-        } else if !connection.has_responded()
-            && (connection.is_retired() || connection.age() < HEDGE_DELAY)
-        {
-            self.policy.failed(connection.address(), Instant::now());
-        }
-        self.has_lost_connection = true;
-        self.pool.retain(|it| !Arc::ptr_eq(it, connection));
-    }
-
-    /// Returns whether new calls still used the connection.
-    fn eject(&mut self, connection: &Arc<Connection>, fault: Fault) -> bool {
-        self.needs_other_cluster |= fault == Fault::NotPrimary;
-        let responds = matches!(fault, Fault::Refused | Fault::NotPrimary);
-        if !self.pool.contains(connection) {
-            self.refusing
-                .take_if(|(_, it)| !responds && Arc::ptr_eq(it, connection));
-            // The server has stopped only now, so the dials that it refused before do not count.
-            if fault == Fault::Failed && connection.is_retired() && connection.age() >= STABLE_AGE {
-                self.policy.reset_backoff();
-            }
-            return false;
-        }
-        let address = connection.address();
-        if connection.has_responded()
-            && (fault == Fault::Interrupted || connection.age() >= STABLE_AGE)
-        {
-            self.policy.worked(address);
-        }
-        if fault == Fault::NotPrimary {
-            self.policy.mark_not_primary(address);
-        }
-        // The wait for a response counts towards the pause.
-        let waited = if fault == Fault::Silent {
-            connection.age()
-        } else {
-            Duration::ZERO
-        };
-        self.policy.failed(address, Instant::now() - waited);
-        let driven_by = self.pool.driver_of_main(connection);
-        let driven_by = driven_by.filter(|_| responds);
-        self.refusing = driven_by.map(|it| (it, connection.clone()));
-        self.pool = Pool::default();
-        self.unreplaced = Arc::downgrade(connection);
-        self.ejections += 1;
-        self.has_lost_connection = true;
-        self.met_silence = fault == Fault::Silent;
-        true
-    }
-
-    /// Replaces the endpoints. If the current one is removed, its connections are no longer used.
-    fn replace(&mut self, addresses: Vec<Address>) {
-        self.policy.replace(addresses);
-        self.pool.retain(|it| self.policy.contains(it.address()));
-    }
-}
-
-/// A runtime's need for a connection. Each call that waits holds a reference, and so does the task
-/// that connects.
-struct Demand {
-    driven_by: DrivenBy,
-    has_task: AtomicBool,
-}
-
-/// Wakes the waiting calls when the connecting task ends for any reason, so that one of them can
-/// start it again.
-struct ConnectingTask<'a>(&'a Balancer, &'a Demand);
-
-impl Drop for ConnectingTask<'_> {
-    fn drop(&mut self) {
-        // Under the lock, so that a call which has seen the task is already waiting for the
-        // notification.
-        let state = self.0.state.lock();
-        self.1.has_task.store(false, Ordering::Release);
-        drop(state);
-        self.0.changed.notify_waiters();
+    fn drop_additional_connections(&mut self) {
+        (self.overflow, self.overflow_dial) = (Vec::new(), None);
+        self.callers.drop_connections();
     }
 }

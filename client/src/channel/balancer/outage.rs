@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::Instant;
 
-use super::policy::Policy;
+use crate::channel::policy::{Endpoints, Fault};
 
 /// The length of a long streak, which takes about 0.6 s on a closed port. A load balancer picks the
 /// dead one of three members this often for one client in 700.
@@ -56,6 +56,13 @@ impl Setback {
         }
     }
 
+    pub(super) fn of_fault(fault: Fault) -> Setback {
+        match fault {
+            Fault::NoLeader | Fault::WrongCluster => Setback::Refused,
+            Fault::Failed | Fault::Silent => Setback::CallFailed,
+        }
+    }
+
     fn disproved_by(self) -> Success {
         match self {
             Setback::Refused => Success::CallWithLeader,
@@ -79,7 +86,7 @@ pub(super) struct Streak {
     /// The causes that were logged.
     pub reported: Vec<String>,
     began: Instant,
-    latest: Instant,
+    pub latest: Instant,
     length: usize,
     /// How many of the latest setbacks were closed ports.
     closed_ports: usize,
@@ -108,7 +115,7 @@ impl Streak {
         }
     }
 
-    pub(super) fn add(&mut self, endpoint: &str, setback: Setback, policy: &Policy) {
+    pub(super) fn add(&mut self, endpoint: &str, setback: Setback, endpoints: &Endpoints) {
         let has_connected = self.ended_by == Success::Dial && !self.lacks_connection;
         if has_connected && !self.is_current() {
             *self = Streak::new();
@@ -128,14 +135,14 @@ impl Streak {
 
         let has_failed =
             |name: &&str| *name == endpoint || self.endpoints.iter().any(|it| it == name);
-        self.endpoints = policy
+        self.endpoints = endpoints
             .names()
             .filter(has_failed)
             .map(str::to_owned)
             .collect();
-        let includes_all = self.endpoints.len() == policy.names().count();
+        let includes_all = self.endpoints.len() == endpoints.names().count();
         let is_enough =
-            self.length >= policy.addresses().len() && (self.is_long() || self.has_dial_timeout);
+            self.length >= endpoints.addresses().len() && (self.is_long() || self.has_dial_timeout);
         self.is_outage |= includes_all && (is_enough || setback == Setback::SlowLookup);
     }
 
@@ -169,7 +176,7 @@ impl Streak {
         self.has_dial_timeout
     }
 
-    pub(super) fn has_only_closed_ports(&self, policy: &Policy) -> bool {
-        self.closed_ports >= IMPATIENT_STREAK.max(policy.addresses().len())
+    pub(super) fn has_only_closed_ports(&self, endpoints: &Endpoints) -> bool {
+        self.closed_ports >= IMPATIENT_STREAK.max(endpoints.addresses().len())
     }
 }

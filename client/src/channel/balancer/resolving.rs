@@ -1,102 +1,94 @@
 //! Updates the addresses before a dial: from the profile, SRV records and host names.
 //!
-//! Lookups run on the background runtime, because all runtimes share them and the caller's may
-//! stand still.
+//! With endpoint sync, the members' own client URLs replace the configured endpoints. If all of
+//! those fail, or their cluster is not the primary, the configured ones are tried again too.
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use keystead_lookup::Found;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{sleep, timeout};
 
 use super::Balancer;
 use super::lookups::Fallback;
 use super::outage::Setback;
-use super::policy::HEDGE_DELAY;
 use crate::channel::endpoint::address::Address;
 use crate::channel::endpoint::seeds::Seeds;
 use crate::channel::endpoint::srv::Srv;
-
-/// A short command has ended by then, and so makes no lookups that it does not need.
-const PREFETCH_DELAY: Duration = Duration::from_secs(1);
-/// The longest wait for DNS if there is a fallback, so that a call can try several endpoints.
-const MAX_PATIENCE: Duration = Duration::from_secs(2);
-/// The wait for DNS before a further connection, while the client uses the last answer anyway.
-const CONNECTED_PATIENCE: Duration = Duration::from_millis(50);
+use crate::channel::policy::{Closure, Event, Id, STABLE_AGE, Unreachable};
+use crate::channel::transport::connection::Connection;
+use crate::deadline::capped;
+use crate::options::DIAL_TIMEOUT;
+use crate::settings::DialTimeout;
 
 impl Balancer {
-    /// How long a lookup may delay the next endpoint.
-    pub(super) fn lookup_turn(&self) -> Duration {
-        let budget = self.lease_budget().unwrap_or(Duration::MAX);
-        budget
-            .max(2 * HEDGE_DELAY)
-            .min(self.configured.dial_timeout)
+    /// The current endpoints, as text.
+    pub(in crate::channel) fn names(&self) -> Vec<String> {
+        self.read(|it| it.endpoints().names().map(str::to_owned).collect())
     }
 
-    /// How long a resolver may take before its last answer is used.
-    fn patience(&self) -> Duration {
-        (self.lookup_turn() / 2).min(match self.has_background_connection() {
-            true => CONNECTED_PATIENCE,
-            false => MAX_PATIENCE,
-        })
+    /// The number of endpoints.
+    pub(in crate::channel) fn endpoints(&self) -> usize {
+        self.read(|it| it.endpoints().names().count())
     }
 
-    /// Gives the policy the current addresses of `endpoint`, and returns its choice among them.
-    /// An endpoint whose name does not exist is kept, because that of a pod returns with the pod.
-    pub(super) async fn resolve_host(
-        &self,
-        endpoint: &Address,
-    ) -> io::Result<(Address, Option<Fallback>)> {
-        let Some(host) = endpoint.host_name() else {
-            return Ok((endpoint.clone(), None));
-        };
-        let lookup = self.lookups.clone().host(host.clone(), self.patience());
-        let found = self.tasks.spawn_to_completion(lookup).await??;
-        let chosen = self.state.lock().policy.resolved(endpoint, &found.value);
-        let chosen = chosen.ok_or_else(|| io::Error::other("the name has no address"))?;
-        Ok((chosen, found.is_fallback.then_some(Fallback::Host(host))))
+    /// The number of endpoints that the search for another cluster tries, as far as they are known.
+    pub(in crate::channel) fn reachable_endpoints(&self) -> usize {
+        self.endpoints().max(self.seeds.lock().addresses.len())
     }
 
-    /// Looks up the endpoints that were never dialled, so that a failover does not depend on DNS.
-    pub(super) fn prefetch_hosts(&self) {
-        let hosts = {
-            let state = self.state.lock();
-            let unresolved = state.policy.addresses().filter(|it| it.resolved.is_none());
-            Vec::from_iter(unresolved.filter_map(Address::host_name))
-        };
-        for host in hosts {
-            let lookups = Arc::downgrade(&self.lookups);
-            self.tasks.spawn(async move {
-                sleep(PREFETCH_DELAY).await;
-                lookups.upgrade()?.host(host, Duration::ZERO).await.ok()
-            });
+    /// Replaces the endpoints with those from the member list, and leaves the others. An empty list
+    /// changes nothing.
+    pub(in crate::channel) fn set_members(self: &Arc<Self>, addresses: Vec<Address>) {
+        if addresses.is_empty() {
+            return;
         }
-    }
-
-    /// Replaces the endpoints with the current seeds and their SRV records. Endpoints from the
-    /// member list are kept, and the seeds are added only after all of them have failed. Returns
-    /// the records that are fallbacks.
-    pub(super) async fn resolve_seeds(&self) -> Vec<(Srv, Vec<Address>)> {
-        let mut fallbacks = Vec::new();
-        {
-            let mut state = self.state.lock();
-            let needs_other_cluster = std::mem::take(&mut state.needs_other_cluster);
-            if state.from_member_list && !state.policy.all_unreachable() && !needs_other_cluster {
-                return fallbacks;
+        self.state.lock().from_member_list = true;
+        self.handle(Event::Listed(addresses));
+        let connections = self.state.lock().connections.clone();
+        for (id, connection) in connections {
+            if !self.read(|it| it.endpoints().contains(connection.address())) {
+                self.handle(Event::Closed(id, Closure::Retired));
             }
         }
+        self.prefetch_hosts();
+    }
+
+    pub(in crate::channel) fn current_seeds(&self) -> Seeds {
+        let current = self
+            .profile
+            .as_ref()
+            .and_then(|it| it.endpoints(Seeds::parse));
+        let mut seeds = self.seeds.lock();
+        if let Some(current) = current {
+            *seeds = current;
+        }
+        seeds.clone()
+    }
+
+    /// Gives the policy the current endpoints.
+    pub(super) async fn list(self: Arc<Self>) {
+        let needs_seeds = {
+            let mut state = self.state.lock();
+            std::mem::take(&mut state.needs_other_cluster)
+                || !state.from_member_list
+                || state.policy.endpoints().are_all_unreachable()
+        };
         let Seeds {
             mut addresses,
             services,
-        } = self.current_seeds();
+        } = match needs_seeds {
+            true => self.current_seeds(),
+            false => Seeds::default(),
+        };
 
-        let mut failure = None;
+        let (mut old_records, mut failure) = (Vec::new(), None);
         for service in services {
             match self.resolve_service(&service).await {
                 Some(Ok(found)) => {
                     addresses.extend_from_slice(&found.value);
-                    fallbacks.extend(found.is_fallback.then_some((service, found.value)));
+                    old_records.extend(found.is_fallback.then_some((service, found.value)));
                 }
                 Some(Err(error)) => {
                     tracing::debug!(%error, "an SRV lookup failed");
@@ -107,18 +99,16 @@ impl Balancer {
         }
 
         let mut state = self.state.lock();
+        state.old_records = old_records;
         if state.from_member_list {
-            addresses.splice(0..0, state.policy.addresses().cloned());
+            addresses.splice(0..0, state.policy.endpoints().addresses().cloned());
         }
-        state.replace(addresses);
-        if state.policy.addresses().len() == 0 {
-            state.policy.end_round(Instant::now());
-            drop(state);
-            if let Some((name, error)) = failure {
-                self.record_setback(&name, Setback::of_dial(&error), Some(error.to_string()));
-            }
+        let failure = failure.filter(|_| addresses.is_empty() && !state.policy.is_connected());
+        drop(state);
+        self.handle(Event::Listed(addresses));
+        if let Some((name, error)) = failure {
+            self.record_setback(&name, Setback::of_dial(&error), Some(error.to_string()));
         }
-        fallbacks
     }
 
     /// `None` if a first lookup is slow, because it must not delay the endpoints that are known.
@@ -129,7 +119,7 @@ impl Balancer {
             .service(service.clone(), self.patience());
         let mut lookup = self.tasks.spawn_to_completion(lookup);
         loop {
-            match timeout(self.lookup_turn(), &mut lookup).await {
+            match timeout(2 * self.patience(), &mut lookup).await {
                 Ok(found) => return found.ok(),
                 Err(_) if self.endpoints() > 0 => return None,
                 Err(_) => {
@@ -140,13 +130,84 @@ impl Balancer {
         }
     }
 
-    pub(in crate::channel) fn current_seeds(&self) -> Seeds {
-        let profile = self.configured.profile.as_ref();
-        let current = profile.and_then(|it| it.endpoints(Seeds::parse));
-        let mut seeds = self.configured.seeds.lock();
-        if let Some(current) = current {
-            *seeds = current;
+    /// How long a resolver may take before its last answer is used.
+    fn patience(&self) -> Duration {
+        let longest = self.read(|it| it.session_pace()).unwrap_or(DIAL_TIMEOUT);
+        longest.min(self.dial_timeout.timeout() / 2)
+    }
+
+    /// Returns the address for a dial, and the names whose old answers have led to it. `None` if the
+    /// dial has ended. An endpoint whose name does not exist is kept, because that of a pod returns
+    /// with the pod.
+    pub(super) async fn resolve_host(
+        self: Arc<Self>,
+        id: Id,
+        endpoint: Address,
+    ) -> Option<(Address, Vec<Fallback>)> {
+        let mut records = self.state.lock().old_records.clone();
+        records.retain(|(_, found)| found.iter().any(|it| it.is_same_endpoint(&endpoint)));
+        let mut fallbacks =
+            Vec::from_iter(records.into_iter().map(|(it, _)| Fallback::Service(it)));
+        let Some(host) = endpoint.host_name() else {
+            return Some((endpoint, fallbacks));
+        };
+
+        let lookup = self.lookups.clone().host(host.clone(), self.patience());
+        let mut lookup = self.tasks.spawn_to_completion(lookup);
+        let error = loop {
+            let found = timeout(capped(self.dial_timeout.timeout()), &mut lookup).await;
+            match found.map(|joined| joined?) {
+                Ok(Ok(found)) if found.value.is_empty() => {
+                    break io::Error::other("the name has no address");
+                }
+                Ok(Ok(found)) => {
+                    fallbacks.extend(found.is_fallback.then_some(Fallback::Host(host)));
+                    self.handle(Event::Resolved(id, found.value));
+                    return Some((self.read(|it| it.dialled(id).cloned())?, fallbacks));
+                }
+                Ok(Err(error)) => break error,
+                Err(_)
+                    if self.dial_timeout != DialTimeout::Default
+                        || self.read(|it| it.is_connected()) =>
+                {
+                    break io::Error::new(io::ErrorKind::TimedOut, "no response from DNS");
+                }
+                Err(_) => {
+                    let text = format!("connect to {endpoint}: no response from DNS");
+                    self.record_setback(endpoint.name(), Setback::SlowLookup, Some(text));
+                }
+            }
+        };
+        self.fail_dial(id, &endpoint, Unreachable::NoRoute, &error);
+        None
+    }
+
+    /// Holds up the writes on a new connection until DNS has confirmed its fallbacks.
+    pub(super) fn confirm(&self, connection: &Arc<Connection>, fallbacks: Vec<Fallback>) {
+        let names = connection.confirmation.require(fallbacks.len());
+        for (fallback, may_write) in fallbacks.into_iter().zip(names) {
+            let (lookups, connection) = (self.lookups.clone(), Arc::downgrade(connection));
+            self.tasks
+                .spawn(lookups.recheck(fallback, connection, may_write));
         }
-        seeds.clone()
+    }
+
+    /// Looks up the endpoints that were never dialled, so that a failover does not depend on DNS.
+    /// A short command has ended before that.
+    pub(super) fn prefetch_hosts(&self) {
+        let hosts = self.read(|policy| {
+            let unresolved = policy
+                .endpoints()
+                .addresses()
+                .filter(|it| it.resolved.is_none());
+            Vec::from_iter(unresolved.filter_map(Address::host_name))
+        });
+        for host in hosts {
+            let lookups = Arc::downgrade(&self.lookups);
+            self.tasks.spawn(async move {
+                sleep(STABLE_AGE).await;
+                lookups.upgrade()?.host(host, Duration::ZERO).await.ok()
+            });
+        }
     }
 }

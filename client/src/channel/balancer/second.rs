@@ -7,11 +7,11 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use tokio::task::{AbortHandle, yield_now};
+use tokio::runtime::{self, Handle};
+use tokio::task::yield_now;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::pool::DrivenBy;
-use super::{Balancer, BalancerState};
+use super::{Balancer, Task};
 use crate::channel::transport::connection::Connection;
 
 /// The wake-ups of this many calls cost about as much CPU as a TLS handshake.
@@ -29,11 +29,12 @@ pub(super) struct Callers {
 }
 
 struct Caller {
-    runtime: DrivenBy,
+    runtime: runtime::Id,
     since: Instant,
     calls: u32,
     /// Dials its second connection, and later closes it.
-    task: Option<AbortHandle>,
+    task: Option<Task>,
+    connection: Option<Arc<Connection>>,
 }
 
 impl Balancer {
@@ -43,8 +44,8 @@ impl Balancer {
         self: &Arc<Self>,
         is_for_waiting_thread: bool,
     ) -> Option<Arc<Connection>> {
-        let (runtime, main_driver) = (DrivenBy::current_runtime(), self.main_driver());
-        if runtime == main_driver {
+        let runtime = Handle::current().id();
+        if runtime == self.tasks.executor().io_thread()?.id() {
             return None;
         }
         if is_for_waiting_thread {
@@ -56,72 +57,72 @@ impl Balancer {
         }
 
         let mut state = self.state.lock();
-        state.prune().ok()?;
-        let BalancerState { callers, pool, .. } = &mut *state;
-        if let Some(caller) = callers.count_call(runtime)
-            && let Some(main) = pool.main(main_driver)
-            && !main.confirmation.is_pending()
-        {
-            let task = tokio::spawn(maintain(
-                Arc::downgrade(self),
-                runtime,
-                Arc::downgrade(main),
-            ));
-            caller.task = Some(task.abort_handle());
+        let caller = state.callers.count_call(runtime)?;
+        if !caller.has_earned_connection() {
+            return caller.connection.clone().filter(|it| it.is_open());
         }
-        pool.second(runtime).cloned()
+        caller.calls = 0;
+        let active = state
+            .active()
+            .filter(|it| state.policy.is_connected() && !it.confirmation.is_pending())?;
+        let task = tokio::spawn(maintain(
+            Arc::downgrade(self),
+            runtime,
+            Arc::downgrade(active),
+        ));
+        state.callers.find(runtime)?.task = Some(Task(task.abort_handle()));
+        None
     }
 
-    /// Makes all later calls use the main connection.
+    /// Makes all later calls use the active connection.
     pub(in crate::channel) fn forbid_second_connections(&self) {
-        let BalancerState { callers, pool, .. } = &mut *self.state.lock();
-        callers.must_share = true;
-        for caller in callers.recent.drain(..) {
-            pool.remove_second(caller.runtime);
-        }
+        let callers = &mut self.state.lock().callers;
+        (callers.must_share, callers.recent) = (true, Vec::new());
     }
 
-    /// Dials the address of the main connection.
-    async fn dial_second(&self, runtime: DrivenBy, main: Weak<Connection>) -> Option<()> {
-        let address = main.upgrade()?.address().clone();
+    async fn dial_second(&self, runtime: runtime::Id, active: Weak<Connection>) -> Option<()> {
+        let address = active.upgrade()?.address().clone();
         let dial = self.dialler.dial(&address, || ());
         let second = timeout(KEEPING_PERIOD, dial).await.ok()?.ok()?;
 
         let mut state = self.state.lock();
-        let is_wanted = state.pool.contains(&main.upgrade()?) && !state.callers.must_share;
-        is_wanted.then(|| state.pool.add_second(Arc::new(second), runtime))
-    }
-
-    /// Ends a period, and gives up the second connection unless that had many calls.
-    fn keeps_second(&self, runtime: DrivenBy) -> bool {
-        let mut state = self.state.lock();
-        if state.callers.take_calls(runtime) < MANY_CALLS {
-            state.pool.remove_second(runtime);
+        if state.uses(&active.upgrade()?) && state.policy.is_connected() {
+            state.callers.find(runtime)?.connection = Some(Arc::new(second));
         }
-        state.pool.second(runtime).is_some()
+        Some(())
     }
 }
 
 /// Runs on `runtime`, so it ends with that runtime, as the connection does.
 async fn maintain(
     balancer: Weak<Balancer>,
-    runtime: DrivenBy,
-    main: Weak<Connection>,
+    runtime: runtime::Id,
+    active: Weak<Connection>,
 ) -> Option<()> {
-    balancer.upgrade()?.dial_second(runtime, main).await;
+    balancer.upgrade()?.dial_second(runtime, active).await;
     loop {
         sleep(KEEPING_PERIOD).await;
-        if !balancer.upgrade()?.keeps_second(runtime) {
-            return None;
-        }
+        let balancer = balancer.upgrade()?;
+        let mut state = balancer.state.lock();
+        let caller = state.callers.find(runtime)?;
+        let is_busy = std::mem::take(&mut caller.calls) >= MANY_CALLS;
+        caller.connection.take_if(|it| !is_busy || !it.is_open());
+        caller.connection.as_ref()?;
     }
 }
 
 impl Callers {
-    /// Returns the caller if this call has earned it a second connection.
-    fn count_call(&mut self, runtime: DrivenBy) -> Option<&mut Caller> {
+    pub(super) fn connections(&self) -> impl Iterator<Item = &Arc<Connection>> {
+        self.recent.iter().filter_map(|it| it.connection.as_ref())
+    }
+
+    pub(super) fn drop_connections(&mut self) {
+        self.recent.iter_mut().for_each(|it| it.connection = None);
+    }
+
+    fn count_call(&mut self, runtime: runtime::Id) -> Option<&mut Caller> {
         self.recent.retain(|it| match &it.task {
-            Some(task) => !task.is_finished(),
+            Some(task) => !task.0.is_finished(),
             None => it.since.elapsed() < EARNING_PERIOD,
         });
         if !self.must_share && self.find(runtime).is_none() {
@@ -130,33 +131,23 @@ impl Callers {
                 since: Instant::now(),
                 calls: 0,
                 task: None,
+                connection: None,
             });
         }
 
         let caller = self.find(runtime)?;
         caller.calls = caller.calls.saturating_add(1);
-        if caller.task.is_some() || caller.calls < MANY_CALLS {
-            return None;
-        }
-        caller.calls = 0;
         Some(caller)
     }
 
-    fn take_calls(&mut self, runtime: DrivenBy) -> u32 {
-        self.find(runtime)
-            .map_or(0, |it| std::mem::take(&mut it.calls))
-    }
-
-    fn find(&mut self, runtime: DrivenBy) -> Option<&mut Caller> {
+    fn find(&mut self, runtime: runtime::Id) -> Option<&mut Caller> {
         self.recent.iter_mut().find(|it| it.runtime == runtime)
     }
 }
 
-impl Drop for Caller {
-    fn drop(&mut self) {
-        if let Some(task) = &self.task {
-            task.abort();
-        }
+impl Caller {
+    fn has_earned_connection(&self) -> bool {
+        self.task.is_none() && self.calls >= MANY_CALLS
     }
 }
 
@@ -169,7 +160,8 @@ mod tests {
         for (pause_ms, expected) in [(10, true), (20, false), (600, false)] {
             let (mut callers, mut has_earned) = (Callers::default(), false);
             for _ in 0..10 * MANY_CALLS {
-                has_earned |= callers.count_call(DrivenBy::current_runtime()).is_some();
+                let caller = callers.count_call(Handle::current().id());
+                has_earned |= caller.is_some_and(|it| it.has_earned_connection());
                 sleep(Duration::from_millis(pause_ms)).await;
             }
             assert_eq!(has_earned, expected, "{pause_ms}");

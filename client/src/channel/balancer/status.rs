@@ -21,7 +21,7 @@ impl Balancer {
             return;
         }
         let streak = streak.get_or_insert_with(Streak::new);
-        streak.add(endpoint, setback, policy);
+        streak.add(endpoint, setback, policy.endpoints());
         if let Some(cause) = cause {
             (streak.cause, streak.setback) = (cause, Some(setback));
         }
@@ -54,7 +54,7 @@ impl Balancer {
             return;
         }
         let mut state = self.state.lock();
-        let has_connection = state.pool.iter().any(|it| it.is_open());
+        let has_connection = state.active().is_some_and(|it| it.is_open());
         let Some(streak) = &mut state.streak else {
             return;
         };
@@ -91,7 +91,7 @@ impl Balancer {
             connected: cause.is_none(),
             since: since.unwrap_or(self.created),
             cause: cause.map(str::to_owned),
-            endpoint: state.endpoint.clone(),
+            endpoint: state.latest.clone().map(|(_, endpoint)| endpoint),
             failures: counters.failures.load(Relaxed),
             calls: counters.calls.load(Relaxed),
             reconnections: counters.reconnections.load(Relaxed),
@@ -102,7 +102,7 @@ impl Balancer {
     /// Whether the client lacks a connection, or its latest news of the cluster is bad.
     pub(in crate::channel) fn is_in_doubt(&self) -> bool {
         let state = self.state.lock();
-        state.streak.is_some() || !state.pool.iter().any(|it| it.is_open())
+        state.streak.is_some() || !state.active().is_some_and(|it| it.is_open())
     }
 
     pub(in crate::channel) fn is_in_outage(&self) -> bool {
@@ -126,9 +126,9 @@ impl Balancer {
             .as_ref()
             .filter(|it| it.blocks_calls() || it.lacks_connection);
         let cause = streak.map(|it| it.cause.clone()).or_else(|| {
-            let seeds = self.configured.seeds.lock();
+            let seeds = self.seeds.lock();
             let text = format!("no response from DNS ({})", seeds.services.first()?.name);
-            (state.policy.addresses().len() == 0).then_some(text)
+            (state.policy.endpoints().addresses().len() == 0).then_some(text)
         });
         cause.map(Failure::Unreachable)
     }

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use tokio::time::{Instant, sleep};
 
 use crate::backoff::ATTEMPTS;
-use crate::channel::balancer::Fault;
 use crate::channel::grpc::classification::Classification;
+use crate::channel::policy::{Fault, Need};
 use crate::channel::transport::connection::{Connection, Head};
 use crate::channel::transport::progress::Progress;
-use crate::channel::{Channel, Effect, Failure, frame};
+use crate::channel::{Channel, Effect, Failure, frame, rpc};
 use crate::error::Outcome;
 use crate::telemetry::{self, Failed};
 
@@ -60,12 +60,18 @@ impl Channel {
         message: &Bytes,
         last: &mut Attempt,
     ) -> Result<Bytes, Failure> {
+        // Renewals may be waiting for a login, which is as safe to repeat as they are.
+        let need =
+            match head.path == rpc::AUTHENTICATE.path && self.balancer.login_budget().is_some() {
+                true => Need::Renewal,
+                false => Need::Call,
+            };
         loop {
             let is_first = last.number == 0;
             let second = self.balancer.second_connection(self.is_for_waiting_thread);
             let connection = match second.await {
                 Some(second) => second,
-                None => self.balancer.connection(is_first).await?,
+                None => self.balancer.connection(need, is_first).await?,
             };
             if effect != Effect::Read && connection.confirmation.is_pending() {
                 let cause = format!("no response from DNS ({})", connection.name());
@@ -103,9 +109,7 @@ impl Channel {
 
             let failure = match ended {
                 Ok(response) => {
-                    self.locate(&connection, head.path, &response);
-                    self.balancer
-                        .record_response(&connection, head.path, head.requires_leader);
+                    self.record_response(&connection, head, &response);
                     return Ok(response);
                 }
                 Err(failure) => failure,
@@ -117,17 +121,11 @@ impl Channel {
             if self.may_have_moved(&failure, last) {
                 classification.retryable = true;
                 classification.endpoint_at_fault = true;
-                self.balancer
-                    .eject(&connection, Fault::NotPrimary, &failure.message());
-            } else if classification.endpoint_at_fault {
-                let fault = match failure {
-                    Failure::GoneAway | Failure::Broken(_) => Fault::Interrupted,
-                    _ if failure.is_refused_without_leader() => Fault::Refused,
-                    _ => Fault::Failed,
-                };
-                self.balancer.eject(&connection, fault, &failure.message());
+            }
+            if classification.endpoint_at_fault {
+                self.record_fault(&connection, &failure);
             } else if matches!(failure, Failure::Unsent(_)) {
-                self.balancer.drop_connection(&connection);
+                connection.retire();
             } else if failure.is_from_member()
                 && !classification.retryable
                 && classification.outcome == Outcome::NotApplied
@@ -144,9 +142,12 @@ impl Channel {
             last.failures += 1;
             last.failure = Some(failure);
 
-            // After an ejection, the balancer decides how long to wait.
+            // After a fault, the balancer decides how long to wait. But it trusts a connection again
+            // as soon as another call succeeds there.
             if !classification.endpoint_at_fault {
                 sleep(ATTEMPTS.after(last.failures)).await;
+            } else if last.failures > 1 {
+                sleep(ATTEMPTS.after(1)).await;
             }
         }
     }

@@ -6,15 +6,16 @@ use std::sync::Arc;
 use bytes::Bytes;
 use http::HeaderValue;
 use keystead_proto::etcdserverpb::{AuthenticateRequest, AuthenticateResponse};
+use tokio::runtime::Handle;
 use tokio::time::{sleep, timeout};
 use tonic::Code;
 
 use super::attempts::Attempt;
 use super::auth::{Auth, Token};
-use crate::channel::balancer::HEDGE_DELAY;
 use crate::channel::grpc::classification::Classification;
+use crate::channel::policy::HEDGE_DELAY;
 use crate::channel::transport::connection::Head;
-use crate::channel::{Channel, DrivenBy, Effect, Failure, frame, rpc};
+use crate::channel::{Channel, Effect, Failure, frame, rpc};
 use crate::options::Credentials;
 
 /// How often a call requests a new token before it returns the server's refusal. Every change to
@@ -81,7 +82,7 @@ impl Channel {
         // call.
         let _renewal = if self.is_for_waiting_thread {
             None
-        } else if self.balancer.background() == Some(DrivenBy::current_runtime()) {
+        } else if self.tasks().runtime_id() == Some(Handle::current().id()) {
             Some(auth.background_renewal.lock().await)
         } else {
             Some(auth.renewal.lock().await)

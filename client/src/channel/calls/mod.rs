@@ -2,8 +2,9 @@
 
 pub(super) mod attempts;
 pub(super) mod auth;
+mod evidence;
 pub(super) mod login;
-pub(super) mod rebalance;
+pub(super) mod pacer;
 pub(super) mod status_check;
 pub(super) mod stream;
 pub(super) mod sync;

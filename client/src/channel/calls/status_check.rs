@@ -10,6 +10,7 @@ use keystead_proto::etcdserverpb::LeaseTimeToLiveRequest;
 use tokio::time::{Instant, sleep};
 
 use super::attempts::Attempt;
+use crate::channel::policy::Need;
 use crate::channel::{Channel, Exchange, frame, rpc};
 use crate::connection_status::ConnectionStatus;
 use crate::deadline;
@@ -115,7 +116,7 @@ impl Channel {
 
         let is_quiet = confirmed.is_none_or(|it| it.elapsed() >= MAX_QUIET);
         let is_due = is_quiet || self.balancer.is_in_doubt();
-        if is_due && !self.balancer.is_moving() && !self.is_closed() {
+        if is_due && !self.balancer.read(|it| it.needs(Need::Move)) && !self.is_closed() {
             let channel = Channel {
                 is_for_waiting_thread: false,
                 ..self.clone()

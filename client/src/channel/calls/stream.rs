@@ -8,16 +8,17 @@ use std::time::Duration;
 use bytes::Bytes;
 use h2::SendStream;
 use prost::Message;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::auth::{Auth, Token};
 use crate::channel::Channel;
-use crate::channel::balancer::{Fault, Replacement};
+use crate::channel::balancer::Balancer;
 use crate::channel::grpc::classification::Classification;
 use crate::channel::grpc::failure::Failure;
 use crate::channel::grpc::frame;
+use crate::channel::policy::{Event, Fault, HEDGE_DELAY, Need};
 use crate::channel::rpc::Effect;
-use crate::channel::transport::connection::{RawStream, Responses, StreamSlot};
+use crate::channel::transport::connection::{Connection, Head, RawStream, Responses, StreamSlot};
 use crate::channel::transport::progress::Progress;
 use crate::error::{Error, Result};
 
@@ -47,7 +48,7 @@ impl<Q: Message> Sender<Q> {
 pub(crate) struct Receiver<A> {
     responses: Responses,
     effect: Effect,
-    origin: Origin,
+    origin: Box<Origin>,
     messages: PhantomData<fn() -> A>,
 }
 
@@ -62,27 +63,18 @@ impl<A: Message + Default> Receiver<A> {
         let Origin {
             channel,
             slot,
-            path,
-            requires_leader,
+            head,
             ..
-        } = &self.origin;
+        } = &*self.origin;
         let response = match self.responses.next().await {
             Ok(None) => return Ok(None),
             Ok(Some(message)) => {
-                channel.locate(&slot.connection, path, &message);
-                frame::decode(message)
+                channel.record_response(&slot.connection, head, &message);
+                frame::decode(message).map(Some)
             }
             Err(failure) => Err(failure),
         };
-        match response {
-            Ok(message) => {
-                channel
-                    .balancer
-                    .record_response(&slot.connection, path, *requires_leader);
-                Ok(Some(message))
-            }
-            Err(failure) => Err(self.origin.error(failure, self.effect)),
-        }
+        response.map_err(|failure| self.origin.error(failure, self.effect))
     }
 
     /// Like [`Receiver::next`], however long the message takes to arrive. `None` after silence for
@@ -120,12 +112,21 @@ impl<A> Receiver<A> {
         self.origin.slot.connection.name()
     }
 
-    /// Whether new calls still use the stream's connection.
+    /// Whether all calls since the stream was opened have used its connection.
     pub(crate) fn shares_connection(&self) -> bool {
-        self.origin
-            .channel
-            .balancer
-            .uses(&self.origin.slot.connection)
+        let Origin {
+            channel,
+            slot,
+            tenure,
+            ..
+        } = &*self.origin;
+        tenure.is_some() && *tenure == channel.balancer.tenure(&slot.connection)
+    }
+
+    /// Whether the rest of the client has moved to another connection.
+    pub(crate) fn is_left_behind(&self) -> bool {
+        let Origin { channel, slot, .. } = &*self.origin;
+        channel.balancer.has_replaced(&slot.connection)
     }
 
     /// A stopping member waits for watch and keepalive streams, so their owners must move them when
@@ -151,53 +152,79 @@ impl<A> Receiver<A> {
         }
     }
 
-    /// Makes later calls use a new connection, because this one may be dead: a firewall can drop it
-    /// without notice. They go to another endpoint if there is one.
+    /// Makes later calls prefer another connection, because this one may be dead: a firewall can
+    /// drop it without notice.
     pub(crate) fn eject_endpoint(&self) {
         if !failpoint!(KeepDeadConnection) {
             self.origin.eject(Fault::Silent, "no response");
         }
     }
 
-    /// Undoes [`Receiver::eject_endpoint`] for a stream of a background task, which saves the
-    /// member a handshake.
+    /// Undoes [`Receiver::eject_endpoint`].
     pub(crate) fn reinstate_endpoint(&self) {
-        self.origin
-            .channel
-            .balancer
-            .reinstate(&self.origin.slot.connection);
+        let Origin { channel, slot, .. } = &*self.origin;
+        channel.balancer.report(&slot.connection, Event::Recovered);
     }
 
     /// Makes the next stream use another endpoint, because this one works but is the wrong one for
     /// it.
     pub(crate) fn skip_endpoint(&self) {
         self.origin
-            .eject(Fault::Refused, "it belongs to another cluster");
+            .eject(Fault::WrongCluster, "it belongs to another cluster");
+    }
+}
+
+/// The connection that will replace that of a stream. The stream works until then.
+pub(crate) struct Replacement {
+    balancer: Arc<Balancer>,
+    old: Arc<Connection>,
+}
+
+impl Replacement {
+    /// Waits until the old connection is retired, and another one responds.
+    pub(crate) async fn required(&self) {
+        self.old.retired().await;
+        // Without a pause, a server that greets with GOAWAY would cause a tight loop of dials.
+        sleep(HEDGE_DELAY.saturating_sub(self.old.age())).await;
+        self.balancer.sound_connection(Need::Move).await;
+    }
+
+    /// Waits until there is any better connection for renewals.
+    pub(crate) async fn better(&self) {
+        let Replacement { balancer, old } = self;
+        loop {
+            tokio::select! {
+                biased;
+                () = old.retired() => return self.required().await,
+                () = balancer.disfavoured(old) => balancer.sound_connection(Need::Renewal).await,
+            }
+            if !balancer.prefers(old) {
+                return;
+            }
+        }
     }
 }
 
 /// The connection and the token of a stream.
 pub(crate) struct Origin {
-    pub channel: Box<Channel>,
+    pub channel: Channel,
     pub slot: StreamSlot,
     pub progress: Progress,
-    pub path: &'static str,
-    pub requires_leader: bool,
+    pub head: Head,
+    pub tenure: Option<u64>,
     /// Set when the client has a user.
     pub token: Option<(Arc<Auth>, Token)>,
 }
 
 impl Origin {
     fn error(&self, failure: Failure, effect: Effect) -> Error {
-        let failure = self.channel.balancer.routes.interpret(self.path, failure);
-        if failure.is_refused_by_role() {
-            self.eject(Fault::NotPrimary, &failure.message());
-        } else if Classification::of(&failure, effect).endpoint_at_fault {
-            let fault = match failure.is_refused_without_leader() {
-                true => Fault::Refused,
-                false => Fault::Failed,
-            };
-            self.eject(fault, &failure.message());
+        let failure = self
+            .channel
+            .balancer
+            .routes
+            .interpret(self.head.path, failure);
+        if Classification::of(&failure, effect).endpoint_at_fault {
+            self.channel.record_fault(&self.slot.connection, &failure);
         }
         self.refused(failure, effect)
     }
@@ -235,7 +262,7 @@ pub(crate) fn halves<Q, A>(
     let receiver = Receiver {
         responses: raw.responses,
         effect,
-        origin,
+        origin: Box::new(origin),
         messages: PhantomData,
     };
     (sender, receiver)

@@ -4,8 +4,7 @@ use super::address::Address;
 use super::srv::Srv;
 use crate::error::{Error, Result};
 
-/// At least one address or SRV name.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub(crate) struct Seeds {
     pub addresses: Vec<Address>,
     pub services: Vec<Srv>,

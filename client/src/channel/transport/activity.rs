@@ -27,9 +27,14 @@ pub(crate) struct Activity {
     active: AtomicU32,
     /// Running calls with a single response.
     calls: AtomicU32,
-    ended: AtomicBool,
+    /// Set at the end: whether a call or stream was running.
+    ended: OnceLock<bool>,
+    carries_renewals: AtomicBool,
+    /// The client has no connection that works better.
+    pub is_last_resort: AtomicBool,
     is_retired: AtomicBool,
-    retired: Notify,
+    /// Notified when it ends or is retired.
+    changed: Notify,
     driver: OnceLock<AbortHandle>,
 }
 
@@ -56,6 +61,16 @@ impl Activity {
     /// Whether the server may owe a response.
     pub(super) fn awaits_response(&self) -> bool {
         self.wrote_last.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
+    }
+
+    pub(super) fn record_renewals(&self) {
+        self.carries_renewals.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether only the end of the connection would make its users fail over. A late renewal moves
+    /// the streams by itself, but not a unary call.
+    pub(super) fn depends_on_pings(&self) -> bool {
+        !self.carries_renewals.load(Ordering::Relaxed) || self.calls.load(Ordering::Relaxed) > 0
     }
 
     pub(super) fn record_sent(&self, bytes: usize) {
@@ -87,7 +102,8 @@ impl Activity {
     }
 
     pub(super) fn end(&self) {
-        self.ended.store(true, Ordering::Release);
+        let _ = self.ended.set(self.is_in_use());
+        self.changed.notify_waiters();
     }
 
     pub(super) fn set_driver(&self, task: AbortHandle) {
@@ -102,22 +118,29 @@ impl Activity {
     }
 
     pub(super) fn has_ended(&self) -> bool {
-        self.ended.load(Ordering::Acquire)
+        self.ended.get().is_some()
+    }
+
+    pub(super) fn has_ended_in_use(&self) -> bool {
+        self.ended.get() == Some(&true)
     }
 
     pub(super) fn retire(&self) {
         self.is_retired.store(true, Ordering::Release);
-        self.retired.notify_waiters();
+        self.changed.notify_waiters();
     }
 
     pub(super) fn is_retired(&self) -> bool {
         self.is_retired.load(Ordering::Acquire)
     }
 
-    pub(super) async fn retired(&self) {
-        let retired = self.retired.notified();
-        if !self.is_retired() {
-            retired.await;
+    pub(super) async fn until(&self, has_happened: fn(&Activity) -> bool) {
+        loop {
+            let changed = self.changed.notified();
+            if has_happened(self) {
+                return;
+            }
+            changed.await;
         }
     }
 

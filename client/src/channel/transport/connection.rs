@@ -1,5 +1,5 @@
 //! One HTTP/2 connection to one endpoint, and single attempts at calls on it. It never retries or
-//! ejects an endpoint: it returns a [`Failure`], and `mod.rs` decides what to do.
+//! ejects an endpoint: it returns a [`Failure`], and its caller decides what to do.
 
 use std::future::poll_fn;
 use std::sync::Arc;
@@ -20,12 +20,15 @@ use super::progress::Progress;
 use crate::channel::endpoint::address::Address;
 use crate::channel::grpc::failure::Failure;
 use crate::channel::grpc::frame::{self, Deframer};
+use crate::channel::grpc::rpc;
 
 /// The metadata key for the authentication token. etcd also accepts `authorization`, but its
 /// grpc-proxy forwards only this one.
 const TOKEN: HeaderName = HeaderName::from_static("token");
 /// etcd's metadata key for calls that a member without a leader must refuse.
 const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+/// Lets a Keystead member close the connection when it needs room for another client.
+const SPARE: HeaderName = HeaderName::from_static("keystead-spare");
 
 /// An established connection, which may have ended since.
 pub(crate) struct Connection {
@@ -37,6 +40,11 @@ pub(crate) struct Connection {
     /// The number of [`StreamSlot`]s.
     reserved: AtomicUsize,
     responded: AtomicBool,
+    /// A response is no news to the balancer, so it takes no lock.
+    pub(crate) is_settled: AtomicBool,
+    /// A fault has been reported since the balancer last gave it to a caller.
+    pub(crate) is_ejected: AtomicBool,
+    pub(crate) is_spare: AtomicBool,
     /// Sent until a call has been completed. A member remembers it for the connection.
     user_agent: Option<HeaderValue>,
 }
@@ -73,6 +81,9 @@ impl Connection {
             established: Instant::now(),
             reserved: AtomicUsize::new(0),
             responded: AtomicBool::new(false),
+            is_settled: AtomicBool::new(false),
+            is_ejected: AtomicBool::new(false),
+            is_spare: AtomicBool::new(false),
             user_agent,
         }
     }
@@ -105,7 +116,37 @@ impl Connection {
     }
 
     pub(crate) async fn retired(&self) {
-        self.activity.retired().await;
+        self.activity.until(Activity::is_retired).await;
+    }
+
+    /// Returns when it takes no more calls. The future does not keep it open.
+    pub(crate) fn closed(&self) -> impl Future<Output = ()> + use<> {
+        let activity = self.activity.clone();
+        async move { activity.until(|it| it.has_ended() || it.is_retired()).await }
+    }
+
+    /// While no other connection works, closing this one early would only cost a handshake.
+    pub(crate) fn set_last_resort(&self, is_last_resort: bool) {
+        self.activity
+            .is_last_resort
+            .store(is_last_resort, Ordering::Relaxed);
+    }
+
+    pub(crate) fn has_ended_in_use(&self) -> bool {
+        self.activity.has_ended_in_use()
+    }
+
+    /// Whether anything responds to a health check, even with an error. An HTTP/2 ping would not do,
+    /// because etcd closes connections that ping while they are idle.
+    pub(crate) async fn responds(&self) -> bool {
+        let head = Head {
+            path: "/grpc.health.v1.Health/Check",
+            requires_leader: false,
+            token: None,
+        };
+        let request = Bytes::from_static(&[0; frame::PREFIX_BYTES]);
+        let response = self.unary(&head, request, &mut false, None).await;
+        matches!(response, Ok(_) | Err(Failure::Status { .. }))
     }
 
     /// Closes the connection, which fails its calls and streams.
@@ -193,6 +234,9 @@ impl Connection {
         let (response, send) = requests
             .send_request(self.request(head), false)
             .map_err(unsent)?;
+        if head.path == rpc::LEASE_KEEP_ALIVE.path {
+            self.activity.record_renewals();
+        }
         if let Some(progress) = &progress {
             progress.use_connection(&self.activity);
         }
@@ -221,6 +265,9 @@ impl Connection {
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/grpc"));
         if head.requires_leader {
             headers.insert(HAS_LEADER, HeaderValue::from_static("true"));
+        }
+        if self.is_spare.load(Ordering::Relaxed) {
+            headers.insert(SPARE, HeaderValue::from_static("true"));
         }
         if let Some(token) = &head.token {
             headers.insert(TOKEN, token.clone());

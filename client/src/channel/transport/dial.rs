@@ -55,7 +55,7 @@ pub(crate) struct Dialler {
     pub keepalive: Keepalive,
     pub ping_backoff: PingBackoff,
     pub encryption: Encryption,
-    pub cluster_check: Arc<ClusterCheck>,
+    pub cluster_check: ClusterCheck,
     pub sink: Sink,
     pub user_agent: Option<HeaderValue>,
 }

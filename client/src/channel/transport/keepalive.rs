@@ -4,7 +4,7 @@
 //! connection is closed and its calls fail. Idle connections are not pinged, because etcd closes
 //! connections that ping without running calls.
 //!
-//! Any round trip proves as much as a ping, so a connection that carries regular renewals is pinged
+//! Any round trip proves as much as a ping, so a connection that carries regular requests is pinged
 //! only when one of them gets no response.
 
 use std::pin::Pin;
@@ -28,10 +28,6 @@ const TICK: Duration = Duration::from_millis(250);
 /// A connection is pinged only after this much silence, so calls with quick responses cause no
 /// pings.
 const SILENCE: Duration = Duration::from_secs(1);
-/// A server that needs longer for a ping is busy. For [`BUSY_PERIOD`] it is pinged only after a
-/// whole interval of silence, because a ping for each slow response would keep it overloaded.
-const SLOW_PONG: Duration = Duration::from_millis(600);
-const BUSY_PERIOD: Duration = Duration::from_secs(60);
 /// A check that is this late means that the process itself was paused, so the silence does not
 /// count.
 const PAUSE: Duration = Duration::from_secs(2);
@@ -170,6 +166,8 @@ impl Driver {
                 reads: self.activity.reads(),
                 round_trips: self.activity.round_trips(),
                 awaits_response: self.activity.awaits_response(),
+                depends_on_pings: self.activity.depends_on_pings(),
+                is_last_resort: self.activity.is_last_resort.load(Ordering::Relaxed),
                 in_use: self.activity.is_in_use(),
                 ponged: self.liveness.is_pinged() && pings.poll_pong(context).is_ready(),
             };
@@ -241,6 +239,8 @@ struct Observation {
     reads: u64,
     round_trips: u64,
     awaits_response: bool,
+    depends_on_pings: bool,
+    is_last_resort: bool,
     in_use: bool,
     ponged: bool,
 }
@@ -270,7 +270,6 @@ struct Liveness {
     /// When the unanswered ping was sent.
     pinged: Option<Instant>,
     last_ping: Option<Instant>,
-    busy_until: Instant,
 }
 
 impl Liveness {
@@ -285,7 +284,6 @@ impl Liveness {
             quiet_for: None,
             pinged: None,
             last_ping: None,
-            busy_until: now,
         }
     }
 
@@ -309,14 +307,12 @@ impl Liveness {
         }
         self.last_check = now;
 
-        if let Some(pinged) = self.pinged.take_if(|_| observation.ponged)
-            && now - pinged > SLOW_PONG
-        {
-            self.busy_until = now + BUSY_PERIOD;
-        }
+        self.pinged.take_if(|_| observation.ponged);
         if let Some(pinged) = self.pinged {
             let unheard = now - pinged.max(self.silent_since);
-            return if unheard >= keepalive.timeout {
+            let is_kept = observation.is_last_resort
+                && now - self.silent_since < keepalive.interval.saturating_add(keepalive.timeout);
+            return if unheard >= keepalive.timeout && !is_kept {
                 Next::GiveUp
             } else {
                 Next::Wait
@@ -340,7 +336,7 @@ impl Liveness {
                 return Next::Wait;
             }
         }
-        let is_suspect = silence >= SILENCE && now >= self.busy_until;
+        let is_suspect = silence >= SILENCE && observation.depends_on_pings;
         if due && (is_suspect || silence >= keepalive.interval) {
             self.pinged = Some(now);
             self.last_ping = Some(now);
@@ -389,6 +385,8 @@ mod tests {
             reads: 0,
             round_trips: 0,
             awaits_response: false,
+            depends_on_pings: true,
+            is_last_resort: false,
             in_use: true,
             ponged: false,
         }
@@ -441,9 +439,9 @@ mod tests {
     }
 
     #[test]
-    fn renewals_replace_pings_until_one_gets_no_response() {
+    fn regular_requests_replace_pings_until_one_gets_no_response() {
         let (begin, secs) = (Instant::now(), Duration::from_secs);
-        // A renewal leaves every 3 s. The server dies after the one at 27 s.
+        // A request leaves every 3 s. The server dies after the one at 27 s.
         let results = run(&mut Liveness::new(begin), begin, secs(34), |at| {
             let responses = 1 + at.as_secs().min(27) / 3;
             Observation {
@@ -457,24 +455,27 @@ mod tests {
     }
 
     #[test]
-    fn after_a_slow_pong_only_a_whole_interval_of_silence_causes_a_ping() {
+    fn with_renewals_only_a_whole_interval_of_silence_causes_a_ping() {
         let (begin, secs) = (Instant::now(), Duration::from_secs);
         // Data arrives every 3 s, until the server dies after 30 s.
         let results = run(&mut Liveness::new(begin), begin, secs(39), |at| {
             Observation {
                 reads: at.as_secs().min(30) / 3,
-                ponged: at == secs(3),
+                depends_on_pings: false,
                 ..silent()
             }
         });
-        assert_eq!(
-            results,
-            [
-                (secs(1), Next::Ping),
-                (secs(36), Next::Ping),
-                (secs(39), Next::GiveUp)
-            ]
-        );
+        assert_eq!(results, [(secs(36), Next::Ping), (secs(39), Next::GiveUp)]);
+    }
+
+    #[test]
+    fn the_last_connection_is_kept_for_a_whole_interval_and_the_timeout() {
+        let (begin, secs) = (Instant::now(), Duration::from_secs);
+        let results = run(&mut Liveness::new(begin), begin, secs(9), |_| Observation {
+            is_last_resort: true,
+            ..silent()
+        });
+        assert_eq!(results, [(secs(1), Next::Ping), (secs(9), Next::GiveUp)]);
     }
 
     #[test]

@@ -11,7 +11,7 @@ pub(crate) mod http1;
 pub(crate) mod in_memory;
 pub(super) mod keepalive;
 pub(super) mod progress;
-pub(super) mod race;
+mod race;
 mod socket;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 pub(super) mod tls;

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use super::SITE_SIZE;
@@ -20,14 +21,37 @@ pub(super) struct Costs {
     pub cpus: [Resource; 2],
     /// Its unit is a byte.
     pub link: Resource,
-    /// Each member computes one handshake at a time. The last is the proxy's.
-    pub handshakes: [tokio::sync::Mutex<()>; 2 * SITE_SIZE + 1],
+    /// One for each member. The last is the proxy's.
+    pub handshakes: [HandshakeQueue; 2 * SITE_SIZE + 1],
 }
 
 impl Costs {
     /// `None` stands for the proxy, which runs at the first site.
     pub(super) fn cpu(&self, member: Option<usize>) -> &Resource {
         &self.cpus[member.unwrap_or(0) / SITE_SIZE]
+    }
+}
+
+/// Computes one handshake at a time, the newest first, as a member does.
+#[derive(Default)]
+pub(super) struct HandshakeQueue(watch::Sender<Vec<u64>>);
+
+/// A place in the queue, whose first entry is being served.
+struct Place<'a>(&'a HandshakeQueue, u64);
+
+impl HandshakeQueue {
+    pub(super) async fn turn(&self) -> impl Sized {
+        let place = Place(self, fastrand::u64(..));
+        self.0
+            .send_modify(|all| all.insert(all.len().min(1), place.1));
+        drop(self.0.subscribe().wait_for(|all| all[0] == place.1).await);
+        place
+    }
+}
+
+impl Drop for Place<'_> {
+    fn drop(&mut self) {
+        self.0.0.send_modify(|all| all.retain(|it| *it != self.1));
     }
 }
 

@@ -2,6 +2,7 @@
 //! All members share one store, so it models who serves a call, and not replication.
 
 use std::collections::HashMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use tonic::Code;
 
 use super::SITE_SIZE;
 use super::costs::Costs;
+use crate::connection_status::Counters;
 use crate::simulation::server::Shared;
 use crate::simulation::store::{Refusal, Store};
 use crate::{Client, ConnectOptions, Credentials};
@@ -71,8 +73,11 @@ pub(super) struct State {
     pub listed: Vec<usize>,
     /// How often the renewals or logins of each client, by its endpoint, went to a silent member.
     pub silent_picks: HashMap<String, usize>,
-    /// The same for its dials.
-    pub silent_dials: HashMap<String, usize>,
+    /// The member that has got the last call of each client, apart from probes.
+    pub in_use: HashMap<String, usize>,
+    pub counters: Vec<Arc<Counters>>,
+    /// What the member list says.
+    pub is_single_member: bool,
     pub primary_site: Option<usize>,
     pub leader: Option<usize>,
     pub proxy: Proxy,
@@ -93,6 +98,8 @@ pub(super) struct State {
     pub dials: usize,
     /// The dials that were not refused.
     pub accepted: usize,
+    /// Those for which a member has computed a TLS handshake.
+    pub handshakes: usize,
 }
 
 impl Deployment {
@@ -107,17 +114,28 @@ impl Deployment {
             credentials: (self.login == Login::Password).then(|| Credentials::new("app", "secret")),
             ..ConnectOptions::new((0..endpoints).map(|number| format!("{number}.{id}.invalid")))
         };
-        Client::lazy(options).expect("it is valid")
+        let client = Client::lazy(options).expect("it is valid");
+        self.record(|state| state.counters.push(client.channel().counters().clone()));
+        client
     }
 
     /// How many renewals and logins of `client` went to a silent member.
     pub(super) fn silent_picks(&self, client: &Client) -> usize {
-        count_of(client, &self.state.borrow().silent_picks)
+        let (endpoints, state) = (client.current_options().endpoints, self.state.borrow());
+        endpoints
+            .iter()
+            .filter_map(|it| state.silent_picks.get(it))
+            .sum()
     }
 
-    /// How many dials of `client` went to a silent member.
-    pub(super) fn silent_dials(&self, client: &Client) -> usize {
-        count_of(client, &self.state.borrow().silent_dials)
+    /// Those of all clients.
+    pub(super) fn lost_sessions(&self) -> usize {
+        let state = self.state.borrow();
+        state
+            .counters
+            .iter()
+            .map(|it| it.lost_sessions.load(Relaxed) as usize)
+            .sum()
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut State)) {
@@ -163,11 +181,6 @@ impl Deployment {
     }
 }
 
-fn count_of(client: &Client, by_endpoint: &HashMap<String, usize>) -> usize {
-    let endpoints = client.current_options().endpoints;
-    endpoints.iter().filter_map(|it| by_endpoint.get(it)).sum()
-}
-
 impl State {
     pub(super) fn pick(&self) -> Option<usize> {
         fastrand::choice(&self.listed).copied()
@@ -178,7 +191,9 @@ impl State {
             health: [Health::Up; 2 * SITE_SIZE],
             listed: Vec::from_iter(0..SITE_SIZE),
             silent_picks: HashMap::new(),
-            silent_dials: HashMap::new(),
+            in_use: HashMap::new(),
+            counters: Vec::new(),
+            is_single_member: false,
             primary_site: Some(0),
             leader: Some(0),
             proxy: Proxy::Up,
@@ -192,6 +207,7 @@ impl State {
             connections: Vec::new(),
             dials: 0,
             accepted: 0,
+            handshakes: 0,
         }
     }
 

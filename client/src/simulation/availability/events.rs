@@ -21,6 +21,10 @@ pub(super) enum Event {
     RollingUpgrade,
     LostFollower(Health),
     LostLeader(Health),
+    /// The members cannot reach each other for three seconds, and then elect a leader.
+    QuorumLoss,
+    /// All members restart at once, and then elect a leader.
+    FullRestart,
     MemberReplacement,
     /// The old certificates are revoked too, which closes all connections at once.
     CertificateRenewal,
@@ -29,13 +33,15 @@ pub(super) enum Event {
 }
 
 impl Event {
-    const ALL: [Event; 10] = [
+    const ALL: [Event; 12] = [
         Event::RollingRestart,
         Event::RollingUpgrade,
         Event::LostFollower(Health::Down),
         Event::LostFollower(Health::Silent),
         Event::LostLeader(Health::Down),
         Event::LostLeader(Health::Silent),
+        Event::QuorumLoss,
+        Event::FullRestart,
         Event::MemberReplacement,
         Event::CertificateRenewal,
         Event::Switchover,
@@ -70,6 +76,19 @@ impl Event {
                 sleep(ELECTION).await;
                 deployment.elect(1);
                 unlist_late(deployment, 0).await;
+            }
+            Event::QuorumLoss => {
+                deployment.change(|state| state.leader = None);
+                sleep(secs(3) + ELECTION / 4).await;
+                deployment.elect(1);
+            }
+            Event::FullRestart => {
+                deployment.change(|state| state.leader = None);
+                for (health, time) in [(Health::Down, secs(1)), (Health::Up, ELECTION)] {
+                    (0..SITE_SIZE).for_each(|member| deployment.set_health(member, health));
+                    sleep(time).await;
+                }
+                deployment.elect(1);
             }
             Event::MemberReplacement => {
                 deployment.set_health(1, Health::Down);

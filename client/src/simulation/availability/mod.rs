@@ -33,9 +33,8 @@ const WAN: Duration = Duration::from_millis(60);
 /// No client outlasts unlimited bad luck: the guarantee ends when a gRPC proxy gives its renewals
 /// to a silent member this often. A test below bounds the losses from that.
 const BAD_LUCK: usize = 5;
-/// How many dials in a row a load balancer may give to a silent member, at the round trip [`WAN`].
-/// One more has a chance of 3^-8 for each client of that member.
-const UNLUCKY_DIALS: usize = 7;
+/// The time in which a session gets its spare, even after a fault and with all of its attempts.
+const SPARE_SEARCH: Duration = Duration::from_secs(560);
 
 /// A client with one of each long-lived object.
 struct Application {
@@ -88,12 +87,29 @@ impl Application {
     }
 }
 
+/// Waits until each client has had two connections for a second.
+async fn until_spares(deployment: &Deployment) {
+    let have_spares = || {
+        let members = (0..SITE_SIZE).map(Some).chain([None]);
+        let open: usize = members.map(|it| deployment.connections(it).len()).sum();
+        open == 2 * deployment.state.borrow().counters.len()
+    };
+    let mut checks = 0;
+    for _ in 0..SPARE_SEARCH.as_secs() * 4 {
+        sleep(Duration::from_millis(250)).await;
+        checks = if have_spares() { checks + 1 } else { 0 };
+        if checks > 4 {
+            return;
+        }
+    }
+}
+
 async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
     let clients = Vec::from_iter((0..clients).map(|_| deployment.client()));
     let starts = clients.iter().enumerate();
     let starts = starts.map(|(number, client)| Application::start(client.clone(), number));
     let applications = Result::<Vec<_>>::from_iter(join_all(starts).await).expect("it is healthy");
-    sleep(secs(2)).await;
+    until_spares(deployment).await;
     let keys = || deployment.shared.store.borrow().keys.clone();
     let mut before = keys();
 
@@ -104,7 +120,10 @@ async fn outlast(deployment: &Deployment, event: Event, clients: usize) {
     let (mut after, mut survivors) = (keys(), Vec::new());
     for (number, (client, application)) in clients.iter().zip(applications).enumerate() {
         let has_lost = client.connection_status().lost_sessions > 0;
-        if has_lost && deployment.silent_picks(client) >= BAD_LUCK {
+        if has_lost
+            && deployment.topology == Topology::GrpcProxy
+            && deployment.silent_picks(client) >= BAD_LUCK
+        {
             println!("client {number} lost a session to bad luck");
             for keys in [&mut before, &mut after] {
                 keys.retain(|key, _| !Application::owns(number, key));
@@ -205,19 +224,53 @@ fn a_new_client_connects_in_spite_of_slow_dns_and_dropped_ipv6() {
 }
 
 #[test]
-fn a_holder_outlasts_a_load_balancer_that_keeps_picking_a_silent_member() {
+fn a_holder_with_a_spare_outlasts_a_load_balancer_that_always_picks_a_silent_member() {
     for seed in (seed()..).take(20) {
         with_seed(seed, async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
             deployment.change(|state| state.listed = vec![0]);
-            let client = deployment.client();
-            let guard = client.lock("x").lock().await.expect("it is free");
-            sleep(millis(7000)).await;
+            let guard = deployment
+                .client()
+                .lock("x")
+                .lock()
+                .await
+                .expect("it is free");
+            deployment.change(|state| state.listed = vec![1]);
+            sleep(secs(5) + millis(7000)).await;
 
-            deployment.set_health(0, Health::Silent);
-            while guard.held() && deployment.silent_dials(&client) < UNLUCKY_DIALS {
-                sleep(Duration::from_millis(10)).await;
-            }
+            deployment.change(|state| (state.listed, state.health[0]) = (vec![0], Health::Silent));
+            sleep(secs(15)).await;
+            assert!(guard.held(), "seed {seed}");
+            assert_eq!(deployment.state.borrow().dials, 2);
+        });
+    }
+}
+
+#[test]
+fn a_holder_without_a_spare_gets_past_a_member_that_stalls_and_then_freezes() {
+    const UNLUCKY_DIALS: usize = 3;
+    for seed in (seed()..).take(20) {
+        with_seed(seed, async {
+            let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
+            deployment.change(|state| state.listed = vec![0]);
+            let guard = deployment
+                .client()
+                .lock("x")
+                .lock()
+                .await
+                .expect("it is free");
+            let stall_for = async |dials| {
+                deployment.change(|state| (state.dials, state.health[0]) = (0, Health::Silent));
+                while guard.held() && deployment.state.borrow().dials < dials {
+                    sleep(Duration::from_millis(10)).await;
+                }
+            };
+            sleep(millis(30_000)).await;
+            stall_for(1).await;
+            deployment.set_health(0, Health::Up);
+            sleep(secs(1)).await;
+
+            stall_for(UNLUCKY_DIALS).await;
             deployment.change(|state| state.listed = vec![1]);
             sleep(secs(10)).await;
             assert!(guard.held(), "seed {seed}");
@@ -230,24 +283,18 @@ fn a_hundred_holders_behind_one_address_outlast_a_silent_member() {
     in_virtual_time(async {
         let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
         let lock = async |number| {
-            let client = deployment.client();
-            let guard = client.lock(format!("locks/{number}")).lock().await;
-            (client, guard.expect("it is free"))
+            let lock = deployment.client().lock(format!("locks/{number}"));
+            lock.lock().await.expect("it is free")
         };
-        let mut holders = join_all((0..100).map(lock)).await;
+        let _guards = join_all((0..100).map(lock)).await;
 
-        for member in (0..3).cycle().take(6) {
+        for member in 0..if is_long() { SITE_SIZE } else { 1 } {
+            until_spares(&deployment).await;
             deployment.set_health(member, Health::Silent);
             sleep(secs(12)).await;
             deployment.set_health(member, Health::Up);
-            for (client, _) in holders.extract_if(.., |(_, guard)| !guard.held()) {
-                let dials = deployment.silent_dials(&client);
-                assert!(dials > UNLUCKY_DIALS, "a lock was lost after {dials} dials");
-            }
-            deployment.change(|state| state.silent_dials.clear());
+            assert_eq!(deployment.lost_sessions(), 0);
         }
-        // About 300 holders are displaced, so 0.05 are that unlucky, and three in one of 60,000 runs.
-        assert!(holders.len() >= 98, "{} locks are left", holders.len());
     });
 }
 
@@ -282,8 +329,10 @@ fn resolvers_leave_streams_for_keepalives_and_calls() {
             let client = deployment.client();
             let resolvers = join_all((0..resolvers).map(|_| client.resolve("api"))).await;
             let guard = client.lock("x").lock().await.expect("it is free");
-            sleep(secs(11)).await;
+            // Before the search for a spare.
+            sleep(Duration::from_millis(1500)).await;
             assert_eq!(deployment.state.borrow().dials, connections);
+            sleep(secs(10)).await;
 
             Event::ProxyRestart.happen(&deployment).await;
             sleep(secs(11)).await;
@@ -308,12 +357,14 @@ fn a_late_renewal_counts_when_no_new_connection_can_be_made() {
         let lock = deployment.client().lock("x");
         let guard = lock.lock().await.expect("it is free");
         deployment.change(|state| state.accepts_connections = false);
+        // The first renewal is due after about 3 s, and late after 5 s.
         for (health, time) in [(Health::Silent, secs(2)), (Health::Up, secs(30))] {
             sleep(secs(2)).await;
             (0..3).for_each(|member| deployment.set_health(member, health));
             sleep(time).await;
         }
-        assert!(deployment.state.borrow().dials > 1, "no renewal was late");
+        // The search for a spare accounts for at most six.
+        assert!(deployment.state.borrow().dials > 7, "no renewal was late");
         assert!(guard.held());
     });
 }
@@ -355,6 +406,7 @@ fn without_a_leader_dials_back_off_and_serializable_reads_do_not_wait() {
             hasty.range(read).await.expect("it needs no leader");
         }
         let dials = deployment.state.borrow().dials;
-        assert!(dials < 250, "{dials} dials in a minute");
+        // One for each member, and from 14 s on those of the backoff: after 4 s, 6 s, and then 8 s.
+        assert!(dials <= 3 + 7, "{dials} dials in a minute");
     });
 }

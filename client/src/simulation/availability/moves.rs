@@ -8,16 +8,17 @@ use tokio::time::{sleep, timeout};
 
 use super::deployment::{Deployment, Health, Login, Topology};
 use super::events::{Event, drain};
-use super::{Application, SITE_SIZE, WAN, network};
+use super::{Application, SITE_SIZE, WAN, network, until_spares};
 use crate::simulation::{in_virtual_time, secs};
 use crate::{Client, KeyRange, Notice, Watch};
 
-/// The number of connections of each member of the first site.
+/// The number of clients that use each member of the first site.
 fn spread(deployment: &Deployment) -> [usize; SITE_SIZE] {
-    std::array::from_fn(|member| deployment.connections(Some(member)).len())
+    let in_use = &deployment.state.borrow().in_use;
+    std::array::from_fn(|member| in_use.values().filter(|it| **it == member).count())
 }
 
-/// The member of the only client; `None` is the proxy.
+/// The member of the only client.
 fn member_in_use(deployment: &Deployment) -> Option<usize> {
     spread(deployment).iter().position(|it| *it > 0)
 }
@@ -27,16 +28,22 @@ fn dials(deployment: &Deployment) -> usize {
 }
 
 /// Fails if an application can notice `event`, during which a key changes after each `interval`.
-/// Returns the dials during the event.
+/// Returns the dials during the event. A client with a session begins with a spare.
 async fn unnoticed(
     deployment: &Deployment,
+    has_session: bool,
     interval: Duration,
     event: impl Future<Output = ()>,
 ) -> usize {
-    let client = deployment.client();
-    let application = Application::start(client.clone(), 0)
-        .await
-        .expect("it is healthy");
+    let (client, mut application) = (deployment.client(), None);
+    if has_session {
+        application = Some(
+            Application::start(client.clone(), 0)
+                .await
+                .expect("it is healthy"),
+        );
+        until_spares(deployment).await;
+    }
     let event = async {
         sleep(secs(2)).await;
         let before = dials(deployment);
@@ -48,7 +55,7 @@ async fn unnoticed(
         dials = event => dials,
         () = observe(deployment, &client, interval) => unreachable!(),
     };
-    assert!(application.guard.held() && application.leadership.held());
+    assert!(application.is_none_or(|it| it.guard.held() && it.leadership.held()));
     dials
 }
 
@@ -70,13 +77,13 @@ async fn observe(deployment: &Deployment, client: &Client, interval: Duration) {
 }
 
 #[test]
-fn a_drain_costs_one_dial_however_slow_and_interrupts_nothing() {
+fn a_drain_costs_one_dial_however_slow_or_none_with_a_spare_and_interrupts_nothing() {
     for topology in [
         Topology::MemberList,
         Topology::ChangingName,
         Topology::OneAddress,
     ] {
-        for delay in [secs(0), secs(9)] {
+        for (has_session, delay) in [(false, secs(0)), (false, secs(9)), (true, secs(9))] {
             in_virtual_time(async {
                 let deployment = network::deploy(topology, Login::Password, WAN);
                 let event = async {
@@ -90,7 +97,8 @@ fn a_drain_costs_one_dial_however_slow_and_interrupts_nothing() {
                     drained.await.expect("the client closes its connection");
                     deployment.set_health(member, Health::Down);
                 };
-                assert_eq!(unnoticed(&deployment, WAN, event).await, 1, "{topology:?}");
+                let dials = unnoticed(&deployment, has_session, WAN, event).await;
+                assert_eq!(dials, usize::from(!has_session), "{topology:?}");
             });
         }
     }
@@ -98,7 +106,8 @@ fn a_drain_costs_one_dial_however_slow_and_interrupts_nothing() {
 
 #[test]
 fn a_move_gets_past_a_silent_member_and_returns_if_no_other_works() {
-    for health in [Health::Silent, Health::Down] {
+    let healths = [Health::Silent, Health::Down];
+    for (health, has_session) in healths.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::MemberList, Login::Certificate, WAN);
             let event = async {
@@ -110,7 +119,9 @@ fn a_move_gets_past_a_silent_member_and_returns_if_no_other_works() {
                 sleep(secs(16)).await;
                 assert_eq!(old.strong_count(), 0);
             };
-            assert_eq!(unnoticed(&deployment, secs(1), event).await, 3);
+            let dials = unnoticed(&deployment, has_session, secs(1), event).await;
+            // A session goes on to look for its next spare.
+            assert!(dials == 3 || has_session, "{dials}");
         });
     }
 }
@@ -134,7 +145,7 @@ fn a_server_that_refuses_connections_after_its_goaway_renews_leases_until_it_res
         deployment.set_health(member, Health::Down);
         deployment.change(|state| state.accepts_connections = true);
         sleep(Duration::from_millis(500)).await;
-        assert!(guard.held() && member_in_use(&deployment).is_some());
+        assert!(guard.held() && member_in_use(&deployment) != Some(member));
     });
 }
 
@@ -170,6 +181,9 @@ fn clients_spread_out_again_after_a_rolling_restart() {
             // Their renewals would take most of the test's time.
             drop(guards);
             sleep(REBALANCING).await;
+            for client in &clients {
+                client.get("k").await.expect("it is healthy");
+            }
             let after = spread(&deployment);
             println!("{topology:?}: {before:?}, then {restarted:?}, then {after:?}");
             assert!((0..SITE_SIZE).all(|it| before[it].abs_diff(after[it]) <= tolerance));
@@ -179,17 +193,21 @@ fn clients_spread_out_again_after_a_rolling_restart() {
 
 #[test]
 fn the_return_to_the_first_member_interrupts_nothing() {
-    in_virtual_time(async {
-        let deployment = network::deploy(Topology::MemberList, Login::Password, WAN);
-        let event = async {
-            let before = spread(&deployment);
-            drain(&deployment, member_in_use(&deployment)).await;
-            deployment.change(|state| state.tokens.fill(Vec::new()));
-            sleep(secs(305)).await;
-            assert_eq!(spread(&deployment), before);
-        };
-        assert_eq!(unnoticed(&deployment, secs(1), event).await, 2);
-    });
+    for has_session in [false, true] {
+        in_virtual_time(async {
+            let deployment = network::deploy(Topology::MemberList, Login::Password, WAN);
+            let event = async {
+                let before = spread(&deployment);
+                drain(&deployment, member_in_use(&deployment)).await;
+                deployment.change(|state| state.tokens.fill(Vec::new()));
+                sleep(secs(310)).await;
+                assert_eq!(spread(&deployment), before);
+            };
+            // With a session, the first move uses the spare, and each is followed by a new one.
+            let dials = unnoticed(&deployment, has_session, secs(1), event).await;
+            assert!(dials == 2 || has_session && dials <= 3, "{dials}");
+        });
+    }
 }
 
 #[test]

@@ -7,7 +7,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use keystead_proto::etcdserverpb::{AuthenticateResponse, LeaseRevokeResponse, ResponseHeader};
+use keystead_proto::etcdserverpb::{
+    AuthenticateResponse, LeaseRevokeResponse, Member, MemberListResponse, ResponseHeader,
+};
 use prost::Message as _;
 use tokio::io::{
     AsyncReadExt as _, AsyncWriteExt as _, DuplexStream, ReadHalf, WriteHalf, duplex, split,
@@ -28,6 +30,8 @@ use crate::simulation::server;
 use crate::simulation::store::Refusal;
 
 const PIPE_BYTES: usize = 1 << 16;
+/// How long a stream that requires a leader outlives it: three election timeouts, as in etcd.
+const LEADERLESS_STREAM: Duration = Duration::from_secs(3);
 const PASSWORD_CHECK: Duration = Duration::from_millis(100);
 
 /// Starts a healthy deployment, which becomes the network of this thread.
@@ -106,11 +110,7 @@ impl Deployment {
         if is_down || state.proxy == Proxy::Down || !state.accepts_connections {
             return Err(io::ErrorKind::ConnectionRefused.into());
         }
-        let is_silent = member.is_some_and(|it| state.health[it] == Health::Silent);
         drop(state);
-        if is_silent {
-            self.record(|state| *state.silent_dials.entry(endpoint.to_owned()).or_default() += 1);
-        }
 
         let (client, server, upstream) = pipe(
             self.round_trip / 2,
@@ -120,18 +120,19 @@ impl Deployment {
         let (this, endpoint) = (self.clone(), endpoint.to_owned());
         tokio::spawn(async move {
             tokio::select! {
-                _ = this.run_on(member, this.serve(&endpoint, member, server, upstream)) => {}
+                _ = this.run_on(member, false, this.serve(&endpoint, member, server, upstream)) => {}
                 () = this.until(|state| state.proxy == Proxy::Down) => {}
             }
         });
         Ok(client)
     }
 
-    /// Runs `work`, except while `member` is silent and after it went down. `None` stands for the
-    /// proxy.
+    /// Runs `work`, except while `member` is silent or lacks a needed leader, and after it went
+    /// down. `None` stands for the proxy.
     async fn run_on(
         &self,
         member: Option<usize>,
+        needs_leader: bool,
         work: impl Future<Output = Option<()>>,
     ) -> Option<()> {
         let (mut work, mut state) = (pin!(work), self.state.subscribe());
@@ -140,10 +141,11 @@ impl Deployment {
             if health == Health::Down {
                 return None;
             }
+            let waits = needs_leader && state.borrow().leader.is_none();
             tokio::select! {
                 biased;
                 _ = state.changed() => {}
-                ended = &mut work, if health == Health::Up => return ended,
+                ended = &mut work, if health == Health::Up && !waits => return ended,
             }
         }
     }
@@ -160,11 +162,12 @@ impl Deployment {
         sleep(delay + self.round_trip * handshakes + self.round_trip / 2).await;
         if self.login != Login::None {
             let _turn = self.costs.handshakes[member.unwrap_or(2 * SITE_SIZE)]
-                .lock()
+                .turn()
                 .await;
             if upstream.is_finished() {
                 return None;
             }
+            self.record(|state| state.handshakes += 1);
             // In steps, between which the member serves its connections.
             for _ in 0..HANDSHAKE_UNITS {
                 self.costs.cpu(member).consume(1).await;
@@ -197,9 +200,26 @@ impl Deployment {
         if let Some(refusal) = refusal(&self.state.borrow()) {
             return rpc.end(refusal);
         }
+        if !rpc.headers.contains_key("keystead-spare") {
+            self.record(|state| _ = state.in_use.insert(endpoint[1..].to_owned(), member));
+        }
+        let needs_leader = method == "LeaseKeepAlive" || (requires_leader && method != "Watch");
+        let is_refused = async {
+            while refusal(&self.state.borrow()).is_none() {
+                self.until(|state| refusal(state).is_some()).await;
+                if self
+                    .state
+                    .borrow()
+                    .refusal(member, &method, false)
+                    .is_none()
+                {
+                    sleep(LEADERLESS_STREAM).await;
+                }
+            }
+        };
         tokio::select! {
-            ended = self.run_on(Some(member), self.call(member, rpc)) => ended,
-            () = self.until(|state| refusal(state).is_some()) => None,
+            ended = self.run_on(Some(member), needs_leader, self.call(member, rpc)) => ended,
+            () = is_refused => None,
         }
     }
 
@@ -213,6 +233,10 @@ impl Deployment {
         rpc.suffix = LeaseRevokeResponse { header }.encode_to_vec();
         if rpc.method == "Authenticate" {
             return self.log_in(member, rpc).await;
+        }
+        if rpc.method == "MemberList" && self.state.borrow().is_single_member {
+            let members = vec![Member::default()];
+            return rpc.finish(framed(&MemberListResponse { header, members }));
         }
         if let Some(token) = rpc.headers.get("token") {
             let token: usize = token.to_str().ok()?.parse().ok()?;

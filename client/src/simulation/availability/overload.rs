@@ -3,6 +3,7 @@
 //! Invariants, for clients with default settings:
 //! - At up to 80 % utilisation, registrations and caches recover after each event, with bounded
 //!   dials and bytes.
+//! - At that load, the loss of one member costs no session.
 //! - At 50 %, a rolling restart costs no session, and about one dial for each move.
 //! - Data arrives over a link of any speed, and is sent once.
 
@@ -15,7 +16,7 @@ use tokio::time::{Instant, sleep};
 
 use super::deployment::{Deployment, Health, Login, Topology};
 use super::events::Event;
-use super::{WAN, network};
+use super::{WAN, network, until_spares};
 use crate::simulation::{SETTLE, in_virtual_time, millis, secs};
 use crate::{Endpoint, KeyRange, Kind, Notice, Scan, Watch};
 
@@ -29,6 +30,7 @@ const MAX_BYTES_PER_CLIENT: usize = 10_000;
 struct Cost {
     /// Those that reached a member.
     dials: usize,
+    handshakes: usize,
     reconnections: usize,
     lost_sessions: usize,
 }
@@ -51,13 +53,16 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
 
     // The CPU becomes so slow that the load of a calm period uses `percent` of it.
     let (costs, period) = (&deployment.costs, secs(12));
-    sleep(secs(2)).await;
+    sleep(secs(5)).await;
+    if !deployment.state.borrow().is_single_member {
+        until_spares(deployment).await;
+    }
     costs.cpus[0].take_count();
     sleep(period).await;
     let time = period * percent / 100 / costs.cpus[0].take_count();
     costs.cpus.iter().for_each(|it| it.set_time_per_unit(time));
     costs.link.take_count();
-    deployment.change(|state| state.accepted = 0);
+    deployment.change(|state| (state.accepted, state.handshakes) = (0, 0));
 
     event.await;
     deployment.shared.write(|store| store.set("api/key", ""));
@@ -65,12 +70,11 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
     let counters = || applications.iter().map(|(.., counters)| counters);
     let cost = || Cost {
         dials: dials(),
+        handshakes: deployment.state.borrow().handshakes,
         reconnections: counters()
             .map(|it| it.reconnections.load(Relaxed) as usize)
             .sum(),
-        lost_sessions: counters()
-            .map(|it| it.lost_sessions.load(Relaxed) as usize)
-            .sum(),
+        lost_sessions: deployment.lost_sessions(),
     };
     loop {
         let before = cost();
@@ -98,8 +102,9 @@ async fn recover(deployment: &Deployment, percent: u32, event: impl Future<Outpu
         costs.link.take_count() as usize / CLIENTS,
     );
     println!(
-        "calm after {:?}, with {dials} dials and {bytes} bytes each",
-        ended.elapsed() - period
+        "calm after {:?}, with {dials} dials and {bytes} bytes each; {} sessions lost",
+        ended.elapsed() - period,
+        deployment.lost_sessions()
     );
     assert!(dials <= MAX_DIALS_PER_CLIENT && bytes <= MAX_BYTES_PER_CLIENT);
     cost()
@@ -120,7 +125,14 @@ fn a_busy_cluster_recovers_from_every_event() {
             println!("{topology:?}, {login:?}, {event:?}");
             in_virtual_time(async {
                 let deployment = network::deploy(topology, login, WAN);
-                recover(&deployment, 80, event.happen(&deployment)).await;
+                let cost = recover(&deployment, 80, event.happen(&deployment)).await;
+                // The free CPU suffices for the clients of one member to move, but not for handshakes.
+                let uses_spares = topology != GrpcProxy
+                    && matches!(
+                        event,
+                        Event::LostFollower(_) | Event::LostLeader(_) | Event::MemberReplacement
+                    );
+                assert!(cost.lost_sessions <= if uses_spares { 0 } else { 2 * CLIENTS });
             });
         }
     }
@@ -138,21 +150,27 @@ fn a_rolling_restart_at_half_load_costs_no_session_and_one_dial_per_move() {
 }
 
 #[test]
-fn the_restart_or_pause_of_a_busy_member_costs_few_dials() {
-    for (health, percent, max_dials) in [
-        (Health::Down, 50, 2),
-        (Health::Down, 80, 5),
-        (Health::Silent, 80, 5),
-    ] {
+fn a_brief_loss_of_the_quorum_costs_no_session_and_at_most_the_third_connection() {
+    in_virtual_time(async {
+        let deployment = network::deploy(Topology::MemberList, Login::Certificate, WAN);
+        let cost = recover(&deployment, 30, Event::QuorumLoss.happen(&deployment)).await;
+        assert!(cost.lost_sessions == 0 && cost.handshakes <= CLIENTS);
+    });
+}
+
+#[test]
+fn the_restart_or_pause_of_a_busy_member_costs_about_one_handshake_per_client() {
+    for (health, percent) in [(Health::Down, 50), (Health::Down, 80), (Health::Silent, 80)] {
         in_virtual_time(async {
             let deployment = network::deploy(Topology::OneAddress, Login::Certificate, WAN);
-            deployment.change(|state| state.listed = vec![0]);
+            deployment.change(|state| (state.listed, state.is_single_member) = (vec![0], true));
             let event = async {
                 deployment.set_health(0, health);
                 sleep(secs(3)).await;
                 deployment.set_health(0, Health::Up);
             };
-            assert!(recover(&deployment, percent, event).await.dials / CLIENTS <= max_dials);
+            let cost = recover(&deployment, percent, event).await;
+            assert!(cost.handshakes < 2 * CLIENTS && cost.lost_sessions <= 2 * CLIENTS);
         });
     }
 }
@@ -184,10 +202,10 @@ fn slow_responses_do_not_separate_the_probes_of_a_watch_from_renewals() {
         sleep(SETTLE).await;
         deployment.costs.cpus[0].take_count();
 
-        // Renewals are between 3 and 3.33 s apart.
+        // Renewals are between 3 and 3.33 s apart, and the probes of the spare at least 40 s.
         sleep(secs(600)).await;
         let packets = deployment.costs.cpus[0].take_count();
-        assert!((180..=200).contains(&packets), "{packets}");
+        assert!((180..=215).contains(&packets), "{packets}");
     });
 }
 

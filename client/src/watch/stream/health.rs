@@ -101,6 +101,9 @@ impl WatchStream {
         let silent_since = stream.responses.silent_since(stream.last_received);
         if silent_since > stream.last_received {
             self.delay.continues("a large message is arriving slowly");
+        } else if stream.responses.is_left_behind() {
+            // Only between messages, so that a move discards no transfer.
+            return Err(End::Moved);
         }
 
         if stream.check.is_some() {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep_until};
 use super::open_stream::{OpenStream, checked, due};
 use super::progress_order::responses_follow_events;
 use super::{StreamHandle, closed};
+use crate::backoff::ATTEMPTS;
 use crate::channel::{DEMOTED, Effect, Failure, Pacer, rpc};
 use crate::error::{Error, Kind};
 use crate::header::Header;
@@ -99,14 +100,14 @@ pub(super) enum End {
     /// The watches need a new stream immediately: the watch of a dedicated stream must be created
     /// again, or a watch was denied with an old token.
     Recreate,
-    /// The connection is retired, and its replacement is open.
+    /// Another connection has replaced that of the stream.
     Moved,
 }
 
 impl WatchStream {
     pub(super) fn new(handle: Arc<StreamHandle>) -> WatchStream {
         WatchStream {
-            pacer: handle.channel.pacer(),
+            pacer: Pacer::new(ATTEMPTS),
             handle,
             slots: HashMap::new(),
             queue: VecDeque::new(),
@@ -233,7 +234,7 @@ impl WatchStream {
         let handle = self.handle.clone();
         let mut timer = pin!(sleep_until(Instant::now()));
         let replacement = stream.responses.replacement();
-        let mut replaced = pin!(replacement.ready());
+        let mut replaced = pin!(replacement.required());
         loop {
             if let Some(end) = self.create(stream) {
                 return end;
@@ -263,7 +264,10 @@ impl WatchStream {
                     }
                 }
                 () = &mut replaced => return End::Moved,
-                in_order = &mut stream.version, if stream.progress_in_order.is_none() => {
+                // A member that refuses the stream is not asked for its version too.
+                in_order = &mut stream.version,
+                    if stream.progress_in_order.is_none() && self.failure.is_none() =>
+                {
                     stream.progress_in_order = Some(in_order);
                 }
                 () = handle.progress_requested.notified(),

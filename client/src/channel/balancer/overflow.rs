@@ -1,0 +1,95 @@
+//! Finds room for a stream.
+//!
+//! Servers and proxies limit the concurrent streams of a connection, often to 100, and a watch
+//! occupies its stream for as long as it runs. Watches therefore get only half of the active
+//! connection, and then *overflow connections* to the same address.
+
+use std::sync::{Arc, Weak};
+
+use tokio::time::{sleep, timeout};
+use tonic::Code;
+
+use super::Balancer;
+use crate::channel::grpc::failure::Failure;
+use crate::channel::policy::{Fault, HEDGE_DELAY, Need, PATIENCE};
+use crate::channel::transport::connection::{Connection, StreamSlot};
+
+/// Enough for 25,000 caches behind a proxy that allows 100 streams, and well below the usual limit
+/// of open files.
+const MAX_OVERFLOW_CONNECTIONS: usize = 256;
+
+impl Balancer {
+    /// Like [`Balancer::connection`], with room for a stream.
+    ///
+    /// # Errors
+    /// Also if all connections are full, and there may be no more.
+    pub(in crate::channel) async fn stream_slot(
+        self: &Arc<Self>,
+        need: Need,
+    ) -> Result<StreamSlot, Failure> {
+        loop {
+            let changed = self.changed.notified();
+            let active = self.connection(need, false).await?;
+            let share = match need {
+                Need::Renewal => active.max_streams().saturating_sub(1),
+                _ => active.max_streams() / 2,
+            };
+            match active
+                .reserve(share)
+                .map(Ok)
+                .or_else(|| self.overflow(active))
+            {
+                Some(reserved) => return reserved,
+                None => changed.await,
+            }
+        }
+    }
+
+    /// `None` while another connection is being dialled.
+    fn overflow(self: &Arc<Self>, active: Arc<Connection>) -> Option<Result<StreamSlot, Failure>> {
+        let mut state = self.state.lock();
+        state.overflow.retain(|it| it.is_open());
+        let reserve = |it: &Arc<Connection>| it.reserve(it.max_streams().max(1));
+        if let Some(slot) = state.overflow.iter().find_map(reserve) {
+            return Some(Ok(slot));
+        }
+        if state.overflow.len() >= MAX_OVERFLOW_CONNECTIONS {
+            return Some(Err(Failure::Status {
+                code: Code::ResourceExhausted,
+                message: format!(
+                    "too many requests: {} allows {} streams per connection, and the client's \
+                     {MAX_OVERFLOW_CONNECTIONS} additional connections are full",
+                    active.name(),
+                    active.max_streams()
+                ),
+            }));
+        }
+        if state.overflow_dial.is_none() && state.uses(&active) {
+            state.overflow_dial = Some(self.spawn(dial(Arc::downgrade(self), active)));
+        }
+        None
+    }
+}
+
+async fn dial(balancer: Weak<Balancer>, active: Arc<Connection>) -> Option<()> {
+    let dialler = balancer.upgrade()?.dialler.clone();
+    let dialled = timeout(PATIENCE, dialler.dial(active.address(), || ())).await;
+    let dialled = dialled.unwrap_or_else(|elapsed| Err(elapsed.into()));
+    if let Err(error) = &dialled {
+        // Another member may have room.
+        balancer
+            .upgrade()?
+            .eject(&active, Fault::Failed, &error.to_string());
+        sleep(HEDGE_DELAY).await;
+    }
+
+    let balancer = balancer.upgrade()?;
+    let mut state = balancer.state.lock();
+    if state.uses(&active) {
+        state.overflow.extend(dialled.map(Arc::new));
+        state.overflow_dial = None;
+    }
+    drop(state);
+    balancer.changed.notify_waiters();
+    Some(())
+}

@@ -1,0 +1,396 @@
+//! The policy's rules, one at a time, and its invariants under random events.
+
+use std::collections::{BTreeSet, HashSet};
+use std::net::SocketAddr;
+
+use super::*;
+
+const TTL: Duration = Duration::from_secs(10);
+
+/// A policy whose actions succeed or fail at once.
+struct Script {
+    policy: Policy,
+    /// The member behind an address. `None` is a closed port.
+    member_at: fn(&Address) -> Option<u64>,
+    /// What a host name resolves to.
+    found: Vec<SocketAddr>,
+    dialled: Vec<(Instant, Address)>,
+}
+
+fn address(number: u64) -> Address {
+    Address::parse(&format!("m{number}")).expect("it is valid")
+}
+
+fn own_member(address: &Address) -> Option<u64> {
+    address.name()[1..].parse().ok()
+}
+
+fn secs(count: u64) -> Duration {
+    Duration::from_secs(count)
+}
+
+fn dual_stack() -> Vec<SocketAddr> {
+    let texts = ["[::1]:1", "[::2]:1", "10.0.0.1:1", "10.0.0.2:1"];
+    texts.map(|it| it.parse().expect("it is valid")).into()
+}
+
+impl Script {
+    fn new(endpoints: u64, member_at: fn(&Address) -> Option<u64>) -> Script {
+        let addresses = (0..endpoints).map(address).collect();
+        Script {
+            policy: Policy::new(addresses, DialTimeout::Default, Instant::now()),
+            member_at,
+            found: dual_stack()[..1].into(),
+            dialled: Vec::new(),
+        }
+    }
+
+    /// A client that has had a session for ten seconds.
+    fn holder(endpoints: u64, member_at: fn(&Address) -> Option<u64>) -> Script {
+        let mut script = Script::new(endpoints, member_at);
+        script.call();
+        script.tell(Event::Began(Need::Session(TTL)));
+        script.pass(secs(10));
+        script
+    }
+
+    fn tell(&mut self, event: Event) {
+        for action in self.policy.handle(event, self.policy.now) {
+            match action {
+                Action::List => self.tell(Event::Listed(
+                    self.policy.endpoints.addresses().cloned().collect(),
+                )),
+                Action::Dial(id, _) => self.dial(id),
+                Action::Ping(id) => self.tell(Event::Ponged(id)),
+                Action::Probe(id) => self.tell(Event::Probed(
+                    id,
+                    self.member(id).map_or(Probe::Failed, Probe::Serves),
+                )),
+                Action::ReportTimeout(..) | Action::Close(_) => {}
+            }
+        }
+    }
+
+    fn dial(&mut self, id: Id) {
+        self.tell(Event::Resolved(id, self.found.clone()));
+        let address = self.policy.dialled(id).expect("it runs").clone();
+        self.dialled.push((self.policy.now, address.clone()));
+        if (self.member_at)(&address).is_none() {
+            return self.tell(Event::DialFailed(id, Unreachable::ClosedPort));
+        }
+        self.tell(Event::Accepted(id));
+        self.tell(Event::Connected(id));
+    }
+
+    fn member(&self, id: Id) -> Option<Member> {
+        let id = (self.member_at)(&self.policy.open[self.policy.position(id)?].address)?;
+        Some(Member { cluster: 1, id })
+    }
+
+    fn active(&self) -> Id {
+        self.policy.active().expect("it has a connection").0
+    }
+
+    fn call(&mut self) {
+        self.tell(Event::Began(Need::Call));
+        self.tell(Event::Ended(Need::Call));
+        self.tell(Event::Responded(
+            self.active(),
+            Proof::IsPrimary,
+            self.member(self.active()),
+        ));
+    }
+
+    fn pass(&mut self, time: Duration) {
+        let end = self.policy.now + time;
+        while let Some(tick) = self.policy.next_tick.filter(|it| *it <= end) {
+            self.policy.now = tick;
+            self.tell(Event::Tick);
+        }
+        self.policy.now = end;
+    }
+
+    /// Every member refuses ten calls a second. Returns the number of dials.
+    fn lose_leader_for(&mut self, time: Duration) -> usize {
+        self.dialled.clear();
+        self.tell(Event::Began(Need::Call));
+        for _ in 0..time.as_millis() / 100 {
+            self.tell(Event::Failed(self.active(), Fault::NoLeader));
+            self.pass(Duration::from_millis(100));
+        }
+        self.tell(Event::Ended(Need::Call));
+        self.dialled.len()
+    }
+}
+
+#[test]
+fn only_a_session_that_lasts_has_a_spare() {
+    let mut script = Script::new(3, own_member);
+    script.call();
+    script.pass(secs(600));
+    script.tell(Event::Began(Need::Session(TTL)));
+    script.pass(Duration::from_millis(1999));
+    assert_eq!(script.dialled.len(), 1);
+
+    script.pass(secs(600));
+    assert_eq!((script.dialled.len(), script.policy.open.len()), (2, 2));
+    assert_ne!(script.policy.open[1].member, script.policy.active_member());
+
+    script.tell(Event::Ended(Need::Session(TTL)));
+    script.pass(secs(48));
+    assert_eq!(
+        (script.policy.open.len(), script.policy.next_tick),
+        (1, None)
+    );
+}
+
+#[test]
+fn the_search_for_a_spare_ends_where_only_one_member_can_be_reached() {
+    let same_member = Script::holder(1, |_| Some(0));
+    let closed_ports = Script::holder(3, |it| own_member(it).filter(|it| *it == 0));
+    for mut script in [same_member, closed_ports] {
+        script.pass(secs(600));
+        assert_eq!(
+            (script.policy.open.len(), script.policy.next_tick),
+            (1, None)
+        );
+    }
+}
+
+#[test]
+fn a_crash_moves_the_client_to_its_spare_and_the_next_one_comes_later() {
+    let mut script = Script::holder(3, own_member);
+    let spare = script.policy.open[1].id;
+    script.tell(Event::Closed(script.active(), Closure::Broken));
+    assert_eq!(script.policy.choose(Need::Renewal, false), Some(spare));
+    assert_eq!(
+        script.policy.choose(Need::Call, true),
+        None,
+        "it may be dead"
+    );
+
+    assert_eq!(script.lose_leader_for(Duration::from_millis(900)), 0);
+    script.call();
+    script.pass(secs(58));
+    assert_eq!((script.active(), script.dialled.len()), (spare, 0));
+    script.pass(secs(400));
+    assert_eq!(script.policy.open.len(), 2);
+}
+
+#[test]
+fn a_silent_connection_to_the_only_reachable_member_gets_another_at_once() {
+    let mut script = Script::holder(3, |it| own_member(it).filter(|it| *it == 0));
+    script.tell(Event::Failed(script.active(), Fault::Silent));
+    script.tell(Event::Began(Need::Renewal));
+    assert!(script.policy.is_connected());
+}
+
+#[test]
+fn a_missing_leader_costs_one_handshake_for_each_member() {
+    let mut script = Script::holder(3, own_member);
+    assert_eq!(script.lose_leader_for(secs(13)), 1);
+    assert_eq!(script.policy.open.len(), 3);
+}
+
+#[test]
+fn behind_a_load_balancer_refusing_connections_are_replaced_at_the_pace_of_the_backoff() {
+    let mut script = Script::holder(1, |_| Some(0));
+    assert!((3..=8).contains(&script.lose_leader_for(secs(3))));
+    script.lose_leader_for(secs(30));
+    assert!((4..=8).contains(&script.lose_leader_for(secs(64))));
+}
+
+#[test]
+fn every_endpoint_is_tried_before_any_is_tried_again_and_standbys_last() {
+    let mut script = Script::new(6, |_| None);
+    for standby in [0, 2, 4].map(address) {
+        script
+            .policy
+            .endpoints
+            .update(&standby, |it| it.is_wrong_cluster = true);
+    }
+    script.tell(Event::Began(Need::Call));
+    let members = Vec::from_iter(script.dialled.iter().filter_map(|(_, it)| own_member(it)));
+    assert_eq!(HashSet::<_>::from_iter(&members).len(), 6);
+    assert!(members.iter().map(|it| it % 2).eq([1, 1, 1, 0, 0, 0]));
+}
+
+#[test]
+fn the_clients_of_a_failed_member_spread_over_the_others() {
+    let moves = (0..500).map(|_| {
+        let mut script = Script::new(3, own_member);
+        script.call();
+        script.tell(Event::Closed(script.active(), Closure::Broken));
+        script.pass(secs(60));
+        script.call();
+        [0, 1].map(|index| own_member(&script.dialled[index].1))
+    });
+    let moves = HashSet::<_>::from_iter(moves);
+    assert!(moves.len() == 6 && moves.iter().all(|[from, to]| from != to));
+}
+
+#[test]
+fn a_goaway_leads_to_the_others_then_back_and_last_to_a_silent_endpoint() {
+    let mut script = Script::new(3, |it| own_member(it).filter(|it| *it == 0));
+    script.call();
+    let silent = script
+        .policy
+        .endpoints
+        .all
+        .iter_mut()
+        .find(|it| it.address.name() == "m2");
+    silent.expect("it is listed").record.unanswered = Some(script.policy.now);
+    script.member_at = |_| None;
+    script.dialled.clear();
+    script.tell(Event::Closed(script.active(), Closure::Retired));
+    script.tell(Event::Began(Need::Move));
+    assert!(
+        script
+            .dialled
+            .iter()
+            .map(|(_, it)| it.name())
+            .eq(["m1", "m0", "m2"])
+    );
+}
+
+#[test]
+fn in_a_rolling_restart_a_client_moves_to_the_member_that_has_restarted() {
+    for _ in 0..20 {
+        let mut script = Script::holder(3, own_member);
+        for _ in 0..2 {
+            script.tell(Event::Closed(script.active(), Closure::Retired));
+            script.call();
+            script.pass(secs(20));
+        }
+        assert_eq!(script.policy.open[0].address, script.dialled[0].1);
+    }
+}
+
+#[test]
+fn the_addresses_of_a_name_are_tried_in_random_order_with_alternating_families() {
+    let firsts = (0..100).map(|_| {
+        let mut script = Script::new(1, |_| None);
+        script.found = dual_stack();
+        script.tell(Event::Began(Need::Call));
+        let dialled = Vec::from_iter(script.dialled.iter().filter_map(|(_, it)| it.resolved));
+        assert!(
+            dialled
+                .iter()
+                .map(SocketAddr::is_ipv4)
+                .eq([false, true, false, true])
+        );
+        assert_eq!(script.policy.endpoints.names().count(), 1);
+        dialled[0]
+    });
+    assert_eq!(firsts.collect::<HashSet<_>>().len(), 2);
+}
+
+#[test]
+fn a_refusal_at_one_address_does_not_hide_the_handshake_error_at_another() {
+    let mut endpoints = Script::new(1, own_member).policy.endpoints;
+    endpoints.resolve(&address(0), &dual_stack());
+    let [ipv6, ipv4] = [0, 3].map(|it| address(0).at(dual_stack()[it]));
+    endpoints.update(&ipv4, |it| it.unreachable = Some(Unreachable::Handshake));
+    assert!(endpoints.is_explained_by(&ipv4, Unreachable::Handshake));
+    assert!(!endpoints.is_explained_by(&ipv6, Unreachable::ClosedPort));
+}
+
+#[test]
+fn pauses_between_failed_dials_grow_to_what_the_sessions_can_afford() {
+    for (need, limit) in [(Need::Call, secs(2)), (Need::Session(TTL), TTL / 20)] {
+        let mut script = Script::new(1, |_| None);
+        script.tell(Event::Began(need));
+        script.tell(Event::Began(Need::Call));
+        script.pass(secs(60));
+        let pauses = Vec::from_iter(script.dialled.windows(2).map(|it| it[1].0 - it[0].0));
+        assert!(pauses[0] <= Duration::from_millis(25));
+        assert!(
+            pauses[12..]
+                .iter()
+                .all(|it| (limit / 2..=limit).contains(it)),
+            "{pauses:?}"
+        );
+    }
+}
+
+/// An event about a recent dial or connection.
+fn random_event(policy: &Policy) -> Event {
+    fn any<T, const N: usize>(all: [T; N]) -> T {
+        fastrand::choice(all).expect("it is not empty")
+    }
+    let open = fastrand::choice(&policy.open).map_or(policy.last_id, |it| it.id);
+    let dial = fastrand::choice(&policy.dials).map_or(policy.last_id, |it| it.id);
+    let need = any([Need::Call, Need::Renewal, Need::Move, Need::Session(TTL)]);
+    let member = Member {
+        cluster: 1,
+        id: fastrand::u64(..3),
+    };
+    any([
+        Event::Tick,
+        if policy.needs(need) {
+            Event::Ended(need)
+        } else {
+            Event::Began(need)
+        },
+        Event::Listed(policy.endpoints.addresses().cloned().collect()),
+        Event::Accepted(dial),
+        any([
+            Event::Connected(dial),
+            Event::DialFailed(dial, Unreachable::NoRoute),
+        ]),
+        any([Event::Ponged(open), Event::Recovered(open), Event::Stopped]),
+        Event::Probed(
+            open,
+            any([Probe::Serves(member), Probe::WrongCluster, Probe::Failed]),
+        ),
+        Event::Responded(open, any([Proof::Responds, Proof::IsPrimary]), Some(member)),
+        any([
+            Event::Failed(open, any([Fault::Silent, Fault::Failed])),
+            Event::Failed(open, any([Fault::NoLeader, Fault::WrongCluster])),
+            Event::Closed(
+                open,
+                any([Closure::Idle, Closure::Broken, Closure::Retired]),
+            ),
+        ]),
+    ])
+}
+
+#[test]
+fn no_order_of_events_exceeds_a_limit_leaks_a_connection_or_strands_a_call() {
+    for seed in (keystead_harness::seed()..).take(60) {
+        println!("seed {seed}");
+        fastrand::seed(seed);
+        let hosts = (0..=seed % 6).flat_map(|it| Address::parse(&format!("10.0.0.{it}")));
+        let mut policy = Policy::new(hosts.collect(), DialTimeout::Default, Instant::now());
+        let mut running = BTreeSet::new();
+        for _ in 0..1000 {
+            let event = random_event(&policy);
+            let (is_fault, before) = (matches!(event, Event::Failed(_, _)), policy.active());
+            let now = policy.now + Duration::from_millis(1 << fastrand::u8(..15));
+            for action in policy.handle(event, now) {
+                match action {
+                    Action::Dial(id, _) => assert!(running.insert(id)),
+                    Action::Close(id) => assert!(running.remove(&id)),
+                    Action::Ping(id) | Action::Probe(id) => {
+                        assert!(running.contains(&id) && policy.dialled(id).is_none());
+                    }
+                    Action::List | Action::ReportTimeout(..) => {}
+                }
+            }
+
+            assert_eq!(running.len(), policy.open.len() + policy.dials.len());
+            assert!(policy.open.len() <= MAX_CONNECTIONS);
+            assert!(!is_fault || before.is_none_or(|(id, _)| running.contains(&id)));
+            for address in policy.endpoints.addresses() {
+                let dials = policy.dials.iter().filter(|it| it.address == *address);
+                let handshakes = dials.filter(|it| it.stage == dialling::Stage::Handshaking);
+                assert!(
+                    handshakes.count() <= 1 + usize::from(policy.endpoints.may_be_load_balancers())
+                );
+            }
+            let will_act =
+                policy.next_tick > Some(now) || matches!(policy.listing, Listing::Requested);
+            assert!(will_act || policy.is_connected() || !policy.needs(Need::Call));
+        }
+    }
+}
