@@ -24,13 +24,16 @@ class Holders:
         self.process = process
         self.states = [""] * clients
         self.losses = 0
+        self.losers: set[str] = set()
         threading.Thread(target=self.follow, daemon=True).start()
 
     def follow(self) -> None:
         assert self.process.stdout
         for number, state in map(str.split, self.process.stdout):
             self.states[int(number)] = state
-            self.losses += state == "lost"
+            if state == "lost":
+                self.losses += 1
+                self.losers.add(number)
 
     def all(self, state: str) -> bool:
         if self.process.poll() is not None:
