@@ -2418,7 +2418,9 @@ ks_bytes ks_text(const char *text);
 ks_keys ks_key(ks_bytes key);
 
 /**
- * All keys that begin with `prefix`. An empty one stands for every key. Deletions and grants of permissions refuse NULL.
+ * All keys that begin with `prefix`. An empty one stands for every key.
+ * A prefix whose `data` is NULL is an error in a deletion or a grant of a permission, so that an
+ * unset variable cannot select every key.
  */
 ks_keys ks_prefix(ks_bytes prefix);
 

@@ -141,7 +141,9 @@ pub extern "C" fn ks_key(key: ks_bytes) -> ks_keys {
     keys(ks_keys_kind::Key, key, NOTHING)
 }
 
-/// All keys that begin with `prefix`. An empty one stands for every key. Deletions and grants of permissions refuse NULL.
+/// All keys that begin with `prefix`. An empty one stands for every key.
+/// A prefix whose `data` is NULL is an error in a deletion or a grant of a permission, so that an
+/// unset variable cannot select every key.
 #[unsafe(no_mangle)]
 pub extern "C" fn ks_prefix(prefix: ks_bytes) -> ks_keys {
     keys(ks_keys_kind::Prefix, prefix, NOTHING)

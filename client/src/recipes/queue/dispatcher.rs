@@ -136,7 +136,8 @@ struct Dispatcher {
     calls: SharedCalls,
     needs_claims: bool,
     ticket: Option<Ticket>,
-    /// False if it cannot get a ticket before its next items.
+    /// Whether to try to join the line of waiting consumers. False from a refused or revoked ticket
+    /// until the next round of offers has ended, so that joining is not retried in a loop.
     may_join: bool,
     /// The client's last call was in vain, and the queue has not changed during this one.
     is_polling: bool,

@@ -74,8 +74,8 @@ impl Claim {
         self.hold = Hold::None;
     }
 
-    /// Derives the hold from the slots. `gone` gives the hold if the key has disappeared without an
-    /// explanation.
+    /// Records whether this registration still has its key, according to the keys last seen. If the
+    /// key has disappeared without an explanation, `gone` decides what that means.
     pub(super) fn update_hold(&mut self, gone: impl FnOnce(&KeyValue) -> Hold) {
         if self.hold == Hold::Removed {
             return;

@@ -24,7 +24,7 @@ const READ_BYTES: usize = 1 << 20;
 /// Both ends of the range of all keys.
 const EVERY_KEY: &[u8] = b"\0";
 
-/// The first pass over a snapshot's rows.
+/// Checks, row by row and before any is copied, that a snapshot continues the store's history.
 pub struct Comparison {
     reader: Reader,
     /// The store's revision.
