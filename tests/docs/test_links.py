@@ -1,6 +1,7 @@
-"""Every relative link of the Markdown pages leads to a file, and to a heading if it names one."""
+"""Every link to the manual, from a page or from the product, leads to a file, and to a heading if it names one."""
 
 import re
+import subprocess
 from pathlib import Path
 
 import pytest
@@ -8,6 +9,15 @@ import pytest
 REPOSITORY = Path(__file__).parents[2]
 PATTERNS = ("*.md", "docs/*.md", "bindings/*/*.md", "packaging/*.md", "tests/*/*.md")
 PAGES = sorted(page for pattern in PATTERNS for page in REPOSITORY.glob(pattern))
+README = REPOSITORY / "README.md"
+# Installed releases send their users to these pages, so never remove an entry.
+RELEASED = {
+    "docs/consul.md": "# Coming from Consul or ZooKeeper",  # the errors of `register` and `template`
+    "docs/production.md": "## Sizing",  # the chart's values
+    "docs/kubernetes.md": "# Docker and Kubernetes",  # the Containerfile
+    "docs/platforms.md": "## Install from a release",  # packaging/release
+    "packaging/README.md": "packaging/release",  # its error for a missing tool
+}
 
 
 def prose(page: Path) -> str:
@@ -29,3 +39,17 @@ def resolves(link: str, page: Path) -> bool:
 def test_the_links_of_a_page_resolve(page: Path) -> None:
     links = re.findall(r"\]\(([^):]+)\)", re.sub(r"`[^`\n]*`", "", prose(page)))
     assert [link for link in links if not resolves(link, page)] == []
+
+
+def test_the_pages_that_releases_refer_to_still_cover_their_subjects() -> None:
+    for link, subject in RELEASED.items():
+        assert resolves(link, README), link
+        assert subject in prose(REPOSITORY / link.partition("#")[0]), link
+
+
+def test_the_references_in_messages_alerts_charts_and_comments_resolve() -> None:
+    if not (REPOSITORY / ".git").exists():
+        pytest.skip("the sources are not a Git clone")
+    search = ["git", "grep", "-IhoE", r"docs/[a-z-]+\.md(#[a-z0-9-]+)?", "--", ":!*.md"]
+    links = subprocess.check_output(search, cwd=REPOSITORY, text=True).split()
+    assert {link for link in links if not resolves(link, README)} == set()

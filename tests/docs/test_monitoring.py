@@ -1,6 +1,7 @@
-"""The replication alerts of docs/monitoring.md fire when the page says."""
+"""docs/monitoring.md defines the metrics, and its replication alerts fire when it says."""
 
 import json
+import re
 import shutil
 import subprocess
 from pathlib import Path
@@ -42,3 +43,12 @@ def test_a_lasting_backlog_alerts_and_a_burst_does_not(tmp_path: Path) -> None:
     }
     (tmp_path / "rules.json").write_text(json.dumps(test))
     subprocess.run(["promtool", "test", "rules", tmp_path / "rules.json"], check=True)
+
+
+def test_the_page_defines_each_of_keysteads_own_metrics() -> None:
+    files = [*REPOSITORY.glob("server/src/exporter/**/*.rs"), *REPOSITORY.glob("server/src/metrics/**/*.rs")]
+    sources = "".join(file.read_text() for file in files)
+    exported = set(re.findall(r'"(keystead_\w+)"', sources))
+    rows = re.findall(r"^\| (`keystead_.*?) \| .+ \|$", (REPOSITORY / "docs/monitoring.md").read_text(), re.MULTILINE)
+    assert UNAPPLIED in exported
+    assert exported - set(re.findall(r"\w+", " ".join(rows))) == set()
