@@ -1,4 +1,4 @@
-"""The language pages have one structure and stay short, and Python's snippets print what they promise."""
+"""The language pages have one structure and stay short, and their and the guides' Python snippets print what they promise."""
 
 import inspect
 import os
@@ -14,6 +14,12 @@ SECTIONS = (
     "Install,Connect,Read and write,Compare-and-swap,Leases,Watch,Configuration,Lock,Election,Discovery,Errors,Testing"
 )
 LANGUAGES = ["rust", "python", "kotlin", "c"]
+GUIDES = ["clients*.md", "locks.md", "queues.md", "watches.md", "writes.md"]
+GUIDE_SNIPPETS = [
+    code
+    for pattern in GUIDES
+    for code in code_blocks("python", "".join(page.read_text() for page in sorted(REPOSITORY.glob(f"docs/{pattern}"))))
+]
 
 
 @pytest.mark.parametrize("language", LANGUAGES)
@@ -35,7 +41,7 @@ def test_the_rust_statements_of_the_readme_are_among_those_that_are_compiled() -
     assert [line for line in shown.splitlines() if line not in compiled] == []
 
 
-@pytest.mark.parametrize("code", snippets("python"), ids=lambda code: code.partition("\n")[0])
+@pytest.mark.parametrize("code", snippets("python") + GUIDE_SNIPPETS, ids=lambda code: code.partition("\n")[0])
 def test_a_python_snippet_prints_what_it_promises(
     code: str,
     keystead_server: keystead.Server,
