@@ -33,8 +33,8 @@ pub use memory::{
     trim_heaps, trim_heaps_of_ended_threads,
 };
 pub use process::{
-    exit_immediately, lower_priority, major_faults, open_file_limit, process_usage,
-    raise_open_file_limit, stop_with_this_thread,
+    exit_immediately, is_runnable, lower_priority, major_faults, open_file_limit, process_usage,
+    raise_open_file_limit, stop_with_this_thread, thread_id,
 };
 pub use sockets::{is_option_of_reset_socket, unix_socket_address};
 pub use usage::ProcessUsage;

@@ -93,6 +93,17 @@ pub fn lower_priority() -> io::Result<()> {
     Ok(setpriority_process(None, NICE)?)
 }
 
+pub fn thread_id() -> u32 {
+    // SAFETY: the call takes no argument and cannot fail. glibc has a wrapper only since 2.30.
+    unsafe { libc::syscall(libc::SYS_gettid) as u32 }
+}
+
+pub fn is_runnable(thread: u32) -> bool {
+    let stat = fs::read_to_string(format!("/proc/self/task/{thread}/stat")).unwrap_or_default();
+    stat.rsplit_once(") ")
+        .is_some_and(|(_, fields)| fields.starts_with('R'))
+}
+
 pub const FAULTS_OF: libc::c_int = libc::RUSAGE_THREAD;
 
 pub fn process_usage() -> io::Result<ProcessUsage> {

@@ -121,6 +121,23 @@ pub fn lower_priority() -> io::Result<()> {
     }
 }
 
+pub fn thread_id() -> u32 {
+    // SAFETY: the calling thread is a valid thread.
+    unsafe { libc::pthread_mach_thread_np(libc::pthread_self()) }
+}
+
+pub fn is_runnable(thread: u32) -> bool {
+    let mut about = MaybeUninit::<libc::thread_basic_info>::zeroed();
+    let mut count = libc::THREAD_BASIC_INFO_COUNT;
+    let flavor = libc::THREAD_BASIC_INFO.unsigned_abs();
+    // SAFETY: the buffer holds `count` integers. They stay zero if the thread has exited.
+    let about = unsafe {
+        libc::thread_info(thread, flavor, about.as_mut_ptr().cast(), &raw mut count);
+        about.assume_init()
+    };
+    about.run_state == libc::TH_STATE_RUNNING
+}
+
 /// getrusage(2) does not tell threads apart.
 pub const FAULTS_OF: c_int = libc::RUSAGE_SELF;
 

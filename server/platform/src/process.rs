@@ -40,6 +40,17 @@ pub fn lower_priority() {
     }
 }
 
+/// The system's id of the calling thread.
+pub fn thread_id() -> u32 {
+    thread_local!(static ID: u32 = os::thread_id());
+    ID.with(|id| *id)
+}
+
+/// Whether a thread of this process uses a CPU or waits for one. False if that is unknown.
+pub fn is_runnable(thread: u32) -> bool {
+    os::is_runnable(thread)
+}
+
 /// How often the calling thread has waited for a page of a memory map to come from the disk. On
 /// macOS it counts all threads of the process.
 pub fn major_faults() -> u64 {

@@ -141,8 +141,12 @@ impl Machine {
 
         let began = Instant::now();
         let applied = if blocks {
-            let _busy = self.context.member_state.blocking_applies.begin();
-            run_blocking(apply).await?
+            let member_state = self.context.member_state.clone();
+            run_blocking(move || {
+                let _busy = member_state.blocking_applies.begin();
+                apply()
+            })
+            .await?
         } else {
             apply()
         };

@@ -7,6 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use keystead_storage::activity::Activity;
 use keystead_storage::halt::halt;
 use keystead_storage::wal::Wal;
 use parking_lot::Mutex;
@@ -113,8 +114,13 @@ impl Disks {
         }
     }
 
-    /// Takes a sample, given the numbers of the flusher's and the applier's operations in progress.
-    pub(crate) fn sample(&self, flushing: Option<u64>, applying: Option<u64>) -> [Speed; 2] {
+    /// Takes a sample. A turn of the flusher may have many `flushes`, and each of them is progress.
+    pub(crate) fn sample(
+        &self,
+        flushing: &Activity,
+        flushes: u64,
+        applying: &Activity,
+    ) -> [Speed; 2] {
         // openraft learns of a failure only with its next write.
         if let Some(failure) = self.wal.failure() {
             halt(&failure.to_string());
@@ -123,9 +129,15 @@ impl Disks {
 
         let state = &mut *self.state.lock();
         let [log, flusher, applier] = &mut state.waits;
+        let sample = |waits: &mut Waits, activity: &Activity, steps: u64| {
+            waits.sample(
+                activity.current().map(|it| it + steps),
+                activity.is_computing(),
+            )
+        };
         state.speeds = [
-            log.sample(self.wal.activity().current()),
-            flusher.sample(flushing).worse(applier.sample(applying)),
+            sample(log, self.wal.activity(), 0),
+            sample(flusher, flushing, flushes).worse(sample(applier, applying, 0)),
         ];
         for (at, disk) in Disk::ALL.into_iter().enumerate() {
             warn(disk, state.speeds[at], &mut state.warned[at]);

@@ -47,13 +47,14 @@ impl Waits {
         }
     }
 
-    /// Adds a sample: the number of the operation in progress, if there is one.
-    pub(super) fn sample(&mut self, operation: Option<u64>) -> Speed {
+    /// Adds a sample: the number of the operation in progress, if there is one. The time in which
+    /// it computes is no wait.
+    pub(super) fn sample(&mut self, operation: Option<u64>, is_computing: bool) -> Speed {
         self.now += self.interval;
         let over = self.current.take_if(|(it, _)| Some(*it) != operation);
         self.ended.extend(over.map(|(_, took)| (self.now, took)));
         self.ended.retain(|(end, _)| self.now - *end < MEMORY);
-        if let Some(operation) = operation {
+        if let Some(operation) = operation.filter(|_| !is_computing) {
             self.current.get_or_insert((operation, Duration::ZERO)).1 += self.interval;
         }
         let waiting = self.current.map_or(Duration::ZERO, |(_, took)| took);
@@ -97,15 +98,23 @@ mod tests {
 
     /// Takes the same sample for `millis`, and returns the last result.
     fn during(waits: &mut Waits, millis: u64, operation: Option<u64>) -> Speed {
-        let speeds = (0..millis / 100).map(|_| waits.sample(operation));
+        let speeds = (0..millis / 100).map(|_| waits.sample(operation, false));
         speeds.fold(Speed::default(), |_, last| last)
+    }
+
+    #[test]
+    fn time_on_the_cpu_neither_counts_as_a_wait_nor_ends_one() {
+        let mut waits = waits();
+        during(&mut waits, 900, Some(7));
+        assert!((0..600).all(|_| !waits.sample(Some(7), true).is_slow));
+        assert!(during(&mut waits, 100, Some(7)).is_slow);
     }
 
     #[test]
     fn a_disk_that_is_always_busy_with_short_operations_is_not_slow() {
         let mut waits = waits();
         for operation in 0..1000 {
-            let speed = waits.sample(Some(operation));
+            let speed = waits.sample(Some(operation), false);
             assert_eq!((speed.is_slow, speed.longest), (false, INTERVAL));
         }
         assert!(waits.ended.len() <= 100);

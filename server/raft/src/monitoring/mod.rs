@@ -82,16 +82,11 @@ impl Monitor {
         );
         facts.now += interval;
         facts.is_auth_enabled = self.reader.auth_enabled();
-        // A flush may have many transactions, and each of them is progress.
-        let flushing = state
-            .metrics
-            .flusher
-            .turns
-            .current()
-            .map(|it| it + counters.flushes);
-        facts.speeds = self
-            .disks
-            .sample(flushing, state.blocking_applies.current());
+        facts.speeds = self.disks.sample(
+            &state.metrics.flusher.turns,
+            counters.flushes,
+            &state.blocking_applies,
+        );
         if replace(damaged_reads, counters.damaged_reads) < *damaged_reads {
             state.report(|it| (it.is_damaged, it.has_new_damage) = (true, true));
         }
