@@ -107,9 +107,8 @@ async fn fill_and_recover(disk: &SmallDisk) {
     let revision = deleted.header.expect("a header").revision;
     retry_while_busy(&server, compact(revision)).await;
     retry_while_busy(&server, DefragmentRequest {}).await;
-    disarm(&server).await;
-    retry_while_busy(&server, put("after", "v")).await;
     wait_for_alarm(&server, false).await;
+    retry_while_busy(&server, put("after", "v")).await;
     let begin = Instant::now();
     while !data.join("member/BALLAST").exists() {
         assert!(begin.elapsed() < TIMEOUT, "{}", server.log());

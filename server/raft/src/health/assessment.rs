@@ -102,18 +102,15 @@ impl Assessment {
         // Damage lasts, so the others may have enabled authentication since.
         let is_stale =
             faults.cannot_apply && has_other_voters || self.is_left_behind && is_auth_enabled;
-        let is_stored = table.stores_alarms() && !faults.cannot_apply;
+        let mut alarms = table.alarms();
+        alarms.retain(|it| faults.cannot_apply || !table.stores(it.alarm()));
         Health {
             condition,
             is_withdrawn,
             is_stale,
             closes_streams: is_withdrawn || is_behind || is_stale,
             stalled,
-            alarms: if is_stored {
-                Vec::new()
-            } else {
-                table.alarms()
-            },
+            alarms,
         }
     }
 }

@@ -106,10 +106,10 @@ impl Table {
             .collect()
     }
 
-    /// Whether these alarms go through the log: on a single voter as in etcd, and for earlier
-    /// releases, which know no others.
-    pub(crate) fn stores_alarms(&self) -> bool {
-        self.voters().iter().all(|it| it.len() == 1)
+    /// Whether such an alarm goes through the log. Earlier releases know no others, and the damage
+    /// of a single voter needs an operator.
+    pub(crate) fn stores(&self, alarm: AlarmType) -> bool {
+        alarm == AlarmType::Corrupt && self.voters().iter().all(|it| it.len() == 1)
             || self.reports.values().any(|it| it.is_earlier_release)
     }
 

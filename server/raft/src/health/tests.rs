@@ -173,7 +173,7 @@ fn a_full_member_withdraws_if_a_healthy_majority_is_left_and_else_has_an_alarm()
         ("the others cannot talk", full().cut(2, 3), false, &[1]),
         ("one is damaged", cluster(&[Full, Fit, Damaged]), false, &[1, 3]),
         ("no quorum", full().down(2).down(3), false, &[]),
-        ("stored by a single member", cluster(&[Full]), false, &[]),
+        ("a single member", cluster(&[Full]), false, &[1]),
         ("stored for an earlier release", full().down(3).with(2, earlier), false, &[]),
     ];
     for (case, mut table, is_withdrawn, alarmed) in cases {

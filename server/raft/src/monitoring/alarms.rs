@@ -1,6 +1,6 @@
 //! Keeps the stored alarms in line with the members' conditions.
 //!
-//! A cluster derives the alarms of disk faults, so that they end with their cause. Only a single
+//! The alarms of disk faults are derived, so that they end with their cause. Only a damaged single
 //! voter and a cluster with an earlier release store them, as etcd's ordinary alarm records.
 
 use std::sync::Arc;
@@ -52,7 +52,7 @@ fn next_change(shared: &Shared, reader: &Reader) -> Option<(AlarmAction, AlarmMe
     let is_missing = |it: &AlarmMember| {
         it.member_id == shared.me.member_id && Some(it.alarm()) == own && !stored.contains(it)
     };
-    if table.stores_alarms()
+    if own.is_some_and(|it| table.stores(it))
         && let Some(alarm) = table.alarms().into_iter().find(is_missing)
     {
         return Some((AlarmAction::Activate, alarm));

@@ -98,6 +98,12 @@ fn one(consensus: &Consensus, record: Record) -> Outcome {
     propose(consensus, vec![record]).remove(0)
 }
 
+fn until_alarmed(consensus: &Consensus) {
+    eventually("the alarm stands", || {
+        consensus.derived_alarms() == [NO_SPACE]
+    });
+}
+
 /// Puts until NOSPACE refuses a put. Values have the size that wastes the most space in the store.
 /// Returns the number of successful puts.
 fn put_until_refused(consensus: &Consensus) -> usize {
@@ -119,13 +125,13 @@ fn put_until_refused(consensus: &Consensus) -> usize {
 /// Recovers while the alarm is raised: deletes, compacts and defragments, then disarms the alarm
 /// and puts again.
 fn come_back(consensus: &Consensus, reader: &Reader) {
-    assert_eq!(reader.alarms(), [NO_SPACE]);
+    until_alarmed(consensus);
     assert_eq!(dump(reader).1.len(), 32);
     // If the alarm is disarmed before any space was freed, it must be raised again while there is
     // still a reserve.
     one(consensus, disarm()).unwrap();
     put_until_refused(consensus);
-    assert_eq!(reader.alarms(), [NO_SPACE]);
+    until_alarmed(consensus);
     for n in 0..16 {
         one(consensus, delete(&format!("k{n}"))).unwrap();
     }
@@ -145,7 +151,7 @@ fn come_back(consensus: &Consensus, reader: &Reader) {
         one(consensus, put(&format!("k{n}"), "after")).unwrap();
     }
     runtime.block_on(consensus.flush()).unwrap();
-    assert_eq!(reader.alarms(), []);
+    assert_eq!(consensus.derived_alarms(), []);
     assert_eq!(dump(reader).1.len(), 32);
 }
 
@@ -205,7 +211,7 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
         matches!(refused, Some(Refusal::NoSpace | Refusal::Timeout)),
         "{refused:?}"
     );
-    eventually("the alarm stands", || reader.alarms() == [NO_SPACE]);
+    until_alarmed(&consensus);
     let (revision, values) = dump(&reader);
     kill(consensus);
     drop(reader);
@@ -213,12 +219,14 @@ fn on_a_disk_that_stays_full_the_queue_is_limited_and_reads_continue() {
     // A start on the full disk loses nothing, and the alarm is still raised.
     let (consensus, reader) = start(config);
     assert_eq!(dump(&reader), (revision, values));
-    assert_eq!(reader.alarms(), [NO_SPACE]);
+    until_alarmed(&consensus);
     free(&disk);
     eventually("what waited is flushed", || {
         reader.store().sizes().unflushed_bytes == 0
     });
-    one(&consensus, disarm()).unwrap();
+    eventually("the alarm ends by itself", || {
+        consensus.derived_alarms().is_empty()
+    });
     one(&consensus, put("after", "v")).unwrap();
     stop(consensus);
 }
@@ -280,7 +288,7 @@ fn a_log_without_space_for_its_next_segment_waits_for_it() {
     let Some(disk) = SmallDisk::tmpfs(40) else {
         return;
     };
-    let (consensus, reader) = start(small(disk.path()));
+    let (consensus, _) = start(small(disk.path()));
     one(&consensus, put("before", "v")).unwrap();
     fill(&disk, MIB);
     let writer = consensus.clone();
@@ -292,7 +300,7 @@ fn a_log_without_space_for_its_next_segment_waits_for_it() {
             .count()
     });
     eventually("the alarm stands, or waits for the log", || {
-        reader.alarms() == [NO_SPACE] || consensus.0.wal.lacks_space()
+        consensus.derived_alarms() == [NO_SPACE] || consensus.0.wal.lacks_space()
     });
     assert_eq!(consensus.try_read_barrier(), Some(Ok(())), "reads go on");
     free(&disk);
