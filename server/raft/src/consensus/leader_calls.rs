@@ -26,10 +26,14 @@ impl Consensus {
     ) -> Result<Bytes, Refusal> {
         // openraft's metrics would wake the caller for each message from the leader.
         let mut leading = self.0.leading.clone();
-        let Leader::Other { id: leader, .. } = leading.borrow().leader else {
+        let known = leading.borrow().leader;
+        let ((Some(leader), _) | (None, Leader::Other { id: leader, .. })) =
+            (self.unsaved_leader(), known)
+        else {
             return Err(Refusal::NoLeader);
         };
         let replaced = leading.wait_for(|now| match now.leader {
+            same if same == known => false,
             Leader::Unknown => false,
             Leader::Me { .. } => true,
             Leader::Other { id, .. } => id != leader,

@@ -210,7 +210,10 @@ impl Consensus {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
         Status {
-            leader: self.leader(&metrics).unwrap_or(0),
+            leader: self
+                .leader(&metrics)
+                .or_else(|| self.unsaved_leader())
+                .unwrap_or(0),
             term: metrics.current_term,
             last_log_index: metrics.last_log_index.unwrap_or(0),
             committed_index: metrics.local_committed.index().unwrap_or(0),
@@ -241,6 +244,10 @@ impl Consensus {
     fn is_leader(&self, metrics: &RaftMetrics<TypeConfig>) -> bool {
         let member_state = &self.0.member_state;
         member_state.is_leader(metrics.state, metrics.current_term)
+    }
+
+    fn unsaved_leader(&self) -> Option<u64> {
+        self.0.member_state.unsaved_leader(self.0.leader_lost)
     }
 
     /// The leader, unless it is lost. A leader judges this by the last acknowledgement of its

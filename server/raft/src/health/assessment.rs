@@ -95,7 +95,7 @@ impl Assessment {
         own.waits = speeds.map(|it| it.longest);
 
         let cannot_serve = is_behind || condition == Condition::Hung || condition.alarm().is_some();
-        let is_withdrawn = cannot_serve && table.best_quorum() > Some(condition.grade());
+        let is_withdrawn = cannot_serve && table.has_healthier_quorum(self.me);
         self.is_left_behind =
             lag >= self.lag_limit && (self.is_left_behind || table.best_quorum().is_some());
         let has_other_voters = table.voters().iter().flatten().any(|it| *it != self.me);

@@ -120,24 +120,34 @@ impl Table {
 
     /// The voters to which `leader` should hand over, and why.
     pub(crate) fn better_leaders(&self, leader: u64) -> BTreeMap<u64, Reason> {
-        let Some(own) = self.reports.get(&leader) else {
-            return BTreeMap::new();
-        };
-        // Disks that hang together do not cross the threshold at the same moment.
-        let is_stalled = matches!(own.condition, Condition::Slow | Condition::Hung);
-        let is_faster = |it: &Report| {
-            let disk = Disk::ALL[usize::from(own.waits[1] > own.waits[0])];
-            it.is_faster(disk, own.waits[disk as usize])
-        };
-        let ranks = self.ranks_by(&|id| match self.reports.get(&id) {
-            Some(it) if is_stalled && !is_faster(it) => {
-                it.condition.grade().min(own.condition.grade())
-            }
-            _ => self.condition(id).grade(),
-        });
+        let ranks = self.ranks_beside(leader);
         let better =
             |(id, rank): (&u64, &Rank)| Some((*id, rank.advantage_over(*ranks.get(&leader)?)?));
         ranks.iter().filter_map(better).collect()
+    }
+
+    /// Whether a quorum is in better condition than the member `id`.
+    pub(super) fn has_healthier_quorum(&self, id: u64) -> bool {
+        let best = self.ranks_beside(id).into_values().max();
+        best.and_then(|it| it.quorum) > Some(self.condition(id).grade())
+            && !failpoint!(AlarmForOneDisk)
+    }
+
+    /// The ranks for a comparison with `member`. Disks that hang together do not cross the
+    /// threshold at the same moment, so only a faster disk counts as better than its stalled one.
+    fn ranks_beside(&self, member: u64) -> BTreeMap<u64, Rank> {
+        let own = self.reports.get(&member);
+        let Some(own) = own.filter(|it| matches!(it.condition, Condition::Slow | Condition::Hung))
+        else {
+            return self.ranks();
+        };
+        let disk = Disk::ALL[usize::from(own.waits[1] > own.waits[0])];
+        self.ranks_by(&|id| match self.reports.get(&id) {
+            Some(it) if !it.is_faster(disk, own.waits[disk as usize]) => {
+                it.condition.grade().min(own.condition.grade())
+            }
+            _ => self.condition(id).grade(),
+        })
     }
 
     /// The voters at a better site than this member, `me`, which leads.

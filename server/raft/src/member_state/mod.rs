@@ -23,6 +23,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use crate::cadence::Cadence;
+use crate::disks::Disk;
 use crate::health::assessment::Health;
 use crate::health::backlog::Backlog;
 use crate::health::faults::Faults;
@@ -44,6 +45,9 @@ pub(crate) struct MemberState {
     applied_term: AtomicU64,
     /// The highest commit position in a leader's heartbeat.
     pub(crate) leader_committed: AtomicU64,
+    /// The sender of the latest heartbeat of a current term, and its arrival. openraft may not have
+    /// seen it.
+    pub(crate) last_heartbeat: Mutex<Option<(u64, Instant)>>,
     /// The term of the last vote that this member has begun to save.
     vote_term: AtomicU64,
     /// Whether this member leads and has applied everything from earlier terms.
@@ -111,6 +115,7 @@ impl MemberState {
             applied: AtomicU64::new(0),
             applied_term: AtomicU64::new(0),
             leader_committed: AtomicU64::new(0),
+            last_heartbeat: Mutex::default(),
             vote_term: AtomicU64::new(0),
             leading: AtomicBool::new(false),
             chosen_term: AtomicU64::new(0),
@@ -185,6 +190,21 @@ impl MemberState {
     pub(crate) fn begin_vote(&self, term: u64) {
         self.vote_term.store(term, Ordering::Release);
         self.vote.send_replace(VoteState::Saving);
+    }
+
+    /// Whether openraft waits for a stalled disk to save a vote. It handles no message meanwhile.
+    pub(crate) fn is_stuck_in_vote(&self) -> bool {
+        *self.vote.borrow() == VoteState::Saving && self.health.borrow().stalled[Disk::Log as usize]
+    }
+
+    /// The leader that this member has heard within `period`, but cannot follow until its vote is
+    /// saved.
+    pub(crate) fn unsaved_leader(&self, period: Duration) -> Option<u64> {
+        if !self.is_stuck_in_vote() {
+            return None;
+        }
+        let (leader, heard) = (*self.last_heartbeat.lock())?;
+        (heard.elapsed() < period).then_some(leader)
     }
 
     /// Whether this member is the leader, given openraft's `state` and `term`. openraft updates

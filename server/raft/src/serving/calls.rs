@@ -20,6 +20,7 @@ use openraft::raft::AppendError;
 use prost::Message as _;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::forwards::{self, Responder};
 use super::{PeerServer, Reader, disconnected, invalid};
@@ -164,8 +165,18 @@ impl PeerServer {
         let committed = request
             .leader_commit
             .map_or(0, |it| position_after(it.index));
-        let leader_committed = &self.shared.member_state.leader_committed;
-        leader_committed.fetch_max(committed, Ordering::Relaxed);
+        let state = &self.shared.member_state;
+        state
+            .leader_committed
+            .fetch_max(committed, Ordering::Relaxed);
+        if vote.leader_id.term >= state.vote_term() {
+            *state.last_heartbeat.lock() = Some((vote.leader_id.voted_for, Instant::now()));
+        }
+        // Waiting heartbeats would use up the connection's calls, and later ones would go unread.
+        if is_heartbeat && state.is_stuck_in_vote() {
+            return Err(unknown("the member waits for its disk"));
+        }
+
         let mut appended = pin!(self.context.raft.append_entries(request));
         let early = match futures::poll!(&mut appended) {
             std::task::Poll::Ready(done) => Some(done),
