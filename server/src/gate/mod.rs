@@ -65,7 +65,7 @@ pub(crate) fn check(
             Verdict::Later if metadata.through_gateway => {
                 state == State::Starting || needs == Needs::Events
             }
-            Verdict::Later => !metadata.is_grpc_go,
+            Verdict::Later => !metadata.library.is_go(),
         };
         if !passes {
             return Err(refusal(member, state, needs, metadata));
@@ -87,7 +87,7 @@ fn refusal(member: &LocalMember, state: State, needs: Needs, metadata: &Metadata
         };
     }
 
-    let is_go = metadata.is_grpc_go && !metadata.through_gateway;
+    let is_go = metadata.library.is_go() && !metadata.through_gateway;
     match state {
         State::Withdrawn(_) if is_go => unavailable(GO_REPEATS.to_owned()).into(),
         State::Withdrawn(condition) | State::Stale(condition) if !is_go => {

@@ -85,7 +85,7 @@ impl Refusals {
 }
 
 fn go_client(metadata: &Metadata) -> Option<SocketAddr> {
-    metadata.address.filter(|_| metadata.is_grpc_go)
+    metadata.address.filter(|_| metadata.library.is_go())
 }
 
 fn after(pause: Option<Duration>, refuse: impl FnOnce() + 'static) {

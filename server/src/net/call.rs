@@ -382,9 +382,6 @@ fn read_head(
                 encoding =
                     read_encoding(value.as_bytes()).map_err(|unknown| (StatusCode::OK, unknown))?;
             }
-            "user-agent" => {
-                metadata.is_grpc_go = value.to_str().is_ok_and(|it| it.contains("grpc-go/"));
-            }
             "grpcgateway-accept" => metadata.through_gateway = true,
             "keystead-any-role" => metadata.accepts_any_role |= value.as_bytes() == b"true",
             "hasleader" => metadata.require_leader |= value.as_bytes() == b"true",

@@ -31,10 +31,11 @@ use super::frames::{
 };
 use super::grpc;
 use super::http_request::{Http2Body, HttpRequest, RequestBody};
+use super::library::Library;
 use super::liveness::Probe;
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
-use super::reception::{Reception, admit, is_grpc_library};
+use super::reception::{Reception, admit};
 use super::request_budget::{Gate, RequestBudget};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
@@ -281,7 +282,7 @@ async fn serve_http2(
         tokio::select! {
             () = poll_fn(|cx| connection.poll(cx)) => return,
             () = Reception::next_round(&mut reception), if may_leave => {
-                if reception.borrow().sends_away(connection.is_grpc_library, opened.elapsed()) {
+                if reception.borrow().sends_away(connection.library, opened.elapsed()) {
                     connection.http.graceful_shutdown();
                 }
             }
@@ -368,7 +369,7 @@ struct Served<H> {
     probe: Option<Probe>,
     ping_limit: PingLimit,
     /// None until the first request.
-    is_grpc_library: Option<bool>,
+    library: Option<Library>,
     departure: Option<Arc<Departure>>,
 }
 
@@ -397,7 +398,7 @@ impl<H: Handler> Served<H> {
             handler,
             client,
             plain_http: None,
-            is_grpc_library: None,
+            library: None,
             departure: None,
             batch: Vec::new(),
             probe,
@@ -409,7 +410,7 @@ impl<H: Handler> Served<H> {
     fn depart(&mut self, departure: &Departure) {
         self.http.graceful_shutdown();
         match &mut self.probe {
-            Some(probe) if self.write_buffer.client_moves_streams() => probe.hurry(GOAWAY_TIMEOUT),
+            Some(probe) if self.library == Some(Library::Keystead) => probe.hurry(GOAWAY_TIMEOUT),
             _ => departure.end_streams(),
         }
     }
@@ -496,8 +497,8 @@ impl<H: Handler> Served<H> {
     fn start_calls(&mut self) {
         let now = std::time::Instant::now();
         for (request, respond) in self.batch.drain(..) {
-            self.is_grpc_library
-                .get_or_insert_with(|| is_grpc_library(request.headers()));
+            let library = Library::of(&self.write_buffer.greeting(), request.headers());
+            self.library.get_or_insert(library);
             if let Some(plain) = &self.plain_http
                 && plain.takes(&request)
             {
@@ -528,6 +529,9 @@ impl<H: Handler> Served<H> {
                             .clone_from(&self.client.common_name);
                     }
                     call.metadata.through_gateway |= self.client.is_gateway;
+                    if !call.metadata.through_gateway {
+                        call.metadata.library = library;
+                    }
                     self.handler.handle(call);
                 }
                 Err(status) => rejection::request(self.client.address, &status.message),

@@ -8,14 +8,12 @@ use std::future::pending;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use http::HeaderMap;
-use http::header::USER_AGENT;
 use tokio::io::AsyncReadExt as _;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
-use super::frames::follows_connections;
+use super::library::{Library, follows_connections};
 use super::protocol::replay;
 use super::socket::ClientSocket;
 
@@ -48,8 +46,8 @@ pub enum Reception {
 impl Reception {
     /// Whether a connection of this `age` gets GOAWAY in this round, by the library of its first
     /// call.
-    pub(super) fn sends_away(self, is_grpc_library: Option<bool>, age: Duration) -> bool {
-        is_grpc_library.map_or(age >= FIRST_CALL, |it| it || self == Self::Evict)
+    pub(super) fn sends_away(self, library: Option<Library>, age: Duration) -> bool {
+        library.map_or(age >= FIRST_CALL, |it| it.is_grpc() || self == Self::Evict)
     }
 
     /// Returns at the next round of GOAWAY.
@@ -94,13 +92,6 @@ pub(super) async fn admit(
         };
         read.ok().filter(|bytes| *bytes > 0)?;
     }
-}
-
-/// Whether a call comes from one of gRPC's own libraries, which repeat a call that crosses a
-/// GOAWAY.
-pub(super) fn is_grpc_library(headers: &HeaderMap) -> bool {
-    let agent = headers.get(USER_AGENT).and_then(|it| it.to_str().ok());
-    agent.is_some_and(|it| it.contains("grpc-"))
 }
 
 #[cfg(test)]

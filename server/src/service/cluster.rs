@@ -142,7 +142,7 @@ impl Cluster {
 /// primary; after a refusal it asks its next endpoint. Keystead's own clients return to their
 /// configured endpoints by themselves.
 fn may_replace_endpoints(metadata: &Metadata, request: &MemberListRequest) -> bool {
-    let may_be_sync = metadata.is_grpc_go && request.linearizable;
+    let may_be_sync = metadata.library.is_go() && request.linearizable;
     (metadata.through_gateway || may_be_sync) && !metadata.accepts_any_role
 }
 

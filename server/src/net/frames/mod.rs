@@ -9,7 +9,7 @@ mod ping_limit;
 mod stream_windows;
 mod write_buffer;
 
-pub(super) use greeting::follows_connections;
+pub(super) use greeting::has_setting;
 pub(super) use ping_limit::{PingLimit, TOO_MANY_PINGS};
 pub(super) use stream_windows::StreamWindows;
 pub(super) use write_buffer::{BufferedSocket, WriteBuffer, write_buffered};

@@ -5,7 +5,7 @@
 //! h2 writes to the [`BufferedSocket`], and the connection's task controls it with the
 //! [`WriteBuffer`]. While nothing is held back, it works like any buffered socket.
 
-use std::cell::RefCell;
+use std::cell::{Ref, RefCell};
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 use super::authority::AuthorityFilter;
 use super::counter::FrameCounter;
-use super::greeting::{GREETING_BYTES, moves_streams};
+use super::greeting::GREETING_BYTES;
 use super::stream_windows::StreamWindows;
 use crate::net::socket::ClientSocket;
 
@@ -79,9 +79,9 @@ impl WriteBuffer {
         self.0.borrow_mut().holding = true;
     }
 
-    /// Whether the client has promised to move its streams after a GOAWAY.
-    pub(in crate::net) fn client_moves_streams(&self) -> bool {
-        moves_streams(&self.0.borrow().greeting)
+    /// The first bytes that the client has sent.
+    pub(in crate::net) fn greeting(&self) -> Ref<'_, [u8]> {
+        Ref::map(self.0.borrow(), |it| &it.greeting[..])
     }
 
     /// Returns the number of the client's pings since the last call.

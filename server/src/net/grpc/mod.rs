@@ -18,6 +18,7 @@ use keystead_tls::Holder;
 use prost::Message;
 
 use super::drain::Departure;
+use super::library::Library;
 use crate::auth::Credential;
 use crate::error::{Code, GrpcStatus};
 pub(crate) use crate::rpc::PREFIX_BYTES;
@@ -45,8 +46,8 @@ pub struct Metadata {
     pub token: Option<Box<str>>,
     /// Remembers whose token or certificate this is. None if the call has neither.
     pub credential: Option<Arc<Credential>>,
-    /// Whether the header `user-agent` names Go's gRPC library.
-    pub is_grpc_go: bool,
+    /// The client's library.
+    pub library: Library,
     /// Whether an HTTP gateway has forwarded the request of one of its clients.
     pub through_gateway: bool,
     /// The header `keystead-any-role: true`: the caller wants the members of this cluster even if
