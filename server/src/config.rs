@@ -118,8 +118,7 @@ pub struct Config {
     pub new_cluster_retention: Option<Duration>,
     /// Whether the member disarms its alarm NOSPACE when it has room again.
     pub auto_disarm_nospace: bool,
-    /// Whether a standby or a member without a leader sends clients away, although it could serve
-    /// them stale reads.
+    /// Whether a standby, and a member that lags or has no leader, sends all clients away at once.
     pub prefer_failover: bool,
     /// How long a stopping member waits for its clients to move. With the default, the whole stop
     /// fits into Docker's grace period of 10 s.

@@ -59,7 +59,7 @@ pub use config::{Config, PeerTls};
 pub use consensus::Consensus;
 pub use consensus::tail::{AppliedEntry, Tail, TailError};
 pub use disks::{Disk, DiskProblem};
-pub use health::assessment::Health;
+pub use health::assessment::{Health, Withdrawal};
 pub use health::condition::Condition;
 pub use keystead_state::{Format, NewerFormat};
 pub use keystead_storage::data_dir::Identity;

@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::member::local_member::LocalMember;
+use crate::member::serving::State;
 use crate::net::Reception;
 
 /// A member is leaderless after this many election timeouts without a leader, as in etcd.
@@ -20,6 +21,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60);
 const PROXY_DELAY: Duration = Duration::from_secs(15);
 /// The longest pause during that time.
 const EARLY_PAUSE: Duration = Duration::from_secs(3);
+/// How soon the member notices that it has a leader again.
+const LEADER_CHECK: Duration = Duration::from_millis(50);
 
 /// The reception that the member's states call for, after it has been away for this long.
 pub(crate) fn reception(member: &LocalMember, away: Duration) -> Reception {
@@ -44,12 +47,15 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
     let (mut states, mut missed) = (member.states(), 0_u32);
     let (mut pause, mut last_round) = (FIRST_PAUSE, Instant::now());
     let mut away_since: Option<Instant> = None;
+    let mut logged = None;
     loop {
         let is_new = std::mem::replace(&mut states, member.states()) != states;
         let away = away_since.map_or(Duration::ZERO, |it| it.elapsed());
         let reception = reception(&member, away);
         let is_away = reception != Reception::Open;
         away_since = is_away.then(|| away_since.unwrap_or_else(Instant::now));
+
+        log_change(&member, &mut logged);
 
         let is_round = is_away && (is_new || last_round.elapsed() >= pause);
         if is_round {
@@ -68,11 +74,39 @@ pub(crate) async fn direct(member: Arc<LocalMember>) {
             Ok(()) = health.changed() => {}
             Ok(()) = roles.changed() => {}
             () = sleep_until(last_round + pause), if is_away => {}
+            () = sleep(LEADER_CHECK), if states.contains(&Some(State::Leaderless)) => {}
             _ = ticks.tick() => {
                 let has_leader = member.consensus.status().leader != 0;
                 missed = if has_leader { 0 } else { missed.saturating_add(1) };
                 member.misses_leader.store(missed >= LEADERLESS_ELECTIONS, Ordering::Relaxed);
             }
         }
+    }
+}
+
+/// Logs when the member starts or stops sending clients away, and when its reason changes.
+fn log_change(member: &LocalMember, logged: &mut Option<(&'static str, Reception)>) {
+    let causes = member.states().into_iter().flatten().filter_map(|state| {
+        let reason = match state {
+            State::Withdrawn(condition) | State::Evicting(condition) => condition.name(),
+            State::Leaderless => "no leader",
+            State::Demoted => "demoted",
+            State::Standby | State::Loading { .. } => "standby",
+            State::Starting | State::Stale(_) => return None,
+        };
+        Some((reason, state.reception(member.config.prefer_failover)))
+    });
+    let cause = causes
+        .filter(|it| it.1 != Reception::Open)
+        .max_by_key(|it| it.1);
+    if std::mem::replace(logged, cause) == cause {
+        return;
+    }
+    match cause {
+        Some((reason, Reception::Redirect)) => {
+            tracing::warn!(reason, "sending clients away if they can move without harm")
+        }
+        Some((reason, _)) => tracing::warn!(reason, "sending clients away"),
+        None => tracing::info!("no longer sending clients away"),
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use keystead_proto::internal::Role;
-use keystead_raft::Condition;
+use keystead_raft::{Condition, Withdrawal};
 
 use super::local_member::LocalMember;
 use crate::net::Reception;
@@ -21,8 +21,10 @@ pub(crate) enum State {
         is_whole: bool,
     },
     Demoted,
-    /// It leaves its clients to a healthier majority.
+    /// It redirects to a healthier majority the clients that this cannot harm.
     Withdrawn(Condition),
+    /// It has withdrawn, and sends all clients away.
+    Evicting(Condition),
     /// It knows that it does not follow the log, so any caller may have been revoked.
     Stale(Condition),
     /// It has not confirmed its users and roles with a quorum since its start.
@@ -61,11 +63,11 @@ pub(crate) enum Needs {
 pub(crate) enum Verdict {
     Yes,
     No,
-    /// While the member has applied all committed entries.
+    /// While the member has applied all committed entries. Otherwise like `Later`.
     Current,
     /// Not through the gateway, whose clients stay for as long as any of their calls succeeds.
     Grpc,
-    /// Once the state has ended. A client that can repeat the call elsewhere does not wait.
+    /// Once the state has ended. The gate decides whether the client waits or goes elsewhere.
     Later,
 }
 
@@ -73,18 +75,19 @@ impl State {
     #[rustfmt::skip]
     pub(crate) fn serves(self, needs: Needs) -> Verdict {
         use Condition::{Damaged, Full};
-        use State::{Demoted, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
+        use State::{Demoted, Evicting, Leaderless, Loading, Stale, Standby, Starting, Withdrawn};
         use Verdict::{Current, Grpc, Later, No, Yes};
         let row = match self {
             //                         Nothing Member Clients Log    Cluster Whole  Data   Events Leases Primary
             Standby =>                    [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   Yes,   Yes,   No,    No],
             Loading { is_whole: true } => [Yes, Yes,   Yes,   Yes,     Yes,   Yes,   No,    No,    No,    No],
             Loading { .. } | Demoted =>   [Yes, Yes,   Yes,   Yes,     Yes,   No,    No,    No,    No,    No],
-            Withdrawn(Full | Damaged) =>  [Yes, Yes,   Yes,   Current, No,    No,    No,    No,    Grpc,  No],
-            Withdrawn(_) =>               [Yes, Yes,   Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
+            Withdrawn(_) =>               [Yes, Yes,   Yes,   Current, Yes,   Yes,   Yes,   Later, Yes,   Later],
+            Evicting(Full | Damaged) =>   [Yes, Yes,   Yes,   Current, No,    No,    No,    No,    Grpc,  No],
+            Evicting(_) =>                [Yes, Yes,   Yes,   Current, Yes,   Grpc,  Grpc,  No,    Grpc,  No],
             Stale(Damaged) =>             [Yes, Yes,   No,    No,      No,    No,    No,    No,    No,    No],
             // A lag may end in seconds, but a lease that has expired does not return.
-            Stale(_) =>                   [Yes, Yes,   No,    No,      No,    No,    No,    No,    Yes,   No],
+            Stale(_) =>                   [Yes, Yes,   No,    Later,   No,    Later, Later, Later, Yes,   Later],
             Starting =>                   [Yes, Later, Later, Later,   Later, Later, Later, Later, Later, Later],
             Leaderless =>                 [Yes, Yes,   Yes,   Later,   Yes,   Yes,   Yes,   Later, Later, Later],
         };
@@ -97,7 +100,11 @@ impl State {
             Self::Standby => Some(Role::Standby),
             Self::Loading { .. } => Some(Role::Loading),
             Self::Demoted => Some(Role::Demoted),
-            Self::Withdrawn(_) | Self::Stale(_) | Self::Starting | Self::Leaderless => None,
+            Self::Withdrawn(_)
+            | Self::Evicting(_)
+            | Self::Stale(_)
+            | Self::Starting
+            | Self::Leaderless => None,
         }
     }
 
@@ -105,13 +112,14 @@ impl State {
     /// backoff would outlast its leases when the state ends.
     pub(crate) fn reception(self, prefers_failover: bool) -> Reception {
         match self {
-            Self::Withdrawn(_) => Reception::Evict,
+            Self::Withdrawn(_) => Reception::Redirect,
+            Self::Evicting(_) => Reception::Evict,
             Self::Demoted => Reception::Close,
             Self::Starting => Reception::Hold,
             // The member also withdraws if its clients have a better place.
             Self::Stale(_) => Reception::Open,
             _ if prefers_failover => Reception::Hold,
-            Self::Leaderless => Reception::GoAway,
+            Self::Leaderless => Reception::Redirect,
             Self::Standby | Self::Loading { .. } => Reception::Open,
         }
     }
@@ -122,11 +130,26 @@ impl LocalMember {
     pub(crate) fn states(&self) -> [Option<State>; 5] {
         [
             self.role_state(),
-            self.consensus.withdrawn().map(State::Withdrawn),
+            self.consensus
+                .withdrawn()
+                .map(|it| self.withdrawn_state(it)),
             self.consensus.stale().map(State::Stale),
             (!self.is_auth_confirmed()).then_some(State::Starting),
             self.is_leaderless().then_some(State::Leaderless),
         ]
+    }
+
+    fn withdrawn_state(&self, condition: Condition) -> State {
+        let evicts = match self.consensus.withdrawal() {
+            Some(Withdrawal::Complete) => true,
+            Some(Withdrawal::Lagging) => self.config.prefer_failover,
+            Some(Withdrawal::Begun) => self.config.prefer_failover && condition != Condition::Slow,
+            None => false,
+        };
+        match evicts {
+            true => State::Evicting(condition),
+            false => State::Withdrawn(condition),
+        }
     }
 
     pub(super) fn role_state(&self) -> Option<State> {
@@ -138,6 +161,18 @@ impl LocalMember {
             }),
             Role::Demoted => Some(State::Demoted),
         }
+    }
+
+    /// Returns once the member is not [stale](State::Stale).
+    pub(crate) async fn trusts_users(&self) {
+        self.until_health(|| self.consensus.stale().is_none()).await;
+    }
+
+    /// Returns once `test` passes, which must depend only on the member's health.
+    pub(super) async fn until_health(&self, test: impl Fn() -> bool) {
+        let mut health = self.consensus.health();
+        // Not `wait_for`: it holds a lock that the test needs too.
+        while !test() && health.changed().await.is_ok() {}
     }
 
     pub(crate) fn is_leaderless(&self) -> bool {

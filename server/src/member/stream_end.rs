@@ -1,35 +1,57 @@
-//! Terminates streams that would otherwise run for ever: when the member stops, when their user is
-//! deleted, or when the member falls behind or sends its clients away.
+//! Decides when streams and waiting calls end that would otherwise run for ever.
+//!
+//! Some libraries never resume a watch, and the others resume a quiet one at a revision that may be
+//! compacted. So a stream outlasts a fault unless it has asked for a leader, or the member evicts
+//! its clients. A stale member may keep it too: events and revocations come in the log's order.
 
 use futures::future::OptionFuture;
+use keystead_raft::{Condition, Withdrawal};
 use keystead_state::Refusal;
 
 use super::local_member::LocalMember;
+use super::serving::State;
 use crate::error::{Code, GrpcStatus};
 use crate::net::Reception;
 use crate::net::grpc::Metadata;
 
 impl LocalMember {
-    /// Waits until a stream must end, and returns the status to end it with.
+    /// Waits until a stream of any kind must end, and returns the status to end it with.
     pub(crate) async fn stream_end(&self, metadata: &Metadata) -> GrpcStatus {
         let mut stopping = self.stopping.clone();
         let drained = metadata.departure.as_ref().map(|it| it.stream_end());
         let refusal = tokio::select! {
             _ = stopping.wait_for(|stopping| *stopping) => Refusal::Stopped,
             Some(()) = OptionFuture::from(drained) => Refusal::Stopped,
-            status = self.sent_away(metadata) => return status,
+            () = self.until_health(|| self.consensus.stale() == Some(Condition::Damaged)) => Refusal::Behind,
             refusal = self.user_deleted(metadata) => refusal,
         };
         refusal.into()
     }
 
-    /// GOAWAY moves only new calls, so the streams of a member that is cut off must end with it.
-    async fn sent_away(&self, metadata: &Metadata) -> GrpcStatus {
+    /// Like [`stream_end`](Self::stream_end), for a watch or an observer.
+    pub(crate) async fn events_end(&self, metadata: &Metadata) -> GrpcStatus {
+        let needs_leader = metadata.require_leader || self.config.prefer_failover;
+        tokio::select! {
+            biased;
+            status = self.stream_end(metadata) => status,
+            status = self.sent_away(metadata, || self.is_leaderless()), if needs_leader => status,
+            refusal = self.behind(metadata) => refusal.into(),
+        }
+    }
+
+    /// Returns at the first round of GOAWAY in which the member has no leader or has withdrawn, and
+    /// the stream `may_end`. GOAWAY itself moves only new calls.
+    pub(crate) async fn sent_away(
+        &self,
+        metadata: &Metadata,
+        may_end: impl Fn() -> bool,
+    ) -> GrpcStatus {
         let mut reception = self.reception.subscribe();
         loop {
             Reception::next_round(&mut reception).await;
             let text = "etcdserver: the member has lost its leader";
             return match self.is_leaderless() {
+                _ if !may_end() => continue,
                 true if metadata.require_leader => Refusal::NoLeader.into(),
                 _ if self.consensus.withdrawn().is_some() => Refusal::Behind.into(),
                 // After etcd's own text, clients give up a watch instead of resuming it.
@@ -39,25 +61,19 @@ impl LocalMember {
         }
     }
 
-    /// Returns when the member lags or has withdrawn. To a client that waits for events, it would
-    /// look like a cluster without writes.
-    pub(crate) async fn behind(&self) -> Refusal {
-        // It cannot fail, because the member holds the sender.
-        self.consensus
-            .health()
-            .wait_for(|it| it.closes_streams)
-            .await
-            .ok();
+    /// Returns when a client that waits for events must use another member. To that client, this
+    /// one would look like a cluster without writes.
+    pub(crate) async fn behind(&self, metadata: &Metadata) -> Refusal {
+        let ends = |state| match state {
+            State::Evicting(_) | State::Stale(Condition::Damaged) => true,
+            State::Withdrawn(_) => {
+                metadata.require_leader && self.consensus.withdrawal() >= Some(Withdrawal::Lagging)
+            }
+            _ => false,
+        };
+        self.until_health(|| self.states().into_iter().flatten().any(ends))
+            .await;
+        metadata.note_stranded();
         Refusal::Behind
-    }
-
-    /// Returns when the member next falls behind.
-    pub(crate) async fn falls_behind(&self) -> Refusal {
-        self.consensus
-            .health()
-            .wait_for(|it| !it.closes_streams)
-            .await
-            .ok();
-        self.behind().await
     }
 }

@@ -290,6 +290,13 @@ impl Responder {
         grpc::refuse(&mut self.respond, status);
     }
 
+    /// Refuses the call in HTTP/2, which tells the client's transport that it has not run. `status`
+    /// is only counted.
+    pub(crate) fn refuse_stream(mut self, status: &GrpcStatus) {
+        self.meter.end_with(status);
+        self.respond.send_reset(h2::Reason::REFUSED_STREAM);
+    }
+
     /// Refuses a request that is not gRPC, with an HTTP status as well.
     fn refuse_with(mut self, http: StatusCode, status: &GrpcStatus) {
         self.meter.end_with(status);

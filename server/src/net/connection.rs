@@ -6,22 +6,25 @@
 //! operator disconnects it or revokes its certificate, when its calls have ended after the member
 //! sent it away, or some time after the member begins to stop.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt as _;
 use h2::server::{Builder, Connection, SendResponse};
 use h2::{Reason, RecvStream};
 use http::{Method, Request};
 use keystead_tls::{AcceptedSocket, Socket};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::backlog::Backlog;
 use super::call::Call;
@@ -35,7 +38,7 @@ use super::library::Library;
 use super::liveness::Probe;
 use super::loopback::Loopback;
 use super::protocol::{Protocol, detect};
-use super::reception::{Reception, admit};
+use super::reception::{admit, goaway_due};
 use super::request_budget::{Gate, RequestBudget};
 use super::socket::{Client, ClientSocket};
 use super::stall_guard::{STALLED, StallGuard};
@@ -277,15 +280,13 @@ async fn serve_http2(
     let registration = limits.drain.register();
     connection.departure = may_leave.then(|| registration.departure.clone());
 
-    let opened = Instant::now();
+    let library = connection.library.clone();
+    let sent_away = goaway_due(reception, &library, &limits.drain, &registration.departure);
+    let mut sent_away = pin!(sent_away.fuse());
     loop {
         tokio::select! {
             () = poll_fn(|cx| connection.poll(cx)) => return,
-            () = Reception::next_round(&mut reception), if may_leave => {
-                if reception.borrow().sends_away(connection.library, opened.elapsed()) {
-                    connection.http.graceful_shutdown();
-                }
-            }
+            () = &mut sent_away, if may_leave => connection.http.graceful_shutdown(),
             () = registration.departure.turn() => connection.depart(&registration.departure),
             _ = stopping.wait_for(|stop| *stop) => break,
         }
@@ -311,7 +312,9 @@ fn log_if_refused(remote: Option<SocketAddr>, error: &h2::Error) {
 /// Logs a request that h2 has refused. h2 names the exact cause only in its own debug log.
 fn log_refused_stream(remote: Option<SocketAddr>, code: Reason) {
     let cause = match code {
-        Reason::REFUSED_STREAM => "the connection has too many open streams",
+        Reason::REFUSED_STREAM => {
+            "the connection has too many open streams, or the member is out of service"
+        }
         grpc::STALLED => return rejection::request(remote, &STALLED),
         Reason::PROTOCOL_ERROR => "the request is malformed, or its headers are too large",
         _ => code.description(),
@@ -369,7 +372,7 @@ struct Served<H> {
     probe: Option<Probe>,
     ping_limit: PingLimit,
     /// None until the first request.
-    library: Option<Library>,
+    library: Rc<Cell<Option<Library>>>,
     departure: Option<Arc<Departure>>,
 }
 
@@ -398,7 +401,7 @@ impl<H: Handler> Served<H> {
             handler,
             client,
             plain_http: None,
-            library: None,
+            library: Rc::default(),
             departure: None,
             batch: Vec::new(),
             probe,
@@ -410,7 +413,9 @@ impl<H: Handler> Served<H> {
     fn depart(&mut self, departure: &Departure) {
         self.http.graceful_shutdown();
         match &mut self.probe {
-            Some(probe) if self.library == Some(Library::Keystead) => probe.hurry(GOAWAY_TIMEOUT),
+            Some(probe) if self.library.get() == Some(Library::Keystead) => {
+                probe.hurry(GOAWAY_TIMEOUT)
+            }
             _ => departure.end_streams(),
         }
     }
@@ -498,7 +503,7 @@ impl<H: Handler> Served<H> {
         let now = std::time::Instant::now();
         for (request, respond) in self.batch.drain(..) {
             let library = Library::of(&self.write_buffer.greeting(), request.headers());
-            self.library.get_or_insert(library);
+            self.library.set(self.library.get().or(Some(library)));
             if let Some(plain) = &self.plain_http
                 && plain.takes(&request)
             {

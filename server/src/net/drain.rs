@@ -5,6 +5,8 @@
 //! keepalive stream gets its GOAWAY in turn, and a turn begins when an earlier client has left.
 //!
 //! The member accepts connections meanwhile, so a client without another endpoint can come back.
+//!
+//! The GOAWAYs of a member with a fault take turns here too, at a fixed pace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,8 +15,8 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
-use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
+use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout_at};
 
 /// Enough to keep the other members busy, without a queue of handshakes ahead of their renewals.
 const CONCURRENT_MOVES: usize = 4;
@@ -26,8 +28,11 @@ const LONGEST_TURN: Duration = Duration::from_millis(250);
 pub(crate) const TIME_FOR_TURNS: f64 = 0.75;
 
 /// The connections of all shards that can be sent away.
-#[derive(Debug, Default)]
-pub struct Drain(Mutex<Connections>);
+#[derive(Debug)]
+pub struct Drain {
+    connections: Mutex<Connections>,
+    turn: Semaphore,
+}
 
 #[derive(Debug, Default)]
 struct Connections {
@@ -42,6 +47,9 @@ pub struct Departure {
     turn: Notify,
     /// Whether the streams must end. Each of them has a receiver.
     streams: watch::Sender<bool>,
+    stranded: Notify,
+    /// When the client's renewals last failed.
+    failed_at: Mutex<Option<Instant>>,
 }
 
 /// Keeps a connection in the drain until it is dropped.
@@ -51,9 +59,18 @@ pub(super) struct Registration<'a> {
     pub(super) departure: Arc<Departure>,
 }
 
+impl Default for Drain {
+    fn default() -> Self {
+        Self {
+            connections: Mutex::default(),
+            turn: Semaphore::new(1),
+        }
+    }
+}
+
 impl Drain {
     pub(super) fn register(&self) -> Registration<'_> {
-        let mut connections = self.0.lock();
+        let mut connections = self.connections.lock();
         let number = connections.arrivals;
         connections.arrivals += 1;
         Registration {
@@ -61,6 +78,12 @@ impl Drain {
             number,
             departure: connections.open.entry(number).or_default().clone(),
         }
+    }
+
+    /// Returns to one caller at a time, each `gap` after the previous one.
+    pub(super) async fn paced(&self, gap: Duration) {
+        let _turn = self.turn.acquire().await;
+        sleep(gap).await;
     }
 
     /// The number of connections that have yet to move.
@@ -85,7 +108,7 @@ impl Drain {
     }
 
     fn with_streams(&self) -> Vec<Arc<Departure>> {
-        let connections = self.0.lock();
+        let connections = self.connections.lock();
         let open = connections.open.values();
         open.filter(|it| !it.streams.is_closed()).cloned().collect()
     }
@@ -121,6 +144,21 @@ impl Departure {
         self.turn.notified().await;
     }
 
+    pub(super) fn note_stranded(&self) {
+        self.stranded.notify_one();
+    }
+
+    /// Returns once the member has failed this connection's client, also if it did before the call.
+    pub(super) async fn stranded(&self) {
+        self.stranded.notified().await;
+    }
+
+    /// Notes a failure, and returns whether the previous one was less than `period` ago.
+    pub(crate) fn fails_again_within(&self, period: Duration) -> bool {
+        let previous = self.failed_at.lock().replace(Instant::now());
+        previous.is_some_and(|it| it.elapsed() < period)
+    }
+
     /// For a client that would not move its streams by itself.
     pub(super) fn end_streams(&self) {
         self.streams.send_replace(true);
@@ -136,7 +174,7 @@ impl Departure {
 impl Drop for Registration<'_> {
     fn drop(&mut self) {
         self.departure.end_streams();
-        self.drain.0.lock().open.remove(&self.number);
+        self.drain.connections.lock().open.remove(&self.number);
     }
 }
 

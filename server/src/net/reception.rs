@@ -4,6 +4,7 @@
 //! its calls return. So they get no handshake. All other clients do: operators' tools are among
 //! them, and must reach the member to learn why it does not serve.
 
+use std::cell::Cell;
 use std::future::pending;
 use std::time::Duration;
 
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::HANDSHAKE_TIMEOUT;
+use super::drain::{Departure, Drain};
 use super::library::{Library, follows_connections};
 use super::protocol::replay;
 use super::socket::ClientSocket;
@@ -23,17 +25,23 @@ const HELD_BYTES: usize = 4 << 10;
 const BRIEF_HOLD: Duration = Duration::from_secs(2);
 /// A connection without a call by then is a spare one of a balancer.
 const FIRST_CALL: Duration = Duration::from_secs(1);
+/// The time between two GOAWAYs while the other members may be no better. Handshakes at this rate
+/// leave even a small member time for its renewals.
+const REDIRECT_GAP: Duration = Duration::from_millis(20);
+/// The time between two GOAWAYs while all clients must leave.
+const EVICTION_GAP: Duration = Duration::from_millis(1);
 
-/// What becomes of connections. Each time a value other than `Open` is published, the open ones of
-/// gRPC's own libraries get GOAWAY.
+/// What becomes of connections. Each time a value other than `Open` is published, a round of GOAWAY
+/// begins.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reception {
     /// All are served.
     #[default]
     Open,
-    /// New ones are admitted.
-    GoAway,
-    /// New ones of grpc-java and C-core wait for their handshake.
+    /// New ones are admitted. Open ones get GOAWAY only after the member has failed their client.
+    Redirect,
+    /// New ones of grpc-java and C-core wait for their handshake. The open ones of gRPC's own
+    /// libraries get GOAWAY.
     Hold,
     /// The same, but they are closed after a short time.
     HoldBriefly,
@@ -46,8 +54,13 @@ pub enum Reception {
 impl Reception {
     /// Whether a connection of this `age` gets GOAWAY in this round, by the library of its first
     /// call.
-    pub(super) fn sends_away(self, library: Option<Library>, age: Duration) -> bool {
-        library.map_or(age >= FIRST_CALL, |it| it.is_grpc() || self == Self::Evict)
+    fn sends_away(self, library: Option<Library>, age: Duration) -> bool {
+        match (self, library) {
+            (Self::Open, _) => false,
+            (_, None) => age >= FIRST_CALL,
+            (Self::Evict, _) | (Self::Redirect, Some(Library::Keystead)) => true,
+            (_, Some(library)) => library.is_grpc(),
+        }
     }
 
     /// Returns at the next round of GOAWAY.
@@ -58,6 +71,36 @@ impl Reception {
             }
         }
         pending().await
+    }
+}
+
+/// Returns when a connection that has just opened must send GOAWAY. One that still waits for its
+/// turn when the member recovers stays open.
+pub(super) async fn goaway_due(
+    mut reception: watch::Receiver<Reception>,
+    library: &Cell<Option<Library>>,
+    drain: &Drain,
+    departure: &Departure,
+) {
+    let opened = Instant::now();
+    Reception::next_round(&mut reception).await;
+    loop {
+        let now = *reception.borrow_and_update();
+        let gap = match now {
+            Reception::Redirect => tokio::select! {
+                () = departure.stranded() => REDIRECT_GAP,
+                Ok(()) = reception.changed() => continue,
+            },
+            _ => EVICTION_GAP,
+        };
+        if now.sends_away(library.get(), opened.elapsed()) {
+            tokio::select! {
+                biased;
+                Ok(_) = reception.wait_for(|it| *it != now) => continue,
+                () = drain.paced(gap) => return,
+            }
+        }
+        Reception::next_round(&mut reception).await;
     }
 }
 
@@ -98,9 +141,10 @@ pub(super) async fn admit(
 mod tests {
     use std::pin::pin;
 
+    use futures::future::join_all;
     use tokio::io::{AsyncWriteExt as _, duplex};
 
-    use super::Reception::{Close, Evict, GoAway, Hold, HoldBriefly, Open};
+    use super::Reception::{Close, Evict, Hold, HoldBriefly, Open, Redirect};
     use super::*;
 
     /// The setting `MAX_CONCURRENT_STREAMS = 0`.
@@ -117,7 +161,7 @@ mod tests {
         let (go, curl) = (greeting(&[]), greeting(&[0, 3, 0, 0, 0, 100]));
         // The client is held in all but the last reception.
         for (sent, receptions, is_admitted) in [
-            (&java, &[GoAway][..], true),
+            (&java, &[Redirect][..], true),
             (&java, &[Evict], false),
             (&java, &[HoldBriefly], false),
             (&java, &[Hold, Hold, Open], true),
@@ -147,6 +191,52 @@ mod tests {
                 socket.read_exact(&mut read).await.expect("nothing is lost");
                 assert_eq!(&read, sent);
             }
+        }
+    }
+
+    /// How many of 2,000 connections get GOAWAY if the member has this reception for a second.
+    async fn goaways(reception: Reception, library: Option<Library>, is_stranded: bool) -> usize {
+        let (sender, drain, library) = (
+            watch::Sender::new(Open),
+            Drain::default(),
+            Cell::new(library),
+        );
+        let connections = (0..2000)
+            .map(|_| sender.subscribe())
+            .map(async |reception| {
+                let departure = Departure::default();
+                if is_stranded {
+                    departure.note_stranded();
+                }
+                let due = goaway_due(reception, &library, &drain, &departure);
+                timeout(Duration::from_secs(100), due).await
+            });
+        let fault = async {
+            for next in [reception, Open] {
+                tokio::time::sleep(Duration::from_millis(1010)).await;
+                sender.send_replace(next);
+            }
+        };
+        let (sent, ()) = tokio::join!(join_all(connections), fault);
+        sent.iter().flatten().count()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn goaway_is_paced_spares_idle_connections_and_stops_with_the_fault() {
+        for (reception, library, is_stranded, expected) in [
+            (Redirect, None, false, 0..=0),
+            (Redirect, Some(Library::Clientv3), false, 0..=0),
+            (Redirect, Some(Library::Clientv3), true, 50..=50),
+            (Redirect, Some(Library::Other), true, 0..=0),
+            (Hold, None, false, 1000..=1010),
+            (Hold, Some(Library::Keystead), false, 0..=0),
+            (Evict, Some(Library::Other), false, 1000..=1010),
+        ] {
+            let sent = goaways(reception, library, is_stranded).await;
+            assert!(
+                expected.contains(&sent),
+                "{reception:?}, {library:?}: {sent}"
+            );
         }
     }
 

@@ -167,8 +167,7 @@ impl Election {
         let status = match request {
             Ok(request) => tokio::select! {
                 status = self.send_leaders(&request.name, &metadata, incoming, &mut outgoing) => status,
-                status = self.member.stream_end(&metadata) => status,
-                refusal = self.member.behind() => refusal.into(),
+                status = self.member.events_end(&metadata) => status,
                 refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
             },
             Err(status) => status,

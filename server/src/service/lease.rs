@@ -26,6 +26,7 @@ use crate::auth::Caller;
 use crate::cluster::renewals::Renewals;
 use crate::error::GrpcStatus;
 use crate::gate::keepalive_reports::{report_delayed, report_refused};
+use crate::gate::keepalives::KeepaliveStream;
 use crate::lease::{Lessor, Renewal};
 use crate::member::cluster_role::RoleMonitor;
 use crate::member::local_member::LocalMember;
@@ -205,12 +206,11 @@ impl Lease {
     }
 
     async fn serve(self, metadata: Metadata, mut incoming: Incoming, mut outgoing: Outgoing) {
+        let keepalives = KeepaliveStream::default();
         let status = tokio::select! {
-            status = self.renew_until_end(&metadata, &mut incoming, &mut outgoing) => status,
+            status = self.renew_until_end(&metadata, &keepalives, &mut incoming, &mut outgoing) => status,
             status = self.member.stream_end(&metadata) => status,
-            // The leader renews, so a client without another endpoint can come back and keep its
-            // leases.
-            refusal = self.member.falls_behind() => refusal.into(),
+            status = keepalives.sent_away(&self.member, &metadata) => status,
             refusal = RoleMonitor::new(&self.member, Needs::Primary).ended() => GrpcStatus::reopen(refusal),
         };
         outgoing.finish(status);
@@ -219,13 +219,14 @@ impl Lease {
     async fn renew_until_end(
         &self,
         metadata: &Metadata,
+        keepalives: &KeepaliveStream,
         incoming: &mut Incoming,
         outgoing: &mut Outgoing,
     ) -> GrpcStatus {
         let renewed = outgoing.meter().connection().begin_renewals();
         loop {
             let more = match self
-                .renew_pending(metadata, incoming, outgoing, &renewed)
+                .renew_pending(metadata, keepalives, incoming, outgoing, &renewed)
                 .await
             {
                 Ok(more) => more,
@@ -245,6 +246,7 @@ impl Lease {
     async fn renew_pending(
         &self,
         metadata: &Metadata,
+        keepalives: &KeepaliveStream,
         incoming: &mut Incoming,
         outgoing: &mut Outgoing,
         renewed: &RenewedLeases,
@@ -253,6 +255,7 @@ impl Lease {
         let idle_since = Instant::now();
         let more = read_pending(incoming, &mut ids).await;
         let (began, count) = (Instant::now(), ids.len());
+        keepalives.begin_renewals(began);
 
         // A client that has just opened its stream, or calls in a loop, waits for the response.
         let urgency = match began - idle_since >= ROUTINE_PAUSE && count <= CONCURRENT_RENEWALS {
@@ -269,6 +272,7 @@ impl Lease {
             }
             outgoing.push_message(&response);
         }
+        keepalives.end_renewals();
         let took = began.elapsed();
         if took > self.member.config.consensus.election_timeout / 2 && count > 0 {
             report_delayed(&self.lessor, metadata, count, took);

@@ -118,7 +118,7 @@ impl LockQueue {
                 deleted = self.wait_deleted(last.key, header.revision) => deleted?,
                 // The entry would otherwise become the first without its client's knowledge, and
                 // block the queue.
-                refusal = self.client.member.behind() => return Err(refusal.into()),
+                refusal = self.client.member.behind(&self.client.metadata) => return Err(refusal.into()),
                 refusal = RoleMonitor::new(&self.client.member, Needs::Primary).ended() => return Err(refusal.into()),
             }
         }

@@ -80,6 +80,9 @@ impl Maintenance {
             Ok(AlarmAction::Activate | AlarmAction::Deactivate) | Err(_) => {
                 let caller = self.member.require_root(metadata).await?;
                 gate::check(&self.member, Needs::Log, metadata).map_err(|it| it.status)?;
+                if gate::must_wait(&self.member, Needs::Log) {
+                    return Err(Refusal::Behind.into());
+                }
                 self.change_alarm(&caller, &request).await
             }
         }
@@ -241,7 +244,11 @@ impl Maintenance {
     fn condition(&self) -> Vec<String> {
         let consensus = &self.member.consensus;
         let health = consensus.health().borrow().clone();
-        let mut errors = match health.condition.alarm().filter(|_| health.is_withdrawn) {
+        let mut errors = match health
+            .condition
+            .alarm()
+            .filter(|_| health.withdrawal.is_some())
+        {
             // A full disk also stalls the log, but needs another remedy.
             Some(alarm) => vec![format!("withdrawn:{} ", alarm.as_str_name())],
             None => {

@@ -104,7 +104,7 @@ impl Services {
         let hub = start_hub(member, hub_queue);
         let changes = hub.changes();
         metrics.watch.get_or_init(|| hub.metrics());
-        let refusals = Refusals::new(lessor.clone());
+        let refusals = Refusals::new(member.clone(), lessor.clone());
         Self {
             refusals: refusals.clone(),
             admission: Admission::new(member.consensus.clone(), member.budget.clone()),
@@ -148,7 +148,7 @@ impl Handler for Services {
             return call.refuse(&refusal.into());
         }
         if gate::must_wait(&self.member, route.needs) {
-            spawn_local(self.clone().handle_once_started(call));
+            spawn_local(self.clone().handle_once_trusted(call));
             return;
         }
         let Some(priority) = self.admission.must_wait(route, &mut call) else {
@@ -172,8 +172,8 @@ impl Handler for Services {
 }
 
 impl Services {
-    async fn handle_once_started(self: Rc<Self>, mut call: Call) {
-        match gate::until_started(&self.member, &mut call).await {
+    async fn handle_once_trusted(self: Rc<Self>, mut call: Call) {
+        match gate::until_trusted(&self.member, &mut call).await {
             Ok(()) => self.handle(call),
             Err(status) => call.refuse(&status),
         }

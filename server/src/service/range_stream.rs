@@ -51,7 +51,9 @@ async fn stream(
     let request = read_range(incoming.message().await?.unwrap_or_default())?;
     refuse_unsupported_options(&request)?;
     if !request.serializable {
-        gate::check(member, Needs::Primary, metadata).map_err(|it| it.status)?;
+        if let Err(refused) = gate::check(member, Needs::Primary, metadata) {
+            return Err(refused.after_pause(member).await);
+        }
         read_barrier(member, metadata).await?;
     }
     let caller = member.caller(metadata).await?;

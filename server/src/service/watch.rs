@@ -15,10 +15,11 @@ use keystead_proto::etcdserverpb::{WatchCreateRequest, WatchRequest};
 use keystead_proto::internal::Role;
 use keystead_state::Refusal;
 use prost::Message;
-use tokio::time::{Instant, Interval, MissedTickBehavior};
+use tokio::time::{Instant, Interval, MissedTickBehavior, sleep_until};
 
 use super::decode_in_stream;
 use crate::error::{Code, GrpcStatus};
+use crate::gate::refusals::WATCH_PAUSE;
 use crate::member::cluster_role::RoleMonitor;
 use crate::member::header::Headers;
 use crate::member::local_member::LocalMember;
@@ -60,6 +61,7 @@ impl Watch {
             stream: self.hub.open(),
             incoming,
             outgoing,
+            held: None,
             half_closed: false,
             writable: true,
             progress: progress_ticks(self.member.config.watch_progress_interval),
@@ -67,11 +69,13 @@ impl Watch {
         // The monitor comes first, so that a deleted user gets no later event.
         let status = tokio::select! {
             biased;
-            status = self.member.stream_end(&metadata) => status,
-            refusal = self.member.behind() => refusal.into(),
+            status = self.member.events_end(&metadata) => status,
             status = session.run() => status,
             refusal = role.ended() => GrpcStatus::reopen(refusal),
         };
+        if status.code == Code::Unavailable {
+            session.report_progress();
+        }
         session.outgoing.finish(status);
     }
 }
@@ -85,6 +89,8 @@ struct Session {
     stream: Stream<StoredHistory>,
     incoming: Incoming,
     outgoing: Outgoing,
+    /// A request that waits until the member can trust its users. No later one is read meanwhile.
+    held: Option<Bytes>,
     /// The client has sent its last request. Its watchers continue.
     half_closed: bool,
     /// The client has flow-control capacity for more messages.
@@ -103,9 +109,13 @@ enum Step {
 
 impl Session {
     async fn run(&mut self) -> GrpcStatus {
+        let opened = Instant::now();
         loop {
             self.outgoing.meter().set_watches(self.stream.watchers());
-            match poll_fn(|cx| self.poll_step(cx)).await {
+            match self.next_step().await {
+                Step::Request(message) if self.member.consensus.stale().is_some() => {
+                    self.held = Some(message)
+                }
                 Step::Request(message) => {
                     if let Err(status) = self.take_request(&message).await {
                         return status;
@@ -120,15 +130,13 @@ impl Session {
                     }
                     // A cancelled watcher is final, whereas a client resumes a stream elsewhere.
                     if self.stream.has_failed_read() && self.member.consensus.members().len() > 1 {
+                        sleep_until(opened + WATCH_PAUSE).await;
                         let text = "etcdserver: this member cannot read its history";
                         return GrpcStatus::new(Code::Unavailable, text.to_owned());
                     }
 
                     let large = messages.size_bytes() >= YIELD_BYTES;
-                    for (own, shared) in messages.into_chunks(&self.member.budget.events) {
-                        self.outgoing.try_send_split(own, shared);
-                    }
-                    self.writable = false;
+                    self.send(messages);
                     if large {
                         tokio::task::yield_now().await;
                     }
@@ -139,10 +147,45 @@ impl Session {
         }
     }
 
+    fn send(&mut self, messages: Messages) {
+        for (own, shared) in messages.into_chunks(&self.member.budget.events) {
+            self.outgoing.try_send_split(own, shared);
+        }
+        self.writable = false;
+    }
+
+    /// Lets the client resume its quiet watchers at a revision that is not compacted.
+    fn report_progress(&mut self) {
+        let has_same_history = self.role.check().is_ok() || self.member.role() == Role::Demoted;
+        if self.writable
+            && has_same_history
+            && !self.stream.has_failed_read()
+            && let Some(messages) = self.stream.take_last()
+        {
+            self.send(messages);
+        }
+    }
+
+    async fn next_step(&mut self) -> Step {
+        let Some(held) = self.held.clone() else {
+            return poll_fn(|cx| self.poll_step(cx)).await;
+        };
+        let member = self.member.clone();
+        tokio::select! {
+            biased;
+            () = member.trusts_users() => self.held = None,
+            step = poll_fn(|cx| self.poll_step(cx)) => return step,
+        }
+        match member.refuse_revoked(&self.metadata) {
+            Ok(()) => Step::Request(held),
+            Err(refusal) => Step::End(refusal.into()),
+        }
+    }
+
     /// Requests come first, but are read only while there is room for their responses. A client
     /// that does not read its responses cannot send more requests.
     fn poll_step(&mut self, cx: &mut Context<'_>) -> Poll<Step> {
-        if self.half_closed {
+        if self.half_closed || self.held.is_some() {
             if self.outgoing.poll_closed(cx).is_ready() {
                 return Poll::Ready(Step::End(canceled()));
             }

@@ -60,6 +60,18 @@ impl<H: History> Core<H> {
         }
     }
 
+    /// Like [`tick`](Self::tick), also for watchers with a recent event. It spares those whose
+    /// event may have the published revision, because clientv3 3.5 would then get it again.
+    pub(super) fn last_tick(&mut self, stream: u32) {
+        let state = &self.streams[stream as usize];
+        if state.newest_sent < self.published {
+            for slot in state.watchers.values() {
+                self.watchers[*slot as usize].quiet = true;
+            }
+        }
+        self.tick(stream);
+    }
+
     /// Sends progress to each watcher that asked for it and got no event since the last tick.
     /// Called once per progress interval.
     pub(super) fn tick(&mut self, stream: u32) {

@@ -100,6 +100,14 @@ impl<H: History> Stream<H> {
         Poll::Pending
     }
 
+    /// Takes the messages with which the stream ends: the queued ones, and progress for the
+    /// watchers that asked for it.
+    pub fn take_last(&self) -> Option<Messages> {
+        let mut core = self.hub.core.borrow_mut();
+        core.last_tick(self.slot);
+        core.take(self.slot)
+    }
+
     /// Waits for the next messages.
     pub async fn take(&self) -> Messages {
         std::future::poll_fn(|cx| self.poll_take(cx)).await

@@ -8,7 +8,7 @@ use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::select;
 use keystead_client::Client;
@@ -20,6 +20,7 @@ use tonic::transport::Channel;
 
 use super::histories::add;
 use super::stalled_disk::page;
+use super::streams::watch;
 use super::{leader_among, put, put_eventually};
 use crate::client::client_of;
 use crate::power::disk::LossyDirectory;
@@ -101,6 +102,9 @@ async fn check(fault: Fault, leads: bool) {
     })
     .await;
 
+    if fault == Fault::DamagedPage {
+        first_refuses_without_harm(&cluster).await;
+    }
     if matches!(fault, Fault::Full | Fault::NoInodes) {
         // The member may have returned meanwhile, with the inodes of its own old files.
         let load = disk.load(fault, cluster.channel(1));
@@ -145,6 +149,33 @@ async fn first_reports_full_disk(cluster: &Cluster) {
             && errors.contains("condition:full")
             && metrics.contains("condition{condition=\"full\"} 1");
         (is_explained && metrics.contains("alarms{alarm_type=\"NOSPACE\"")).then_some(())
+    })
+    .await;
+}
+
+/// A client that reopens its watch is slowed down, and etcd's proxy can repeat its call.
+async fn first_refuses_without_harm(cluster: &Cluster) {
+    // Each shard refuses a client's first watch at once.
+    eventually("a delayed refusal", async || {
+        let began = Instant::now();
+        let refused = watch(cluster.channel(0), false).await.err()?;
+        refused.message().find("out of service")?;
+        (began.elapsed() >= Duration::from_secs(1)).then_some(())
+    })
+    .await;
+
+    let url = format!("http://{}", cluster.members()[0].address());
+    let proxy = Channel::from_shared(url).expect("a URL");
+    let proxy = proxy
+        .user_agent("grpc-go/1.71.1")
+        .expect("ASCII")
+        .connect_lazy();
+    let attempt = async |key: &str| format!("{:?}", put(proxy.clone(), key, "v").await);
+    // A GOAWAY may come between the attempts.
+    eventually("a reset, and then the error for Go", async || {
+        let key = format!("{:?}", Instant::now());
+        attempt(&key).await.find("REFUSED_STREAM")?;
+        attempt(&key).await.find("there is no connection available")
     })
     .await;
 }

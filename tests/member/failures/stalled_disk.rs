@@ -9,7 +9,8 @@ use tokio::time::timeout;
 use tonic::Code;
 
 use super::histories::{run, save};
-use super::streams::{end, watch};
+use super::leader::grant;
+use super::streams::{end, keep_alive, watch};
 use super::{TIMEOUT, leader_among, logs, put, put_eventually};
 use crate::power::disk::{LossyDirectory, OnLossyDisk};
 
@@ -55,7 +56,10 @@ async fn leader_is_replaced(disk_name: &str) {
     cluster.ready().await;
     let sick = cluster.leader().await;
     let others = [(sick + 1) % 3, (sick + 2) % 3];
-    let events = watch(cluster.channel(sick), false).await;
+    let lease = grant(&cluster, sick, "leased").await;
+    let patient = watch(cluster.channel(sick), false).await;
+    let mut patient = patient.expect("the stream opens");
+    let events = watch(cluster.channel(sick), true).await;
     let mut events = events.expect("the stream opens");
     disks[sick].disk.hang_syncs();
     put_eventually(&cluster, others[0], "k", "meets the disk").await;
@@ -93,13 +97,23 @@ async fn leader_is_replaced(disk_name: &str) {
         let status = status.expect("it ends in time").expect("an error");
         assert_eq!(status.code(), Code::Unavailable);
         let refused = eventually("the withdrawal", async || {
-            let refused = watch(cluster.channel(sick), false).await.err()?;
+            let refused = watch(cluster.channel(sick), true).await.err()?;
             refused
                 .message()
                 .contains("because its disk does not respond")
                 .then_some(refused)
         });
         assert_eq!(refused.await.code(), Code::Unavailable);
+
+        let status = cluster.status(sick).await.expect("it responds");
+        assert_ne!(status.leader, 0, "it hears its successor");
+        assert!(status.errors.concat().contains("outOfService:HUNG "));
+        eventually("a renewal", async || {
+            let mut renewals = keep_alive(cluster.channel(sick), lease).await.ok()?;
+            renewals.message().await.ok()?
+        })
+        .await;
+        logs(server, "sending clients away if").await;
     }
 
     disks[sick].disk.slow_syncs(Duration::ZERO);
@@ -107,6 +121,14 @@ async fn leader_is_replaced(disk_name: &str) {
     put_eventually(&cluster, sick, "k", "after the stall").await;
     cluster.assert_equal().await;
     backlog(server, "unapplied", false).await;
+    eventually(
+        "the watch that asked for no leader to continue",
+        async || {
+            let response = patient.message().await.expect("it has not ended")?;
+            (response.events.last()?.kv.as_ref()?.value == "after the stall").then_some(())
+        },
+    )
+    .await;
     eventually("a watch that is served again", async || {
         let mut events = watch(cluster.channel(sick), false).await.ok()?;
         events.message().await.ok()?

@@ -9,13 +9,13 @@ use keystead_proto::etcdserverpb::watch_request::RequestUnion;
 use keystead_proto::etcdserverpb::{
     LeaseKeepAliveRequest, LeaseKeepAliveResponse, WatchCreateRequest, WatchRequest, WatchResponse,
 };
-use keystead_tests::Kind;
+use keystead_tests::{Cluster, Kind};
 use tokio::time::timeout;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
 use super::leader::grant;
-use super::{TIMEOUT, eventually, on_each, put_eventually};
+use super::{TIMEOUT, TIMING, eventually, on_each, put_eventually};
 
 /// A request that sends `message` once and stays open.
 fn request_stream<M: Send + 'static>(
@@ -31,12 +31,14 @@ fn request_stream<M: Send + 'static>(
     request
 }
 
+/// Watches the key `k`. Like kube-apiserver, a watch that requires a leader also asks for progress.
 pub(super) async fn watch(
     channel: Channel,
     requires_leader: bool,
 ) -> Result<Streaming<WatchResponse>, Status> {
     let create = WatchCreateRequest {
         key: "k".into(),
+        progress_notify: requires_leader,
         ..WatchCreateRequest::default()
     };
     let message = WatchRequest {
@@ -47,7 +49,7 @@ pub(super) async fn watch(
     Ok(response?.into_inner())
 }
 
-async fn keep_alive(
+pub(super) async fn keep_alive(
     channel: Channel,
     id: i64,
 ) -> Result<Streaming<LeaseKeepAliveResponse>, Status> {
@@ -77,7 +79,7 @@ fn assert_no_leader(status: Option<Status>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn only_streams_that_require_a_leader_end_for_good_when_there_is_none() {
+async fn only_streams_that_require_a_leader_end_when_there_is_none() {
     on_each(async |cluster| {
         let leader = cluster.leader().await;
         let follower = (leader + 1) % 3;
@@ -107,22 +109,6 @@ async fn only_streams_that_require_a_leader_end_for_good_when_there_is_none() {
             Ok(mut stream) => end(&mut stream).await,
             Err(status) => Some(status),
         });
-        // Keystead asks the client to resume, because the other members may have a leader.
-        if cluster.kind() == Kind::Keystead {
-            let ended = timeout(TIMEOUT, end(&mut lenient)).await;
-            let ended = ended.expect("it ends in time").expect("an error");
-            let expected = "etcdserver: the member has lost its leader";
-            assert_eq!(
-                (ended.code(), ended.message()),
-                (Code::Unavailable, expected)
-            );
-            eventually("a new watch", async || {
-                let mut reopened = watch(cluster.channel(follower), false).await.ok()?;
-                reopened.message().await.ok()?.filter(|it| it.created)
-            })
-            .await;
-            return;
-        }
         let silent = timeout(Duration::from_millis(100), lenient.message()).await;
         silent.expect_err("the stream without the requirement stays open");
         for member in stopped {
@@ -134,6 +120,37 @@ async fn only_streams_that_require_a_leader_end_for_good_when_there_is_none() {
             .expect("the watch continues")
             .expect("the stream is open");
         assert_eq!(event.expect("the stream is open").events.len(), 1);
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn with_prefer_failover_all_watches_end_and_only_those_that_asked_get_progress() {
+    let flags = [&TIMING[..], &["--prefer-failover"]].concat();
+    let cluster = Cluster::start(Kind::Keystead, 3, &flags).await;
+    let mut cluster = cluster.expect("only etcd may be missing");
+    let mut strict = watch(cluster.channel(0), true).await.expect("a leader");
+    let mut lenient = watch(cluster.channel(0), false).await.expect("a stream");
+    let next = async |stream: &mut Streaming<WatchResponse>| {
+        let message = timeout(TIMEOUT, stream.message()).await.expect("in time");
+        message.map(|it| it.and_then(|it| it.header).expect("a header").revision)
+    };
+    next(&mut strict).await.expect("it is created");
+    let created = next(&mut lenient).await.expect("it is created");
+    put_eventually(&cluster, 0, "other", "v").await;
+    (1..3).for_each(|member| cluster.member(member).kill());
+
+    assert!(next(&mut strict).await.expect("progress") > created);
+    assert_no_leader(next(&mut strict).await.err());
+    let ended = next(&mut lenient).await.expect_err("no progress");
+    let expected = "etcdserver: the member has lost its leader";
+    assert_eq!(
+        (ended.code(), ended.message()),
+        (Code::Unavailable, expected)
+    );
+    eventually("a new watch", async || {
+        let mut reopened = watch(cluster.channel(0), false).await.ok()?;
+        reopened.message().await.ok()?.filter(|it| it.created)
     })
     .await;
 }

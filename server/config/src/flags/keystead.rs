@@ -89,7 +89,7 @@ pub const FLAGS: &[Flag] = &[
     field(
         "prefer-failover",
         |config| &mut config.prefer_failover,
-        "On a standby or without a leader, sends jetcd and grpcio to their other endpoints instead of serving them stale reads",
+        "Sends all clients away within seconds if the member has no leader, lags or is a standby. Some libraries lose their watches to that",
     ),
     field(
         "drain-timeout",

@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep};
 
 use super::Consensus;
 use crate::disks::{Disk, DiskProblem, hung_after};
-use crate::health::assessment::Health;
+use crate::health::assessment::{Health, Withdrawal};
 use crate::health::condition::Condition;
 use crate::types::member_info::is_quorum;
 
@@ -31,6 +31,11 @@ impl Consensus {
     pub fn withdrawn(&self) -> Option<Condition> {
         let is_withdrawn = self.0.member_state.is_withdrawn.load(Ordering::Relaxed);
         is_withdrawn.then(|| self.condition())
+    }
+
+    /// How far this member has [withdrawn](Self::withdrawn).
+    pub fn withdrawal(&self) -> Option<Withdrawal> {
+        self.0.member_state.health.borrow().withdrawal
     }
 
     /// Why this member's users and roles may be stale, if it knows that it does not follow the log.

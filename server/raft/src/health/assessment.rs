@@ -5,10 +5,25 @@ use std::time::Duration;
 use keystead_proto::etcdserverpb::AlarmMember;
 
 use super::backoff::Backoff;
-use super::condition::Condition;
+use super::condition::{Condition, Effect};
 use super::faults::Faults;
 use super::table::Table;
 use crate::disks::{Disk, Speed, hung_after, slow_after};
+
+/// A withdrawal is complete after this many times the lag that begins it: 30 s by default.
+const PATIENCE: u32 = 6;
+
+/// How far a member has left its clients to a healthier quorum. Most faults end within seconds, so
+/// the steps that can harm a client come last.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Withdrawal {
+    /// It redirects the calls that their clients repeat elsewhere.
+    Begun,
+    /// Its events are late, so it also ends the streams that ask for a leader.
+    Lagging,
+    /// It ends all streams, although some clients never resume them.
+    Complete,
+}
 
 /// This member's condition, and what follows from it and from those of the others.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -16,11 +31,9 @@ pub struct Health {
     /// The condition.
     pub condition: Condition,
     /// It cannot serve, and leaves its clients to a quorum that is in better condition.
-    pub is_withdrawn: bool,
+    pub withdrawal: Option<Withdrawal>,
     /// It knows that it does not follow the log, so its users and roles may have been revoked.
     pub(crate) is_stale: bool,
-    /// It lags or has withdrawn, so a client that waits for events must use another member.
-    pub closes_streams: bool,
     /// Whether each of [`Disk::ALL`] is slow or hung.
     pub(crate) stalled: [bool; 2],
     /// The alarms of full and damaged voters, for as long as every quorum needs one of them.
@@ -37,6 +50,8 @@ pub(crate) struct Facts {
     pub(crate) speeds: [Speed; 2],
     /// How long the oldest entry that another leader has committed has been unapplied.
     pub(crate) lag: Duration,
+    /// Another member leads, but this one cannot save its vote, and so applies nothing.
+    pub(crate) cannot_follow: bool,
     pub(crate) is_auth_enabled: bool,
 }
 
@@ -48,6 +63,9 @@ pub(crate) struct Assessment {
     recoveries: [Backoff; 3],
     /// The lag has reached its limit beside a quorum. A quorum loss also leaves entries unapplied.
     is_left_behind: bool,
+    /// For how long the current lag has been above its limit beside a healthier quorum.
+    outpaced: Duration,
+    assessed_at: Duration,
 }
 
 impl Assessment {
@@ -58,6 +76,8 @@ impl Assessment {
             lag_limit: hung_after(election_timeout),
             recoveries: [Backoff::new(quiet, 8 * quiet); 3],
             is_left_behind: false,
+            outpaced: Duration::ZERO,
+            assessed_at: Duration::ZERO,
         }
     }
 
@@ -68,6 +88,7 @@ impl Assessment {
             faults,
             speeds,
             lag,
+            cannot_follow,
             is_auth_enabled,
         } = *facts;
         let stalled = Disk::ALL.map(|disk| {
@@ -94,8 +115,15 @@ impl Assessment {
         (own.condition, own.alarm) = (condition, faults.alarm());
         own.waits = speeds.map(|it| it.longest);
 
-        let cannot_serve = is_behind || condition == Condition::Hung || condition.alarm().is_some();
+        let cannot_serve = is_behind || cannot_follow || condition.effect() >= Effect::Withdraws;
         let is_withdrawn = cannot_serve && table.has_healthier_quorum(self.me);
+        let elapsed = now - std::mem::replace(&mut self.assessed_at, now);
+        if !is_behind {
+            self.outpaced = Duration::ZERO;
+        } else if is_withdrawn && lag > self.lag_limit {
+            self.outpaced += elapsed;
+        }
+
         self.is_left_behind =
             lag >= self.lag_limit && (self.is_left_behind || table.best_quorum().is_some());
         let has_other_voters = table.voters().iter().flatten().any(|it| *it != self.me);
@@ -106,11 +134,26 @@ impl Assessment {
         alarms.retain(|it| faults.cannot_apply || !table.stores(it.alarm()));
         Health {
             condition,
-            is_withdrawn,
+            withdrawal: is_withdrawn.then(|| self.withdrawal(condition)),
             is_stale,
-            closes_streams: is_withdrawn || is_behind || is_stale,
             stalled,
             alarms,
+        }
+    }
+
+    fn withdrawal(&self, condition: Condition) -> Withdrawal {
+        // Members that apply the same large entry do not report their lag at the same moment.
+        let margin = match condition {
+            Condition::Behind => self.lag_limit / 5,
+            _ => Duration::ZERO,
+        };
+        let has_lasted = self.lag_limit + self.outpaced >= PATIENCE * self.lag_limit;
+        if has_lasted || condition.effect() == Effect::Evicts {
+            Withdrawal::Complete
+        } else if self.outpaced > margin {
+            Withdrawal::Lagging
+        } else {
+            Withdrawal::Begun
         }
     }
 }

@@ -32,6 +32,17 @@ pub(crate) enum Grade {
     Fit,
 }
 
+/// What a condition means for the member's clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    None,
+    NotReady,
+    /// It is not ready, and begins to withdraw if there is a healthier quorum.
+    Withdraws,
+    /// It withdraws completely if there is a healthier quorum. Otherwise its alarm decides.
+    Evicts,
+}
+
 impl Condition {
     /// All conditions.
     pub const ALL: [Self; 7] = [Fit, Behind, Slow, Hung, Stopping, Full, Damaged];
@@ -48,7 +59,7 @@ impl Condition {
 
     /// The cause, as a clause about the member.
     pub(crate) fn cause(self) -> &'static str {
-        self.row().2
+        self.row().3
     }
 
     /// What a member says that has withdrawn in this condition.
@@ -65,19 +76,29 @@ impl Condition {
         }
     }
 
+    /// Whether a member in this condition is ready while no healthier quorum can replace it.
+    pub fn is_ready(self) -> bool {
+        matches!(self.row().2, Effect::None | Effect::Evicts)
+    }
+
+    pub(super) fn effect(self) -> Effect {
+        self.row().2
+    }
+
     pub(crate) fn grade(self) -> Grade {
         self.row().1
     }
 
-    fn row(self) -> (&'static str, Grade, &'static str) {
+    #[rustfmt::skip]
+    fn row(self) -> (&'static str, Grade, Effect, &'static str) {
         match self {
-            Fit => ("fit", Grade::Fit, "it has no fault"),
-            Behind => ("behind", Grade::Impaired, "it lags behind the cluster"),
-            Slow => ("slow", Grade::Impaired, "its disk is slow"),
-            Hung => ("hung", Grade::Out, "its disk does not respond"),
-            Stopping => ("stopping", Grade::Out, "it is stopping"),
-            Full => ("full", Grade::Out, "its disk is full; free space on it"),
-            Damaged => ("damaged", Grade::Out, "its store is damaged; replace it"),
+            Fit =>      ("fit",      Grade::Fit,      Effect::None,      "it has no fault"),
+            Behind =>   ("behind",   Grade::Impaired, Effect::Withdraws, "it lags behind the cluster"),
+            Slow =>     ("slow",     Grade::Impaired, Effect::NotReady,  "its disk is slow"),
+            Hung =>     ("hung",     Grade::Out,      Effect::Withdraws, "its disk does not respond"),
+            Stopping => ("stopping", Grade::Out,      Effect::NotReady,  "it is stopping"),
+            Full =>     ("full",     Grade::Out,      Effect::Evicts,    "its disk is full; free space on it"),
+            Damaged =>  ("damaged",  Grade::Out,      Effect::Evicts,    "its store is damaged; replace it"),
         }
     }
 }

@@ -8,7 +8,7 @@
 //! ```
 //!
 //! `monitoring` runs the sensors and publishes the result. A new kind of fault needs a sensor and a
-//! [`Condition`](condition::Condition), and nothing else.
+//! [`Condition`](condition::Condition), whose row decides about leadership, readiness and clients.
 
 pub(crate) mod assessment;
 pub(crate) mod backlog;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::assessment::{Assessment, Facts};
+use super::assessment::{Assessment, Facts, Withdrawal};
 use super::backoff::Backoff;
 use super::condition::Condition::{self, Behind, Damaged, Fit, Full, Hung, Slow, Stopping};
 use super::ranking::Reason;
@@ -181,8 +181,8 @@ fn a_full_member_withdraws_if_a_healthy_majority_is_left_and_else_has_an_alarm()
         facts.faults.is_full = true;
         let health = Assessment::new(1, SECOND).assess(&facts, &mut table);
         assert_eq!(
-            (health.condition, health.is_withdrawn),
-            (Full, is_withdrawn),
+            (health.condition, health.withdrawal),
+            (Full, is_withdrawn.then_some(Withdrawal::Complete)),
             "{case}"
         );
         assert_eq!(
@@ -201,7 +201,62 @@ fn members_that_lag_together_keep_their_clients() {
     };
     for (other, is_withdrawn) in [(Fit, true), (Behind, false), (Hung, false)] {
         let health = Assessment::new(1, SECOND).assess(&facts, &mut cluster(&[Fit, Fit, other]));
-        assert_eq!(health.is_withdrawn, is_withdrawn, "{other:?}");
+        assert_eq!(health.withdrawal.is_some(), is_withdrawn, "{other:?}");
+    }
+}
+
+/// The seconds at which member 1 reaches each step of a withdrawal, given the state in each second.
+fn steps(state: impl Fn(u32) -> (Facts, Table)) -> [Option<u32>; 3] {
+    [Withdrawal::Begun, Withdrawal::Lagging, Withdrawal::Complete].map(|step| {
+        let mut assessment = Assessment::new(1, SECOND);
+        (0..200).find(|secs| {
+            let (mut facts, mut table) = state(*secs);
+            facts.now = *secs * SECOND;
+            assessment.assess(&facts, &mut table).withdrawal >= Some(step)
+        })
+    })
+}
+
+fn lagging(secs: u32) -> Facts {
+    Facts {
+        lag: secs * SECOND,
+        ..Facts::default()
+    }
+}
+
+fn stalled(secs: u32, mut facts: Facts) -> Facts {
+    facts.speeds[0] = Speed {
+        waiting: secs * SECOND,
+        longest: secs * SECOND,
+        is_slow: secs >= 1,
+        is_stalled: secs >= 5,
+    };
+    facts
+}
+
+#[test]
+fn all_streams_end_only_after_a_healthier_quorum_has_been_ahead_for_30_s() {
+    let fit = || cluster(&[Fit; 3]);
+    let alone = || fit().down(2).down(3);
+    let deposed = |secs| Facts {
+        cannot_follow: true,
+        ..lagging(secs)
+    };
+    let almost = |secs: u32| fit().syncs(2, 900 * u64::from(secs));
+    #[rustfmt::skip]
+    let cases = [
+        ("a growing lag", steps(|t| (lagging(t), fit())), [Some(5), Some(7), Some(30)]),
+        ("a steady lag", steps(|t| (lagging(t.min(9)), fit())), [Some(5), Some(7), Some(30)]),
+        ("separate lags", steps(|t| (lagging((t % 50).saturating_sub(20)), fit())), [Some(25), Some(27), None]),
+        ("a hung disk", steps(|t| (stalled(t, lagging(t)), fit())), [Some(5), Some(6), Some(30)]),
+        ("a former leader", steps(|t| (stalled(t, deposed(t)), fit())), [Some(1), Some(6), Some(30)]),
+        ("hung, but current", steps(|t| (stalled(t, lagging(0)), fit())), [Some(5), None, None]),
+        ("the first to hang", steps(|t| (stalled(t, lagging(t)), almost(t))), [None; 3]),
+        ("no quorum", steps(|t| (lagging(t), alone())), [None; 3]),
+        ("the quorum returns", steps(|t| (lagging(t), if t < 100 { alone() } else { fit() })), [Some(100), Some(101), Some(124)]),
+    ];
+    for (case, steps, expected) in cases {
+        assert_eq!(steps, expected, "{case}");
     }
 }
 
@@ -274,8 +329,8 @@ fn a_condition_worsens_at_once_and_improves_later_after_each_relapse() {
     let mut is_behind = |lag_secs: u32| {
         (facts.now, facts.lag) = (facts.now + SECOND, lag_secs * SECOND);
         let health = assessment.assess(&facts, &mut table);
-        assert_eq!(health.closes_streams, health.condition == Behind);
-        health.closes_streams
+        assert_eq!(health.withdrawal.is_some(), health.condition == Behind);
+        health.withdrawal.is_some()
     };
     for (calm_secs, quiet_secs) in [(9, 1), (0, 2), (3, 4), (0, 8), (0, 8), (60, 1)] {
         assert!(!(0..calm_secs).any(|_| is_behind(4)));

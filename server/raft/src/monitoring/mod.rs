@@ -102,6 +102,7 @@ impl Monitor {
             committed,
             applied,
         );
+        facts.cannot_follow = applied < told && state.is_stuck_in_vote();
         facts.lag = if applied < told {
             backlog.unapplied.age()
         } else {
@@ -138,7 +139,9 @@ impl Monitor {
 
         self.queue
             .set_block(Block::of(&health.alarms, facts.faults.cannot_apply));
-        state.is_withdrawn.store(health.is_withdrawn, Relaxed);
+        state
+            .is_withdrawn
+            .store(health.withdrawal.is_some(), Relaxed);
         state.is_stale.store(health.is_stale, Relaxed);
         if *state.health.borrow() != health {
             log(&health, &state.health.send_replace(health.clone()));
@@ -150,8 +153,9 @@ impl Monitor {
 fn log(now: &Health, before: &Health) {
     let (condition, cause) = (now.condition.name(), now.condition.cause());
     match now.condition {
-        same if same == before.condition && now.is_withdrawn == before.is_withdrawn => {}
-        _ if now.is_withdrawn => {
+        same if same == before.condition
+            && now.withdrawal.is_some() == before.withdrawal.is_some() => {}
+        _ if now.withdrawal.is_some() => {
             tracing::error!(condition, "{}", now.condition.withdrawal())
         }
         Condition::Fit | Condition::Stopping => tracing::info!("this member is {condition}"),

@@ -60,7 +60,7 @@ impl PeerServer {
             slow: log.is_slow || store.is_slow || health.condition != Condition::Fit,
             full: faults.is_full,
             damaged: faults.is_damaged,
-            withdrawn: health.is_withdrawn,
+            withdrawn: health.withdrawal.is_some(),
         }
     }
 }

@@ -68,6 +68,13 @@ pub struct Metadata {
 }
 
 impl Metadata {
+    /// Notes that this member has failed the client, whose connection may then get GOAWAY.
+    pub(crate) fn note_stranded(&self) {
+        if let Some(departure) = &self.departure {
+            departure.note_stranded();
+        }
+    }
+
     /// The name of the user or in the certificate, as far as it is known. It is for the log, and
     /// proves no permission.
     pub(crate) fn user(&self) -> Option<&str> {

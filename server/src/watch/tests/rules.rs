@@ -197,6 +197,22 @@ fn a_future_start_sends_nothing_earlier_and_no_progress_before_it() {
 }
 
 #[test]
+fn a_stream_ends_without_progress_at_the_revision_of_its_last_event() {
+    let member = member();
+    let stream = member.hub.open();
+    create(
+        &stream,
+        Create {
+            progress_notify: true,
+            ..all()
+        },
+    );
+    member.put(&[put(1, "a")]);
+    assert_eq!(revisions(&drain(&stream)), [2]);
+    assert!(stream.take_last().is_none());
+}
+
+#[test]
 fn no_progress_is_sent_without_watchers_or_while_one_is_behind() {
     let member = member();
     let stream = member.hub.open();
