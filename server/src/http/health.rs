@@ -5,8 +5,9 @@ use http::{Response, StatusCode, header};
 use keystead_proto::internal::Role;
 use serde::Serialize;
 
-use super::readiness::{disk_fault, read, unready_condition};
+use super::readiness::read;
 use super::{HttpResponse, PLAIN_TEXT, query, refuse_other_than_get, text};
+use crate::member::availability::Obstacle;
 use crate::member::local_member::LocalMember;
 
 #[derive(Serialize)]
@@ -56,26 +57,30 @@ async fn problem(member: &LocalMember, head: &Parts) -> Option<String> {
     let serializable = query::values(head, "serializable")
         .next()
         .is_some_and(|value| value == "true");
-    let role = member.role();
-    if !serializable && role != Role::Primary {
-        return Some(format!("ROLE {}", role.as_str_name()));
-    }
-    if !serializable && let Some(fault) = disk_fault(member) {
-        return Some(format!("DISK FAULT: {fault}"));
-    }
-    if !serializable && let Err(problem) = member.consensus.check_disks().await {
-        return Some(format!("DISK STALLED: {problem}"));
-    }
-    if !serializable && member.role_status().is_superseded {
-        return Some("SUPERSEDED".to_owned());
-    }
-    if !serializable && member.consensus.status().leader == 0 {
-        return Some("RAFT NO LEADER".to_owned());
-    }
-    if !serializable && let Some(condition) = unready_condition(member) {
-        return Some(condition.name().to_uppercase());
+    if !serializable {
+        if let Some(obstacle) = member.probed_obstacles().await.first() {
+            return Some(reason(*obstacle));
+        }
+        if member.consensus.status().leader == 0 {
+            return Some(reason(Obstacle::NotCurrent));
+        }
     }
     let read = read(member, serializable).await;
     read.err()
         .map(|status| format!("RANGE ERROR:{}", status.message))
+}
+
+fn reason(obstacle: Obstacle) -> String {
+    match obstacle {
+        Obstacle::NotPrimary(role) => format!("ROLE {}", role.as_str_name()),
+        Obstacle::Stalled(problem) => format!("DISK STALLED: {problem}"),
+        Obstacle::Withdrawn(condition) if condition.alarm().is_some() => {
+            format!("DISK FAULT: {}", condition.withdrawal())
+        }
+        Obstacle::Withdrawn(condition) | Obstacle::Unfit(condition) => {
+            condition.name().to_uppercase()
+        }
+        Obstacle::Superseded => "SUPERSEDED".to_owned(),
+        Obstacle::NotCurrent => "RAFT NO LEADER".to_owned(),
+    }
 }

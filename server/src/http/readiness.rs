@@ -11,6 +11,7 @@ use tokio::time::timeout;
 
 use super::{HttpResponse, query, refuse_other_than_get, text};
 use crate::error::GrpcStatus;
+use crate::member::availability::Obstacle;
 use crate::member::local_member::LocalMember;
 use crate::member::serving::{NOT_CURRENT, Needs};
 
@@ -132,18 +133,18 @@ impl Check {
         }
     }
 
+    /// Fails with the first of the obstacles that this check reports.
+    fn fail_for(self, obstacles: Vec<Obstacle>) -> Result<(), String> {
+        let own = obstacles.into_iter().map(failure).find(|it| it.0 == self);
+        own.map_or(Ok(()), |(_, reason)| Err(reason))
+    }
+
     /// Runs the check. The error is etcd's text.
     async fn run(self, member: &LocalMember) -> Result<(), String> {
         let corrupt = AlarmType::Corrupt as i32;
         let text = |status: GrpcStatus| status.message.into_owned();
         match self {
-            Self::Disk => {
-                if let Some(fault) = disk_fault(member) {
-                    return Err(fault);
-                }
-                let checked = member.consensus.check_disks().await;
-                checked.map_err(|problem| problem.to_string())
-            }
+            Self::Disk => self.fail_for(member.probed_obstacles().await),
             Self::DataCorruption => {
                 let mut alarms = member.alarms().into_iter();
                 match alarms.any(|alarm| alarm.alarm == corrupt) {
@@ -161,18 +162,7 @@ impl Check {
                 read(member, true).await.map_err(text)
             }
             Self::LinearizableRead => {
-                member
-                    .require_role(Needs::Primary)
-                    .map_err(|refusal| refusal.to_string())?;
-                if member.role_status().is_superseded {
-                    return Err("another cluster has taken over".to_owned());
-                }
-                if let Some(condition) = unready_condition(member) {
-                    return Err(format!("the member is {}", condition.name()));
-                }
-                if !member.is_auth_confirmed() || member.is_leaderless() {
-                    return Err(NOT_CURRENT.to_owned());
-                }
+                self.fail_for(member.obstacles())?;
                 read(member, false).await.map_err(text)
             }
             Self::NonLearner if member.consensus.is_learner() => {
@@ -189,17 +179,21 @@ impl Check {
     }
 }
 
-/// Why the member has withdrawn, if its disk is full or its store is damaged.
-pub(super) fn disk_fault(member: &LocalMember) -> Option<String> {
-    let condition = member.consensus.withdrawn()?;
-    condition.alarm().map(|_| condition.withdrawal())
-}
-
-/// The member's condition, if it makes the member unready and the check of the disks does not
-/// report it.
-pub(super) fn unready_condition(member: &LocalMember) -> Option<Condition> {
-    Some(member.consensus.condition())
-        .filter(|it| matches!(it, Condition::Behind | Condition::Stopping))
+/// The check that reports an obstacle, and its text.
+fn failure(obstacle: Obstacle) -> (Check, String) {
+    let read = Check::LinearizableRead;
+    match obstacle {
+        Obstacle::NotPrimary(role) => (read, Refusal::NotPrimary(role).to_string()),
+        Obstacle::Stalled(problem) => (Check::Disk, problem.to_string()),
+        Obstacle::Withdrawn(condition) if condition != Condition::Behind => {
+            (Check::Disk, condition.withdrawal())
+        }
+        Obstacle::Withdrawn(condition) | Obstacle::Unfit(condition) => {
+            (read, format!("the member is {}", condition.name()))
+        }
+        Obstacle::Superseded => (read, "another cluster has taken over".to_owned()),
+        Obstacle::NotCurrent => (read, NOT_CURRENT.to_owned()),
+    }
 }
 
 /// Makes a test read. It is linearizable unless `serializable` is true.

@@ -1,6 +1,7 @@
 //! The state and the rules that all services and background tasks of a member share.
 
 pub(crate) mod auth;
+pub(crate) mod availability;
 pub(crate) mod cluster_role;
 pub(crate) mod header;
 pub(crate) mod local_member;

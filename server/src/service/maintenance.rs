@@ -12,8 +12,8 @@ use keystead_proto::etcdserverpb::{
     DowngradeRequest, DowngradeResponse, HashKvRequest, HashKvResponse, HashRequest, HashResponse,
     MoveLeaderRequest, MoveLeaderResponse, StatusRequest, StatusResponse,
 };
-use keystead_proto::internal::{RecordKind, Role};
-use keystead_raft::{Condition, Disk};
+use keystead_proto::internal::RecordKind;
+use keystead_raft::Condition;
 use keystead_state::{Refusal, Reply};
 use prost::Message;
 
@@ -22,6 +22,7 @@ use crate::auth::Caller;
 use crate::config::STORAGE_VERSION;
 use crate::error::GrpcStatus;
 use crate::gate;
+use crate::member::availability::Obstacle;
 use crate::member::local_member::LocalMember;
 use crate::member::serving::Needs;
 use crate::net::grpc::Metadata;
@@ -234,44 +235,37 @@ impl Maintenance {
                 member => format!("memberID:{member} alarm:{kind} "),
             }
         });
-        let role = self.member.role();
-        let role = (role != Role::Primary).then(|| format!("role:{} ", role.as_str_name()));
-        let errors = no_leader.into_iter().chain(alarms).chain(role);
+        let obstacles = self.member.obstacles().into_iter().filter_map(status_error);
+        let errors = no_leader.into_iter().chain(alarms).chain(obstacles);
         errors.chain(self.condition()).collect()
     }
 
-    /// Empty if the member is fit.
-    fn condition(&self) -> Vec<String> {
+    /// None if the member is fit.
+    fn condition(&self) -> Option<String> {
         let consensus = &self.member.consensus;
-        let health = consensus.health().borrow().clone();
-        let mut errors = match health
-            .condition
-            .alarm()
-            .filter(|_| health.withdrawal.is_some())
-        {
-            // A full disk also stalls the log, but needs another remedy.
-            Some(alarm) => vec![format!("withdrawn:{} ", alarm.as_str_name())],
-            None => {
-                let stalled = Disk::ALL
-                    .into_iter()
-                    .filter_map(|it| consensus.disk_problem(it));
-                stalled
-                    .map(|it| format!("stalled:{} ", it.disk.name()))
-                    .collect()
+        let missing_bytes = consensus.metrics().flusher.missing_bytes.get();
+        Some(match consensus.condition() {
+            Condition::Fit => return None,
+            Condition::Full if missing_bytes > 0 => {
+                format!("condition:full missingBytes:{missing_bytes} ")
             }
-        };
-        match (
-            health.condition,
-            consensus.metrics().flusher.missing_bytes.get(),
-        ) {
-            (Condition::Fit, _) => {}
-            (Condition::Full, bytes @ 1..) => {
-                errors.push(format!("condition:full missingBytes:{bytes} "))
-            }
-            (other, _) => errors.push(format!("condition:{} ", other.name())),
-        }
-        errors
+            other => format!("condition:{} ", other.name()),
+        })
     }
+}
+
+fn status_error(obstacle: Obstacle) -> Option<String> {
+    Some(match obstacle {
+        Obstacle::NotPrimary(role) => format!("role:{} ", role.as_str_name()),
+        Obstacle::Stalled(problem) => format!("stalled:{} ", problem.disk.name()),
+        Obstacle::Withdrawn(condition) => match condition.alarm() {
+            Some(alarm) => format!("withdrawn:{} ", alarm.as_str_name()),
+            // The tools of 0.4.0 would take any other value of `withdrawn` for damage.
+            None => format!("outOfService:{} ", condition.name().to_uppercase()),
+        },
+        // The replication status, the leader and the condition show these.
+        Obstacle::Superseded | Obstacle::NotCurrent | Obstacle::Unfit(_) => return None,
+    })
 }
 
 fn bytes(count: u64) -> i64 {

@@ -18,9 +18,13 @@ pub(crate) fn withdrawal(Member { name, status, .. }: &Member) -> Option<Finding
             free_space(status)
                 + " The member then catches up by itself; the others serve meanwhile.",
         ),
-        _ => (
+        "CORRUPT" => (
             "its store is damaged",
             format!("{REPLACE} The others serve meanwhile."),
+        ),
+        _ => (
+            "it cannot keep up with the cluster",
+            "It returns by itself when it has caught up; the others serve meanwhile.".to_owned(),
         ),
     };
     Some(Finding::new(Bad, format!("{name} is out of service, because {cause}.")).advise(advice))

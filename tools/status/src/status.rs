@@ -16,7 +16,7 @@ pub struct Status {
     pub alarms: Vec<Alarm>,
     /// What it cannot write: `log` or `store`.
     pub stalled_disks: Vec<String>,
-    /// If it is out of service because of its disk, the fault: `NOSPACE` or `CORRUPT`.
+    /// If it is out of service, the cause: `NOSPACE`, `CORRUPT`, `BEHIND`, `SLOW` or `HUNG`.
     pub withdrawn: Option<String>,
     /// Its condition, such as `slow` or `full`. `None` if it is fit, or reports no conditions.
     pub condition: Option<String>,
@@ -80,7 +80,13 @@ impl From<keystead_client::Status> for Status {
             },
             alarms: errors().filter_map(alarm).collect(),
             stalled_disks: stalled.map(str::to_owned).collect(),
-            withdrawn: errors().find_map(|error| Some(field(error, "withdrawn:")?.to_owned())),
+            withdrawn: errors().find_map(|error| {
+                Some(
+                    field(error, "withdrawn:")
+                        .or(field(error, "outOfService:"))?
+                        .to_owned(),
+                )
+            }),
             condition: errors().find_map(|error| Some(field(error, "condition:")?.to_owned())),
             missing_bytes: errors().find_map(|error| field(error, "missingBytes:")?.parse().ok()),
             response,

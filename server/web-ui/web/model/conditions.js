@@ -14,15 +14,22 @@ const REPLACE = "Check its disk, and replace the member with one that has an emp
 export function* withdrawals({ members }) {
   for (const { name, status } of members) {
     if (!status?.withdrawn) continue;
-    const isFull = status.withdrawn === "NOSPACE";
-    yield {
-      tone: "bad",
-      sentence: `${name} is out of service, because ${isFull ? "its disk is full" : "its store is damaged"}.`,
-      advice: isFull
-        ? `${freeSpace(status.missingBytes)} The member then catches up by itself; the others serve meanwhile.`
-        : `${REPLACE} The others serve meanwhile.`,
-    };
+    const [cause, advice] = withdrawal(status.withdrawn, status.missingBytes);
+    yield { tone: "bad", sentence: `${name} is out of service, because ${cause}.`, advice };
   }
+}
+
+/**
+ * @param {string} reason
+ * @param {number} missingBytes
+ * @returns {[cause: string, advice: string]}
+ */
+function withdrawal(reason, missingBytes) {
+  const others = "the others serve meanwhile.";
+  if (reason === "NOSPACE")
+    return ["its disk is full", `${freeSpace(missingBytes)} The member then catches up by itself; ${others}`];
+  if (reason === "CORRUPT") return ["its store is damaged", `${REPLACE} The others serve meanwhile.`];
+  return ["it cannot keep up with the cluster", `It returns by itself when it has caught up; ${others}`];
 }
 
 /**

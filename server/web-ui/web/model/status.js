@@ -94,7 +94,7 @@ export function decodeStatus(status) {
     /** Of its cluster: `primary`, `standby`, `loading` or `demoted`. */
     role: /^role:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1]?.toLowerCase() ?? "primary",
     alarms,
-    withdrawn: (status.errors ?? []).flatMap((error) => /^withdrawn:(\w+)/.exec(error)?.[1] ?? []).at(0),
+    withdrawn: /^(?:withdrawn|outOfService):(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1],
     /** Such as `slow` or `full`, unless the member is fit. */
     condition: /^condition:(\w+)/m.exec((status.errors ?? []).join("\n"))?.[1],
     missingBytes: Number(/missingBytes:(\d+)/.exec((status.errors ?? []).join("\n"))?.[1] ?? 0),

@@ -138,7 +138,7 @@ function banner({ value, error }, view) {
  */
 function caveat({ leader, alarms: [alarm], role, isLearner, withdrawn }) {
   if (leader === 0n) return ["bad", "This member knows no leader, so its data may be out of date, and changes fail."];
-  if (withdrawn) return ["bad", "This member is out of service because of its disk."];
+  if (withdrawn) return ["bad", "This member is out of service."];
   if (alarm) return ["bad", `The alarm ${alarm.type} is raised.`];
   if (role === "demoted") return ["warning", "This cluster is demoted, and serves no data."];
   if (role === "loading") return ["warning", "This standby is loading a snapshot, and serves no data yet."];
