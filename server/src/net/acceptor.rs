@@ -3,6 +3,7 @@
 //! load.
 
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -10,9 +11,10 @@ use std::time::{Duration, Instant};
 use keystead_tls::{AcceptedSocket, Handshakes, Socket};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use super::listener::{Bound, Listener};
-use super::{HandshakeQueue, Traffic, rejection, thread};
+use super::{Drain, HandshakeQueue, Traffic, rejection, thread};
 use crate::config::Encryption;
 use crate::threads::task::boxed;
 
@@ -21,6 +23,9 @@ const EXHAUSTED_PAUSE: Duration = Duration::from_millis(100);
 
 /// While the limit of connections is reached, a listener warns this often.
 const LIMIT_WARNING_INTERVAL: Duration = Duration::from_secs(10);
+
+/// While it is reached, a listener looks this often for a spare connection that can make room.
+const SPARE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The connections that a metrics port may have beyond the limit, so that clients cannot lock out
 /// probes and scrapes. Their files are among those that the member keeps for itself.
@@ -39,11 +44,13 @@ pub(super) fn start(
     tls: Option<Arc<Handshakes>>,
     queue: Arc<HandshakeQueue>,
     connections: usize,
+    drain: Arc<Drain>,
     stopping: watch::Receiver<bool>,
 ) -> io::Result<JoinHandle<()>> {
     let permits = Permits {
         free: Arc::new(Semaphore::new(connections.min(Semaphore::MAX_PERMITS))),
         limit: connections,
+        drain,
         warned: None,
     };
     thread::spawn("acceptor".to_owned(), move |runtime| {
@@ -137,15 +144,30 @@ async fn accept(
 struct Permits {
     free: Arc<Semaphore>,
     limit: usize,
+    drain: Arc<Drain>,
     warned: Option<Instant>,
 }
 
 impl Permits {
-    /// Waits until another connection may be open. The clients that wait see only a timeout, so the
-    /// log names the cause.
+    /// Waits until another connection may be open.
     async fn take(&mut self) -> OwnedSemaphorePermit {
+        let mut permit = pin!(self.free.clone().acquire_owned());
+        let mut wait = Duration::ZERO;
+        loop {
+            if let Ok(permit) = timeout(wait, &mut permit).await {
+                return permit.expect("the semaphore is never closed");
+            }
+            if !self.drain.dismiss_spare() {
+                self.warn();
+            }
+            wait = SPARE_INTERVAL;
+        }
+    }
+
+    /// The clients that wait see only a timeout, so the log names the cause.
+    fn warn(&mut self) {
         let is_due = |warned: Instant| warned.elapsed() >= LIMIT_WARNING_INTERVAL;
-        if self.free.available_permits() == 0 && self.warned.is_none_or(is_due) {
+        if self.warned.is_none_or(is_due) {
             self.warned = Some(Instant::now());
             tracing::warn!(
                 limit = self.limit,
@@ -153,8 +175,6 @@ impl Permits {
                  limit on open files"
             );
         }
-        let permit = self.free.clone().acquire_owned().await;
-        permit.expect("the semaphore is never closed")
     }
 }
 

@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -67,6 +68,10 @@ const NO_HANDSHAKE: &str = "the client connected and did not begin to speak HTTP
 const BATCH_CALLS: usize = 256;
 /// The drain does not wait for a client that has not acknowledged its GOAWAY in this time.
 const GOAWAY_TIMEOUT: Duration = Duration::from_secs(2);
+/// A connection is a spare while its latest call has this header.
+const SPARE: &str = "keystead-spare";
+/// How long a spare may delay a stop. A call may be crossing its GOAWAY.
+const SPARE_GRACE: Duration = Duration::from_millis(250);
 
 type NewCall = (Request<RecvStream>, SendResponse<Bytes>);
 
@@ -292,6 +297,13 @@ async fn serve_http2(
         }
     }
     connection.http.graceful_shutdown();
+    let is_spare = || registration.departure.is_spare.load(Relaxed);
+    if is_spare() {
+        let closed = timeout(SPARE_GRACE, poll_fn(|cx| connection.poll(cx))).await;
+        if closed.is_ok() || is_spare() {
+            return;
+        }
+    }
     // Calls that are still open after this time are cut off, because watches never end by
     // themselves.
     let _cut_off = timeout(limits.grace, poll_fn(|cx| connection.poll(cx))).await;
@@ -503,6 +515,12 @@ impl<H: Handler> Served<H> {
         let now = std::time::Instant::now();
         for (request, respond) in self.batch.drain(..) {
             let library = Library::of(&self.write_buffer.greeting(), request.headers());
+            if let Some(departure) = &self.departure {
+                let marker = request.headers().get(SPARE);
+                departure
+                    .is_spare
+                    .store(marker.is_some_and(|it| it == "true"), Relaxed);
+            }
             self.library.set(self.library.get().or(Some(library)));
             if let Some(plain) = &self.plain_http
                 && plain.takes(&request)

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::StreamExt as _;
@@ -48,6 +49,8 @@ pub struct Departure {
     /// Whether the streams must end. Each of them has a receiver.
     streams: watch::Sender<bool>,
     stranded: Notify,
+    /// Its client keeps it only in case another member fails.
+    pub(super) is_spare: AtomicBool,
     /// When the client's renewals last failed.
     failed_at: Mutex<Option<Instant>>,
 }
@@ -78,6 +81,14 @@ impl Drain {
             number,
             departure: connections.open.entry(number).or_default().clone(),
         }
+    }
+
+    /// Sends the oldest spare connection away. Returns false if there is none.
+    pub(super) fn dismiss_spare(&self) -> bool {
+        let connections = self.connections.lock();
+        let mut open = connections.open.values();
+        let spare = open.find(|it| it.is_spare.swap(false, Ordering::Relaxed));
+        spare.inspect(|it| it.turn.notify_one()).is_some()
     }
 
     /// Returns to one caller at a time, each `gap` after the previous one.

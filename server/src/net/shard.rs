@@ -72,6 +72,7 @@ where
             self.tls,
             self.handshake_queue,
             self.connections,
+            self.limits.drain,
             self.stopping,
         )?);
         Ok(Shards { threads })

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::{Bytes, BytesMut};
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use futures::future::join_all;
 use h2::client::Builder;
 use http::{Method, Request, Response};
 use tempfile::TempDir;
@@ -183,6 +184,25 @@ async fn a_unary_call_is_completed_with_one_message_and_success() {
     let port = Port::open();
     let responded = port.client().await.call("/t/Echo", framed(b"hello")).await;
     assert_eq!(responded, (framed(b"hello"), 0, String::new()));
+}
+
+#[tokio::test]
+async fn at_the_connection_limit_only_spares_make_room() {
+    let port = Port::open();
+    let connect = async |markers: &[&str]| {
+        let client = port.client().await;
+        for marker in markers {
+            let request = request("/t/Echo", &[GRPC, ("keystead-spare", marker)]);
+            assert_eq!(client.send(request, framed(b"")).await.1, 0);
+        }
+        client
+    };
+    let mut others = vec![connect(&[]).await, connect(&["true", ""]).await];
+    let _spares = join_all((0..10).map(|_| connect(&["", "true"]))).await;
+    // The listener of the socket file holds one permit.
+    others.extend(join_all((3..CONNECTIONS).map(|_| connect(&[""]))).await);
+    let calls = others.iter().map(|it| it.call("/t/Echo", framed(b"")));
+    assert!(join_all(calls).await.iter().all(|it| it.1 == 0));
 }
 
 #[tokio::test]
