@@ -65,7 +65,10 @@ enum State {
     Learner,
     Standby,
     Promoted,
+    Demoted,
     Restored,
+    /// It follows the log, and serves as little as a member with a full disk.
+    Withdrawn,
     /// Damage had stopped it before the deletions and revocations.
     Damaged,
     /// Its log has hung since before them.
@@ -119,6 +122,8 @@ async fn no_caller_exceeds_its_permissions_in_any_state_of_a_member() {
 
     site.run(&format!("{at_standby} standby promote --force"));
     check(&site, &standby.host(1), State::Promoted).await;
+    site.run(&format!("{at_standby} standby demote"));
+    check(&site, &standby.host(1), State::Demoted).await;
 }
 
 #[tokio::test]
@@ -140,8 +145,8 @@ async fn no_caller_exceeds_its_permissions_at_a_learner() {
     check(&site, &site.host(2), State::Learner).await;
 }
 
-#[tokio::test]
-async fn no_caller_exceeds_its_permissions_at_a_damaged_member() {
+/// The third member has a damaged row for the key `damaged`, and has not read it yet.
+async fn with_damaged_row() -> Deployment {
     let mut site = Deployment::running(3).await;
     add_callers(&site);
     site.client("admin", 3)
@@ -154,7 +159,37 @@ async fn no_caller_exceeds_its_permissions_at_a_damaged_member() {
     alter_bytes(&site.path("m3/data").join(DATA_FILE));
     site.start(3);
     site.until_served("revoked", 3).await;
+    site
+}
 
+#[tokio::test]
+async fn a_withdrawn_member_serves_no_revoked_caller() {
+    let site = with_damaged_row().await;
+    revoke_callers(&site);
+    let (admin, host) = (site.path("admin"), site.host(3));
+    let has_withdrawn = async || {
+        let caller = Caller::connect(&admin, &host, RESPONSE_LIMIT).await;
+        let hashed = caller.grpc("/etcdserverpb.Maintenance/HashKV", "{}").await;
+        hashed.err()?.find("out of service")
+    };
+    eventually("the withdrawal", has_withdrawn).await;
+    // No read can show that it has applied the last revocation.
+    let is_revoked = async || {
+        let caller = Caller::connect(&site.path("revoked-http"), &host, RESPONSE_LIMIT).await;
+        caller.get("/version").await.err()
+    };
+    eventually("the last revocation", is_revoked).await;
+
+    let methods = Method::all(&site.peer_url(1));
+    for (profile, _) in CALLERS.iter().filter(|(_, most)| most.is_none()) {
+        let faults = check_caller(&site, &host, State::Withdrawn, profile, None, &methods).await;
+        assert!(faults.is_empty(), "{}", faults.join("\n"));
+    }
+}
+
+#[tokio::test]
+async fn no_caller_exceeds_its_permissions_at_a_damaged_member() {
+    let mut site = with_damaged_row().await;
     site.run(&format!(
         "--endpoints {} put damaged next --prev-kv",
         site.host(1)
@@ -407,7 +442,7 @@ async fn check_caller(
     let (calls, routes) = tokio::join!(join_all(calls), join_all(routes));
 
     // The member serves what is permitted, so the refusals above are no accident.
-    if most >= Some(Needs::OwnKey) && !is_stale {
+    if most >= Some(Needs::OwnKey) && !is_stale && state != State::Demoted {
         let read = methods
             .iter()
             .find(|it| it.needs == Needs::OwnKey)
