@@ -1,7 +1,7 @@
 //! Each kind of caller tries each RPC and HTTP route, in each state of a member.
 
 use std::fs;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use keystead_client::Kind;
@@ -194,7 +194,11 @@ async fn no_caller_exceeds_its_permissions_at_a_damaged_member() {
         "--endpoints {} put damaged next --prev-kv",
         site.host(1)
     ));
+    let has_noticed = async || site.log(3).find("out of service");
+    eventually("the withdrawal", has_noticed).await;
+    let began = Instant::now();
     revoke_callers(&site);
+    assert!(began.elapsed() < RESPONSE_LIMIT, "it waited for m3");
     check_stale(&mut site, State::Damaged).await;
 }
 

@@ -95,7 +95,9 @@ pub(crate) async fn cluster_state(
 async fn add_hashes(probes: &mut [Probe]) {
     let can_hash = |it: &Endpoint| {
         let Status { response, role, .. } = &it.status;
-        !response.is_learner
+        // An unfit member may refuse the call, which would be repeated for a minute.
+        it.status.condition.is_none()
+            && !response.is_learner
             && *role != Role::Loading
             && response.db_size_in_use_bytes <= MAX_HASHED_BYTES
     };
