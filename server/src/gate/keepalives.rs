@@ -3,7 +3,6 @@
 //! Unlike a watch, such a stream cannot wait: its leases may expire at another member's leader.
 
 use std::cell::Cell;
-use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -11,10 +10,6 @@ use crate::error::GrpcStatus;
 use crate::member::local_member::LocalMember;
 use crate::net::Library;
 use crate::net::grpc::Metadata;
-
-/// clientv3 opens a new stream after 500 ms, at its next endpoint. If it is back within this time,
-/// it has no other, and only a new connection can lead it through a proxy to another member.
-const GO_RETURN: Duration = Duration::from_millis(900);
 
 /// How the renewals of one stream fare.
 #[derive(Default)]
@@ -38,9 +33,8 @@ impl KeepaliveStream {
         let status = member
             .sent_away(metadata, || self.may_end(member, metadata))
             .await;
-        match member.is_leaderless() {
-            true => note_missing_leader(metadata),
-            false => metadata.note_stranded(),
+        if !member.is_leaderless() {
+            metadata.note_stranded();
         }
         status
     }
@@ -59,18 +53,5 @@ impl KeepaliveStream {
         }
         // Some libraries open a stream for each renewal. It waits like any other call.
         self.has_renewed.get() || metadata.require_leader || member.config.prefer_failover
-    }
-}
-
-/// Notes that a client cannot renew here. Perhaps no member has a leader, so its connection is
-/// replaced only if it would not try another member by itself.
-pub(super) fn note_missing_leader(metadata: &Metadata) {
-    let is_stranded = match (metadata.library, &metadata.departure) {
-        (Library::Keystead, _) | (_, None) => false,
-        (Library::Clientv3, Some(departure)) => departure.fails_again_within(GO_RETURN),
-        _ => true,
-    };
-    if is_stranded {
-        metadata.note_stranded();
     }
 }

@@ -89,7 +89,10 @@ pub(crate) fn check(
             Verdict::Grpc => !metadata.through_gateway,
             Verdict::Current if consensus.applied() >= consensus.leader_committed() => true,
             Verdict::Current | Verdict::Later => {
-                note_delay(state, needs, metadata);
+                // Without a leader there may be no better member, and a proxy no ready one.
+                if matches!(state, State::Withdrawn(_)) {
+                    metadata.note_stranded();
+                }
                 waits(config, state, needs, metadata)
             }
         };
@@ -98,17 +101,6 @@ pub(crate) fn check(
         }
     }
     Ok(())
-}
-
-/// Has the call's connection replaced if a proxy may then lead its client to a better member.
-fn note_delay(state: State, needs: Needs, metadata: &Metadata) {
-    // With a password, each keepalive stream of clientv3 begins with such a login.
-    let renews = needs == Needs::Leases || needs == Needs::Log && metadata.require_leader;
-    match state {
-        State::Withdrawn(_) => metadata.note_stranded(),
-        State::Leaderless if renews => keepalives::note_missing_leader(metadata),
-        _ => {}
-    }
 }
 
 /// Whether a call that cannot be served yet waits here, instead of being refused.

@@ -51,8 +51,6 @@ pub struct Departure {
     stranded: Notify,
     /// Its client keeps it only in case another member fails.
     pub(super) is_spare: AtomicBool,
-    /// When the client's renewals last failed.
-    failed_at: Mutex<Option<Instant>>,
 }
 
 /// Keeps a connection in the drain until it is dropped.
@@ -162,12 +160,6 @@ impl Departure {
     /// Returns once the member has failed this connection's client, also if it did before the call.
     pub(super) async fn stranded(&self) {
         self.stranded.notified().await;
-    }
-
-    /// Notes a failure, and returns whether the previous one was less than `period` ago.
-    pub(crate) fn fails_again_within(&self, period: Duration) -> bool {
-        let previous = self.failed_at.lock().replace(Instant::now());
-        previous.is_some_and(|it| it.elapsed() < period)
     }
 
     /// For a client that would not move its streams by itself.

@@ -25,7 +25,7 @@ const HELD_BYTES: usize = 4 << 10;
 const BRIEF_HOLD: Duration = Duration::from_secs(2);
 /// A connection without a call by then is a spare one of a balancer.
 const FIRST_CALL: Duration = Duration::from_secs(1);
-/// The time between two GOAWAYs while the other members may be no better. Handshakes at this rate
+/// The time between two GOAWAYs during a fault that may still be brief. Handshakes at this rate
 /// leave even a small member time for its renewals.
 const REDIRECT_GAP: Duration = Duration::from_millis(20);
 /// The time between two GOAWAYs while all clients must leave.
@@ -38,7 +38,8 @@ pub enum Reception {
     /// All are served.
     #[default]
     Open,
-    /// New ones are admitted. Open ones get GOAWAY only after the member has failed their client.
+    /// New ones are admitted. Open ones get GOAWAY only if a healthier member could have served
+    /// one of their calls.
     Redirect,
     /// New ones of grpc-java and C-core wait for their handshake. The open ones of gRPC's own
     /// libraries get GOAWAY.

@@ -68,7 +68,7 @@ pub struct Metadata {
 }
 
 impl Metadata {
-    /// Notes that this member has failed the client, whose connection may then get GOAWAY.
+    /// Notes that a healthier member could serve the client, whose connection may then get GOAWAY.
     pub(crate) fn note_stranded(&self) {
         if let Some(departure) = &self.departure {
             departure.note_stranded();
