@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use keystead_tests::{Cluster, Kind, Link, kinds};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tonic::{Code, Status};
 
-use super::{TIMING, put, put_eventually};
+use super::{TIMING, eventually, put, put_eventually};
 
 /// Long enough for the follower to send the write to the leader.
 const SEND_TIME: Duration = Duration::from_millis(500);
@@ -21,6 +21,32 @@ const TRIES: usize = 5;
 async fn a_write_lost_with_a_connection_between_members_times_out_with_that_reason() {
     // Both run at the same time, because each write takes the full timeout of a member.
     join_all(kinds().map(lose_a_write)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_write_waits_its_whole_time_for_a_leader() {
+    let cluster = Cluster::start(Kind::Keystead, 3, &TIMING).await;
+    let cluster = cluster.expect("only etcd may be missing");
+    let follower = (cluster.leader().await + 1) % 3;
+    cluster.network().isolate(follower, Link::Hold);
+    eventually("the loss of the leader", async || {
+        cluster
+            .status(follower)
+            .await
+            .ok()
+            .filter(|it| it.leader == 0)
+    })
+    .await;
+
+    let writes = (0..4).map(async |turn| {
+        sleep(turn * SEND_TIME).await;
+        let began = Instant::now();
+        let refused = put(cluster.channel(follower), "k", "v").await;
+        refused.expect_err("there is no leader");
+        // The member's timeout: 5 s and two election timeouts.
+        assert!(began.elapsed() >= Duration::from_secs(6), "write {turn}");
+    });
+    join_all(writes).await;
 }
 
 async fn lose_a_write(kind: Kind) {

@@ -190,6 +190,10 @@ impl Proposer {
                         continue;
                     }
                 }
+                // A message may be lost, and all its requests time out with the oldest one.
+                Leader::Other { .. } if !self.queue.is_empty() && self.is_leader_silent() => {
+                    self.paused_until = Some(Instant::now() + RETRY_PAUSE);
+                }
                 Leader::Other { id, term } => {
                     if let Some(batches) = self.next_forward(least) {
                         self.forward(id, term, batches);
@@ -201,6 +205,11 @@ impl Proposer {
             return least > Priority::Bulk && !self.queue.is_empty();
         }
         false
+    }
+
+    fn is_leader_silent(&self) -> bool {
+        let silence = self.member_state.leader_silence();
+        silence.is_some_and(|it| it > self.peers.shared.timing.election)
     }
 
     fn least_priority(&mut self) -> Priority {
