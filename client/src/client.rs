@@ -87,8 +87,9 @@ impl Client {
     /// ```
     ///
     /// # Errors
-    /// `Unauthenticated`: the user or the password was rejected. `Unavailable` or
-    /// `DeadlineExceeded`: no member served the request within `timeout`.
+    /// `Unauthenticated`: the user or the password was rejected. `NotFound`: the certificate or the
+    /// token belongs to a deleted user. `Unavailable` or `DeadlineExceeded`: no member served the
+    /// request within `timeout`.
     pub async fn ready_within(&self, timeout: Duration) -> Result<()> {
         self.channel.ready(timeout).await
     }

@@ -181,6 +181,15 @@ impl Lease {
     ) -> Result<LeaseTimeToLiveResponse, GrpcStatus> {
         let LeaseTimeToLiveRequest { id, keys } = decode(message)?;
         let caller = self.member.require_user(metadata).await?;
+        // No lease has this id. It is the readiness probe of our clients, which gRPC proxies forward.
+        if id == 0 && keys {
+            self.member.consensus.read_barrier().await?;
+            caller.permit(&self.member.reader, |auth, caller| {
+                auth.has_user(caller.user)
+                    .then_some(())
+                    .ok_or(Refusal::UserNotFound)
+            })?;
+        }
         let found = self.renewals.remaining(id).await?;
         if found.is_some() && keys && !self.lessor.is_leading() {
             // The keys are read from this member's state, so it must be as current as the leader's
